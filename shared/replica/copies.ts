@@ -2,8 +2,7 @@
  * Copies of whole logs between stores: the rows of a log as they are on disk at one moment. The taking store keeps them under a number of
  * their own, where nobody reads them, until all are there and their digest is right. Then they become the log at once.
  */
-import { compareBytes } from '../base/batch.ts';
-import { bytesEqual } from '../base/batch.ts';
+import { bytesEqual, compareBytes } from '../base/batch.ts';
 import { partOf } from '../base/bytes.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';

@@ -100,7 +100,7 @@ export function revokeCertificates(names: readonly string[], options: CertOption
   const { file } = options;
   const dir = dirOf(options);
   if (names.length === 0 && file === undefined)
-    throw new UsageError('name whose certificates are to be revoked, such as acceptor/3, or give one with --file');
+    throw new UsageError('nothing to revoke: give a name such as acceptor/3, or a certificate with --file');
   const role = names.find((name) => isMemberName(name) && !name.includes('/'));
   if (role !== undefined)
     throw new UsageError(
@@ -116,7 +116,7 @@ export function revokeCertificates(names: readonly string[], options: CertOption
   for (const name of names.filter((each) => !existsSync(fileOf(dir, each, 'crt'))))
     io.err(
       showLine(
-        `synodctl: ${dir} has no certificate for ${name}: check the name. One for a whole role is not revoked by this`,
+        `synodctl: ${dir} has no certificate for ${name}: check the name. This does not revoke a certificate that a whole role shares`,
       ),
     );
   io.out(showLine(`Copy ${caFile} to all members, clients and operators. Each uses it within 5 seconds.`));

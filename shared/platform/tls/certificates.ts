@@ -265,9 +265,11 @@ export class Certificates {
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
     requireFitForTls(cert, x509, files.cert);
-    if (this.#options.use !== 'server' && hasUnusual(cert, Buffer.concat([ca, Buffer.from('\n'), clientsCa])))
+    // This reads every authority, so it is not repeated for files that have not changed.
+    const isChecked = old?.own?.cert.equals(cert) === true && old.ca.equals(ca) && old.clientsCa.equals(clientsCa);
+    if (!isChecked && this.#options.use !== 'server' && [ca, clientsCa].some((each) => hasUnusual(cert, each)))
       throw refusal(
-        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have ${USUAL}, and they may be up to ${CHAIN_MAX}: issue another chain`,
+        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have ${USUAL}, and the chain may have up to ${CHAIN_MAX} certificates: issue another chain`,
       );
     if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
     if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))

@@ -1,5 +1,5 @@
 /**
- * Credentials that make each connection with the certificates of now. The certificate providers of grpc-js do that too, but take no version
+ * Credentials that make each connection with the current certificates. The certificate providers of grpc-js do that too, but take no version
  * of TLS, and give nobody the socket before the handshake has ended.
  */
 import type { Socket } from 'node:net';

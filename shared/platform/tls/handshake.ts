@@ -5,7 +5,7 @@ import type { ConnectionOptions, DetailedPeerCertificate } from 'node:tls';
 import { NO_COMPRESSION } from '../../grpc-server/flight.ts';
 import { boundHandshakeWithServer } from '../../grpc-server/handshakes.ts';
 
-/** TLS 1.3 for HTTP/2 over a connection that stands. Rejects unless the server's certificate is valid. Destroy `socket` to give up. */
+/** TLS 1.3 for HTTP/2 over an open connection. Rejects unless the server's certificate is valid. Destroy `socket` to give up. */
 export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     // Node would hand these bytes to OpenSSL unseen.
@@ -21,7 +21,7 @@ export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<
       secureOptions: NO_COMPRESSION,
       rejectUnauthorized: true,
     });
-    // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. Only the first is signed for.
+    // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. It gets only the first, which was verified.
     secured.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(secured) as DetailedPeerCertificate;
     boundHandshakeWithServer(secured);
     secured.on('error', reject).once('secureConnect', () => {
