@@ -82,6 +82,13 @@ interface Handle {
 
 const scratch = Buffer.allocUnsafeSlow(HELLO_BYTES_MAX);
 
+const distrusted = new WeakSet<TLSSocket>();
+
+/** A trusted authority has signed the caller's certificate, but it is refused here. Call it at once, and the handshake counts like a stranger's. */
+export function distrust(socket: TLSSocket): void {
+  distrusted.add(socket);
+}
+
 /** What each server does with a new socket. */
 let onSockets: WeakMap<object, (socket: TLSSocket) => void> | undefined;
 
@@ -258,7 +265,7 @@ class Handshake {
     const before = processorMs();
     this.#pass(bytes);
     const excessMs = (this.#endedAt ?? processorMs()) - before - USUAL_MS;
-    if (excessMs <= 0 || this.#socket.authorized) return;
+    if (excessMs <= 0 || (this.#socket.authorized && !distrusted.has(this.#socket))) return;
     this.#bounds.waiting?.charge(this.#address, excessMs);
   }
 

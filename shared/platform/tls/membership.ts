@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
-import { CHEAP_HELLOS } from '../../grpc-server/handshakes.ts';
+import { CHEAP_HELLOS, distrust } from '../../grpc-server/handshakes.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
 import { RIGHTS } from '../../wire/rights.ts';
@@ -139,8 +139,9 @@ export class TlsMembership implements Membership {
 
   #known(socket: TLSSocket): Known {
     const known = knownAt(socket, this.#identities);
-    if ('unknown' in known || this.certificates.admits(socket)) return known;
-    return { unknown: `its certificate, of ${known.caller.name}, is revoked` };
+    if ('caller' in known && this.certificates.admits(socket)) return known;
+    distrust(socket);
+    return 'unknown' in known ? known : { unknown: `its certificate, of ${known.caller.name}, is revoked` };
   }
 
   /** At the port of members. Throws for everybody else. */

@@ -38,7 +38,8 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-async function serve() {
+/** `refused`: an address whose certificates are refused after the handshake. */
+async function serve(refused?: string) {
   const refusals: string[] = [];
   /** The addresses of those whose handshakes have ended. */
   const greeted: (string | undefined)[] = [];
@@ -46,7 +47,10 @@ async function serve() {
     routes: new Map([['/t/Echo', ECHO]]),
     tls: { ...tls, ...CHEAP_HELLOS },
     limits: { firstRequestMsMax: 3_600_000 },
-    identify: ({ remoteAddress }) => greeted.push(remoteAddress),
+    identify: ({ remoteAddress }) => {
+      greeted.push(remoteAddress);
+      if (remoteAddress === refused) throw new Error('it is revoked');
+    },
     onRefused: (peer, why) => refusals.push(`${peer} ${why}`),
   });
   const port = await server.listen('127.0.0.1', 0);
@@ -231,14 +235,17 @@ function makeCostly(): void {
 }
 
 // Only Linux has all of 127.0.0.0/8 by default.
-(process.platform === 'linux' ? test : test.skip)(
-  'after a costly handshake without a valid certificate, its address waits, and others do not',
-  async () => {
-    const { port, open, greeted } = await serve();
+(process.platform === 'linux' ? test : test.skip).each([
+  { which: 'is not valid', shown: fitting, refused: undefined },
+  { which: 'is valid but refused', shown: friend, refused: '127.0.0.2' },
+])(
+  'after a costly handshake with a certificate that $which, its address waits, and others do not',
+  async ({ shown, refused }) => {
+    const { port, open, greeted } = await serve(refused);
     const from = (localAddress: string): Socket => connectPlain({ port, host: '127.0.0.1', localAddress });
     makeCostly();
-    expect(await isHeard(open({ ...fitting, socket: from('127.0.0.2') }))).toBe(true);
-    await once(open({ ...fitting, socket: from('127.0.0.2') }).socket, 'secureConnect');
+    await isHeard(open({ ...shown, socket: from('127.0.0.2') }));
+    await once(open({ ...shown, socket: from('127.0.0.2') }).socket, 'secureConnect');
     for (let i = 0; i < 5; i++) expect(await isHeard(open(friend))).toBe(true);
     expect(greeted.filter((address) => address === '127.0.0.2')).toHaveLength(1);
   },
