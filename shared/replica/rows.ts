@@ -27,6 +27,8 @@ export interface SpaceLeft {
   readonly left: number;
   /** What will be added to that when the open snapshots are closed. */
   readonly pinned: number;
+  /** The most that one commit needs beside its own rows: the old and the new form of what it changes are on disk together. */
+  readonly rewritable: number;
   /** With less than this left, the disk is nearly full. */
   readonly margin: number;
 }

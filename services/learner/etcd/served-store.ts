@@ -26,6 +26,8 @@ export interface StoreSettings {
   readonly quotaBytes: number;
   /** The quota as a quorum has it, where people can change it: this learner may be behind. */
   readonly quotaNow?: () => Promise<number>;
+  /** Told before this learner raises the alarm NOSPACE. */
+  readonly onNoSpace?: (cause: 'quota' | 'disk') => void;
   /** The shortest time that a lease lives. Seconds. */
   readonly ttlMin: number;
   /** How often a watch hears that nothing has happened, if it wants that. Milliseconds. */
@@ -266,6 +268,7 @@ export class ServedStore {
     // The alarm counts at all learners, so it must not go by an earlier quota.
     if (!this.#needsAlarm(growth, await this.settings.quotaNow?.())) return;
     // One command is enough for all who wait.
+    if (this.#alarm === undefined) this.settings.onNoSpace?.(this.node.disk === 'nearly full' ? 'disk' : 'quota');
     this.#alarm ??= this.node.submit({ request: { $case: 'noSpace', value: this.identity.member } }).finally(() => {
       this.#alarm = undefined;
     });

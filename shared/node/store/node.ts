@@ -18,12 +18,11 @@ import type { Barrier } from '../learner/barrier.ts';
 import type { Results } from '../learner/results.ts';
 import type { StoppedLogs } from '../learner/stopped.ts';
 import type { Waiting } from '../learner/waiting.ts';
+import { diskStateOf } from './disk.ts';
+import type { DiskState } from './disk.ts';
 import { Proposals } from './proposals.ts';
 import { Timekeeper } from './timekeeper.ts';
 import { Watches } from './watches.ts';
-
-/** `short for now`: nearly full only until the learner's snapshots are closed. */
-export type DiskState = 'enough' | 'short for now' | 'nearly full';
 
 export interface StoreNodePorts {
   readonly learner: {
@@ -174,9 +173,7 @@ export class StoreNode {
   get disk(): DiskState {
     const at = this.#ports.clock.now();
     if (at - this.#disk.at >= TICK_MS) {
-      const { left, pinned, margin } = this.#ports.learner.store.space;
-      const short = left + pinned >= margin ? 'short for now' : 'nearly full';
-      this.#disk = { at, state: left >= margin ? 'enough' : short };
+      this.#disk = { at, state: diskStateOf(this.#ports.learner.store.space, this.head.bytes) };
     }
     return this.#disk.state;
   }

@@ -23,7 +23,8 @@ import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
-import { mostTouchedAt, touchedBy } from './touched.ts';
+import { bytesOf, neededFor, touchedBy, usageOf } from './touched.ts';
+import type { Usage } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, keys } from '../../replica/rows.ts';
@@ -337,7 +338,7 @@ export class LmdbRows implements Rows {
   #writeBeside(changes: readonly Change[]): Promise<void> {
     const written = this.#write(changes);
     const ended: Promise<unknown> = written.catch(() => undefined).then(() => this.#underWay.delete(ended));
-    this.#underWay.set(ended, neededFor(changes, Infinity));
+    this.#underWay.set(ended, neededFor(changes, this.#file()));
     return written;
   }
 
@@ -347,7 +348,9 @@ export class LmdbRows implements Rows {
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
     // A closer look takes time, so only a transaction that seems too large gets it.
-    const touched = this.#fits(changes) ? Infinity : await touchedBy(changes, (start) => this.#read({ start }));
+    const touched = this.#fits(changes)
+      ? Infinity
+      : await touchedBy(changes, this.#file().depth, (start) => this.#read({ start }));
     changes = this.#givenUp.without(all);
     if (!this.#fits(changes, touched)) {
       if (onFull === undefined) throw new WriteFailure(fullText(folder));
@@ -383,10 +386,10 @@ export class LmdbRows implements Rows {
    * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too. `touched`: from `touchedBy`.
    */
   #fits(changes: readonly Change[], touched = Infinity, reserve = RESERVE_BYTES): boolean {
-    const { used, spare, end } = this.#file();
+    const file = this.#file();
+    const { spare, end } = file;
     const tail = reserve === 0 ? tailOf(this.#options.folder, end) : 0;
-    // However many rows it changes, no page is written twice.
-    let needed = neededFor(changes, Math.min(used, touched));
+    let needed = neededFor(changes, file, touched);
     for (const bytes of this.#underWay.values()) needed += bytes;
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
     if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
@@ -401,9 +404,9 @@ export class LmdbRows implements Rows {
 
   get space(): SpaceLeft {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
-    const { spare } = this.#file();
+    const { spare, rewritable } = this.#file();
     const pinned = this.#snapshots.size === 0 ? 0 : this.#file([]).spare - spare;
-    return { left: free + spare, pinned, margin: Math.min(LEFT_BYTES, total / LEFT_PART) };
+    return { left: free + spare, pinned, rewritable, margin: Math.min(LEFT_BYTES, total / LEFT_PART) };
   }
 
   /** Whether less is left than `times` times the margin. */
@@ -412,23 +415,13 @@ export class LmdbRows implements Rows {
     return left < times * margin;
   }
 
-  /** Bytes of the pages that are in use, and half of those that can be used again while `snapshots` are open. `end`: of the last page. */
-  #file(snapshots: Iterable<Pinned> = this.#snapshots): {
-    readonly used: number;
-    readonly spare: number;
-    readonly end: number;
-  } {
-    const { root, free, pageSize, lastPageNumber } = this.#db.getStats() as unknown as Stats;
-    const used = pagesOf(root) + pagesOf(free);
-    let spare = (lastPageNumber - used) * (pageSize / 2);
-    const end = (lastPageNumber + 1) * pageSize;
+  /** `spare`: half the bytes of the pages that can be used again while `snapshots` are open. */
+  #file(snapshots: Iterable<Pinned> = this.#snapshots): Usage {
+    const usage = usageOf(this.#db.getStats());
+    let { spare } = usage;
     // Once the file has grown, no free page counts: LMDB found none that it could use.
-    for (const snapshot of snapshots) spare = Math.min(spare, end > snapshot.end ? 0 : snapshot.spare);
-    return {
-      used: used * pageSize,
-      spare: Math.max(0, spare),
-      end,
-    };
+    for (const snapshot of snapshots) spare = Math.min(spare, usage.end > snapshot.end ? 0 : snapshot.spare);
+    return { ...usage, spare: Math.max(0, spare) };
   }
 
   #checked(key: Uint8Array, bytes: Uint8Array): Uint8Array {
@@ -507,38 +500,6 @@ interface Pinned {
   /** Less what was written since. */
   spare: number;
   readonly end: number;
-}
-
-/** What LMDB says of itself. Its types leave it open. */
-interface Stats {
-  readonly root: Tree;
-  /** The list of pages that are free. */
-  readonly free: Tree;
-  readonly pageSize: number;
-  readonly lastPageNumber: number;
-}
-
-interface Tree {
-  readonly treeBranchPageCount: number;
-  readonly treeLeafPageCount: number;
-  readonly overflowPages: number;
-}
-
-function pagesOf({ treeBranchPageCount, treeLeafPageCount, overflowPages }: Tree): number {
-  return treeBranchPageCount + treeLeafPageCount + overflowPages;
-}
-
-/** The bytes that a transaction may take, if the pages that it writes anew are at most `touched`. */
-function neededFor(changes: readonly Change[], touched: number): number {
-  let pages = 0;
-  for (const { key } of changes) pages += mostTouchedAt(key);
-  return Math.min(pages, touched) + 2 * bytesOf(changes);
-}
-
-function bytesOf(changes: readonly Change[]): number {
-  let bytes = 0;
-  for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0);
-  return bytes;
 }
 
 export function hasSpace(folder: string, bytes: number): boolean {

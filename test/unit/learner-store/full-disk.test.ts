@@ -22,6 +22,7 @@ import type { LearnerConfig } from '../../../services/learner/config.ts';
 import { Data } from '../../../services/learner/data.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { diskStateOf } from '../../../shared/node/store/disk.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
@@ -182,7 +183,7 @@ function fill(left = 256 * 1024): void {
   test('counts the inner pages above long keys that lie far apart', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'long') });
     const every = (step: number, value: string): Change[] =>
-      Array.from({ length: 1_000 / step }, (_, i) => ({
+      Array.from({ length: 800 / step }, (_, i) => ({
         key: Buffer.from(String(10_000 + i * step).padStart(1_300, 'k')),
         value: Buffer.from(value),
       }));
@@ -190,12 +191,52 @@ function fill(left = 256 * 1024): void {
     const sizeOf = (): number => statSync(join(folder, 'long', 'data.mdb')).size;
     const before = sizeOf();
     const changes = every(50, 'new');
-    const estimate = await touchedBy(changes, (start) => rows.range(start, Uint8Array.of(255))[Symbol.iterator]());
+    const estimate = await touchedBy(changes, 0, (start) => rows.range(start, Uint8Array.of(255))[Symbol.iterator]());
     await rows.commit(changes);
     expect(sizeOf() - before).toBeLessThan(estimate);
     expect(sizeOf() - before).toBeGreaterThan(changes.length * 2 * 4_096);
     await rows.close();
     rmSync(join(folder, 'long'), { recursive: true });
+  });
+
+  test('counts the inner pages above new long keys, and above short keys among them', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'among') });
+    const every = (step: number, bytes: number): Change[] =>
+      Array.from({ length: 480 / step }, (_, i) => ({
+        key: Buffer.from(String(10_000 + i * step).padEnd(bytes, 'k')),
+        value: Buffer.from('x'),
+      }));
+    // Twice their bytes would fit. An error of LMDB would be the cause.
+    fill(3_200_000);
+    await expect(rows.commit(every(1, 1_900))).rejects.not.toHaveProperty('cause');
+    rmSync(ballast);
+    await rows.commit(every(1, 1_900));
+    // Two pages for each key, and the reserve, would fit.
+    fill(1_700_000);
+    await expect(rows.commit(every(8, 5))).rejects.not.toHaveProperty('cause');
+    await rows.commit(every(120, 5));
+    await rows.close();
+    for (const each of [ballast, join(folder, 'among')]) rmSync(each, { recursive: true });
+  });
+
+  test('a store takes no more while a deletion from all of its pages still fits', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'spread') });
+    const keyOf = (i: number): Buffer => Buffer.from(String(10_000 + i));
+    const value = Buffer.alloc(1_000);
+    const spread = (count: number): Change[] =>
+      Array.from({ length: count >> 1 }, (_, i) => ({ key: keyOf(2 * i), value: undefined }));
+    let count = 0;
+    const fillUntil = async (isFull: () => boolean): Promise<void> => {
+      while (!isFull()) await rows.commit(Array.from({ length: 50 }, () => ({ key: keyOf(count++), value })));
+    };
+    await fillUntil(() => diskStateOf(rows.space, count * value.length) !== 'enough');
+    expect(diskStateOf(rows.space, 0)).toBe('enough');
+    await rows.commit(spread(count));
+    // Control: the margin alone is too little.
+    await fillUntil(() => rows.isNearlyFull);
+    await expect(rows.commit(spread(count))).rejects.toThrow('the disk is full');
+    await rows.close();
+    rmSync(join(folder, 'spread'), { recursive: true });
   });
 
   test('counts a page that many changed rows share only once', async () => {
