@@ -117,7 +117,7 @@ export class Data {
     const { isNearlyFull } = this.store;
     if (isNearlyFull && !this.#wasNearlyFull && this.#file !== undefined)
       this.#log.warn(
-        {},
+        { neededBytes: this.store.space.margin + this.store.space.forDeletion },
         `the disk is nearly full: ${spaceText(dirname(this.#file))}. Give it more space, or drop values (synodctl log trim, keep or end)`,
       );
     this.#wasNearlyFull = isNearlyFull;

@@ -84,7 +84,7 @@ const scratch = Buffer.allocUnsafeSlow(HELLO_BYTES_MAX);
 
 const distrusted = new WeakSet<TLSSocket>();
 
-/** A trusted authority has signed the caller's certificate, but it is refused here. Call it at once, and the handshake counts like a stranger's. */
+/** A trusted authority has signed the caller's certificate, but it is refused here. Its handshake then counts like a stranger's, if this is called synchronously in `secureConnection`. */
 export function distrust(socket: TLSSocket): void {
   distrusted.add(socket);
 }

@@ -27,10 +27,15 @@ export interface SpaceLeft {
   readonly left: number;
   /** What will be added to that when the open snapshots are closed. */
   readonly pinned: number;
-  /** The most that one commit needs beside its own rows: the old and the new form of what it changes are on disk together. */
-  readonly rewritable: number;
-  /** With less than this left, the disk is nearly full. */
+  /** What one command may need that deletes rows from all over the file: the old and the new pages are on disk together. */
+  readonly forDeletion: number;
+  /** With less than this left beyond `forDeletion`, the disk is nearly full. */
   readonly margin: number;
+}
+
+/** Whether less than so many margins are left beyond the space for a deletion. With 1, the disk is nearly full. */
+export function isShort({ left, forDeletion, margin }: SpaceLeft, margins = 1): boolean {
+  return left < forDeletion + margins * margin;
 }
 
 /** Sorted rows. They are never written empty, so an empty value stands for a row that was damaged. */

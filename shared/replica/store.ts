@@ -286,7 +286,7 @@ export class LearnerStore {
   }
 
   get space(): SpaceLeft {
-    return this.#rows.space ?? { left: Infinity, pinned: 0, rewritable: 0, margin: 0 };
+    return this.#rows.space ?? { left: Infinity, pinned: 0, forDeletion: 0, margin: 0 };
   }
 
   /** Approximate memory of what is applied and not on disk yet, in bytes. */

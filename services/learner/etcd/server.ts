@@ -58,7 +58,7 @@ const END_MS = 1_000;
 const LIMITS_MS = 5_000;
 const NO_SPACE = {
   quota: 'a store has reached its quota, so the alarm NOSPACE is raised. Delete keys and compact, then switch it off',
-  disk: "this learner's disk has too little space left for a store of this size, so the alarm NOSPACE is raised. Make room, then switch it off",
+  disk: "this learner's disk is nearly full, so the alarm NOSPACE is raised. Make room, then switch it off",
 };
 
 export class StoreServer {
@@ -252,8 +252,7 @@ export class StoreServer {
       quotaBytes: this.#entry.quota ?? this.#config['store.quota'],
       quotaNow: () => this.#quotaNow(),
       onNoSpace: (cause) => {
-        const { left } = this.#ports.node.store.space;
-        this.#ports.host.log.warn({ store: this.#entry.name, diskLeftBytes: left }, NO_SPACE[cause]);
+        this.#ports.host.log.warn({ store: this.#entry.name }, NO_SPACE[cause]);
       },
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],

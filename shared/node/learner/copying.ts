@@ -183,7 +183,8 @@ export class Copying {
 
   async #fetch(log: string, learner: number): Promise<Outcome> {
     const { store } = this.#ports;
-    const fitsTwice = (): boolean => store.space.left >= (store.progress(log)?.bytes ?? 0) + 2 * store.space.margin;
+    const fitsTwice = (): boolean =>
+      store.space.left >= (store.progress(log)?.bytes ?? 0) + store.space.forDeletion + 2 * store.space.margin;
     let mended = this.#questionAbout(log).isWhole ? await this.#mend(log, learner) : 'nothing';
     // Each round reads a whole copy, so for large gaps it is quicker to keep one.
     while (mended === 'some' && !fitsTwice()) mended = await this.#mend(log, learner);
@@ -424,7 +425,7 @@ export class Copying {
     const { store, stopped } = this.#ports;
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const mayFill = !isBesideOwn && this.#mayFill(log, learner);
-    const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
+    const isShort = (): boolean => store.space.left < store.space.forDeletion + BESIDE_MARGINS * store.space.margin;
     const isFull = (): boolean => store.space.left < Math.min(store.space.margin, FULL_BYTES);
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;

@@ -13,16 +13,18 @@ import type { Head } from '../../store/head.ts';
 import { nextDue } from '../../store/leases.ts';
 import type { Steps } from '../../store/steps.ts';
 import type { Request, Result } from '../../wire/gen-store/synod/store/v1/store.ts';
+import { isShort } from '../../replica/rows.ts';
 import { everyMs } from '../every.ts';
 import type { Barrier } from '../learner/barrier.ts';
 import type { Results } from '../learner/results.ts';
 import type { StoppedLogs } from '../learner/stopped.ts';
 import type { Waiting } from '../learner/waiting.ts';
-import { diskStateOf } from './disk.ts';
-import type { DiskState } from './disk.ts';
 import { Proposals } from './proposals.ts';
 import { Timekeeper } from './timekeeper.ts';
 import { Watches } from './watches.ts';
+
+/** `short for now`: nearly full only until the learner's snapshots are closed. */
+export type DiskState = 'enough' | 'short for now' | 'nearly full';
 
 export interface StoreNodePorts {
   readonly learner: {
@@ -173,7 +175,9 @@ export class StoreNode {
   get disk(): DiskState {
     const at = this.#ports.clock.now();
     if (at - this.#disk.at >= TICK_MS) {
-      this.#disk = { at, state: diskStateOf(this.#ports.learner.store.space, this.head.bytes) };
+      const { space } = this.#ports.learner.store;
+      const short = isShort({ ...space, left: space.left + space.pinned }) ? 'nearly full' : 'short for now';
+      this.#disk = { at, state: isShort(space) ? short : 'enough' };
     }
     return this.#disk.state;
   }

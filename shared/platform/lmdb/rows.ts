@@ -23,11 +23,11 @@ import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
-import { bytesOf, neededFor, touchedBy, usageOf } from './touched.ts';
+import { bytesOf, marginsOf, neededFor, touchedBy, usageOf } from './touched.ts';
 import type { Usage } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
-import { discarding, keys } from '../../replica/rows.ts';
+import { discarding, isShort, keys } from '../../replica/rows.ts';
 import type { Change, Rows, RowSnapshot, SpaceLeft } from '../../replica/rows.ts';
 
 export interface LmdbRowsOptions {
@@ -43,9 +43,6 @@ export interface LmdbRowsOptions {
 const SMALL_BYTES = 64 * 1024;
 /** Left to others: the files of the table of readers, of acceptors on the same disk, of logs. */
 const RESERVE_BYTES = 1024 * 1024;
-/** A disk is nearly full with less than this, or less than this part of it: a queue of values that wait must fit, and what deletes them. */
-const LEFT_BYTES = 128 * 1024 * 1024;
-const LEFT_PART = 4;
 /** LMDB makes a folder and two files when it opens a new store, and ends the process if it cannot. */
 const STORE_FILES = 3;
 const AGAIN_MS = 500;
@@ -176,7 +173,7 @@ export class LmdbRows implements Rows {
       range: (from, below) => this.#read({ start: from, end: below, transaction }),
       pass: (from, below, most) => this.#pass({ start: from, end: below, transaction }, most),
       // Well before the disk is nearly full, because stores refuse writes from then on.
-      isTooCostly: () => this.#file().end > end && this.#isShort(2),
+      isTooCostly: () => this.#file().end > end && isShort(this.space, 2),
       close: () => {
         this.#snapshots.delete(mark);
         transaction.done();
@@ -399,20 +396,14 @@ export class LmdbRows implements Rows {
   }
 
   get isNearlyFull(): boolean {
-    return this.#isShort(1);
+    return isShort(this.space);
   }
 
   get space(): SpaceLeft {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
     const { spare, rewritable } = this.#file();
     const pinned = this.#snapshots.size === 0 ? 0 : this.#file([]).spare - spare;
-    return { left: free + spare, pinned, rewritable, margin: Math.min(LEFT_BYTES, total / LEFT_PART) };
-  }
-
-  /** Whether less is left than `times` times the margin. */
-  #isShort(times: number): boolean {
-    const { left, margin } = this.space;
-    return left < times * margin;
+    return { left: free + spare, pinned, ...marginsOf(total, rewritable) };
   }
 
   /** `spare`: half the bytes of the pages that can be used again while `snapshots` are open. */

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareBytes } from '../../base/batch.ts';
 import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
-import type { Change } from '../../replica/rows.ts';
+import type { Change, SpaceLeft } from '../../replica/rows.ts';
 
 const PAGE_BYTES = 4_096;
 const TWO_PAGES = 2 * PAGE_BYTES;
@@ -17,6 +17,12 @@ const ROW_BYTES = 16;
 const SPREAD = 4;
 /** Between two pauses. Each may read a large row. */
 const CHANGES_AT_ONCE = 100;
+
+/** The margin is this, or this part of the disk if that is less: a queue of values that wait must fit, and what deletes them. */
+const MARGIN_BYTES = 128 * 1024 * 1024;
+const MARGIN_PART = 4;
+/** The largest deletion of a store has 20,000 keys, and each may touch six pages of its own. */
+const DELETION_BYTES_MAX = 512 * 1024 * 1024;
 
 /** How the file is used. Bytes, but for `depth`. */
 export interface Usage {
@@ -63,6 +69,11 @@ export function usageOf(stats: object): Usage {
 
 function pagesOf({ treeBranchPageCount, treeLeafPageCount, overflowPages }: Tree): number {
   return treeBranchPageCount + treeLeafPageCount + overflowPages;
+}
+
+/** What must stay free on a disk of `total` bytes. `rewritable`: as in `Usage`. */
+export function marginsOf(total: number, rewritable: number): Pick<SpaceLeft, 'margin' | 'forDeletion'> {
+  return { margin: Math.min(MARGIN_BYTES, total / MARGIN_PART), forDeletion: Math.min(DELETION_BYTES_MAX, rewritable) };
 }
 
 /** The bytes that a transaction may take. `touched`: from `touchedBy`. */

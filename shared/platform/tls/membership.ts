@@ -159,6 +159,7 @@ export class TlsMembership implements Membership {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
     const known = this.#known(socket);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
+    distrust(socket);
     return {
       unknown: `members call at the port ${String(MEMBERS_PORT)} above this one, and its certificate is of ${known.caller.name}`,
     };

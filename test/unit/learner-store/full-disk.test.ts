@@ -22,7 +22,6 @@ import type { LearnerConfig } from '../../../services/learner/config.ts';
 import { Data } from '../../../services/learner/data.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { diskStateOf } from '../../../shared/node/store/disk.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
@@ -219,7 +218,7 @@ function fill(left = 256 * 1024): void {
     for (const each of [ballast, join(folder, 'among')]) rmSync(each, { recursive: true });
   });
 
-  test('a store takes no more while a deletion from all of its pages still fits', async () => {
+  test('is nearly full early enough for a deletion that changes every page', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'spread') });
     const keyOf = (i: number): Buffer => Buffer.from(String(10_000 + i));
     const value = Buffer.alloc(1_000);
@@ -229,11 +228,10 @@ function fill(left = 256 * 1024): void {
     const fillUntil = async (isFull: () => boolean): Promise<void> => {
       while (!isFull()) await rows.commit(Array.from({ length: 50 }, () => ({ key: keyOf(count++), value })));
     };
-    await fillUntil(() => diskStateOf(rows.space, count * value.length) !== 'enough');
-    expect(diskStateOf(rows.space, 0)).toBe('enough');
+    await fillUntil(() => rows.isNearlyFull);
     await rows.commit(spread(count));
     // Control: the margin alone is too little.
-    await fillUntil(() => rows.isNearlyFull);
+    await fillUntil(() => rows.space.left < rows.space.margin);
     await expect(rows.commit(spread(count))).rejects.toThrow('the disk is full');
     await rows.close();
     rmSync(join(folder, 'spread'), { recursive: true });

@@ -738,7 +738,7 @@ test.each([1, 10_050])('%d damaged entries are mended on a disk that has no spac
   const isHit = (key: Uint8Array): boolean => numberInKey(key) >= 50 && numberInKey(key) < 50 + count;
   disk.damage((key, value) => (key[0] === KINDS.batch && isHit(key) ? new Uint8Array(0) : value));
   const damaged = await learners.start(1, disk);
-  Object.defineProperty(damaged.store, 'space', { value: { left: 9e6, pinned: 0, margin: 128e6 } });
+  Object.defineProperty(damaged.store, 'space', { value: { left: 9e6, pinned: 0, forDeletion: 0, margin: 128e6 } });
   await learners.pass(3_000);
   expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
   await learners.choose([damaged], count + 120, 'plain');
@@ -1010,7 +1010,8 @@ test.each([
     damageSlot(disks[1], slot);
   }
   const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
-  for (const { store } of nodes) Object.defineProperty(store, 'space', { value: { left: 1, margin: 2 } });
+  for (const { store } of nodes)
+    Object.defineProperty(store, 'space', { value: { left: 1, forDeletion: 0, margin: 2 } });
   await learners.pass(10_000);
   expect([nodes[1].lacking(), nodes[1].lost([1])]).toEqual([['plain'], lost]);
 });
@@ -1146,7 +1147,7 @@ describe('a learner that is far behind', () => {
     const second = await learners.start(2);
     await learners.choose([second], 100);
     await learners.choose([first], 200);
-    const space = { left: 110, margin: 100 };
+    const space = { left: 110, forDeletion: 0, margin: 100 };
     Object.defineProperty(second.store, 'space', { value: space });
     await learners.copy(second, 200);
     expect([rowsOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([99, 1, []]);
@@ -1167,7 +1168,9 @@ describe('a learner that is far behind', () => {
         await copy.add([...rows]);
         copy.close();
       };
-      Object.defineProperty(second.store, 'space', { value: { left: isNearlyFull ? 1 : 9, margin: 2 } });
+      Object.defineProperty(second.store, 'space', {
+        value: { left: isNearlyFull ? 1 : 9, forDeletion: 0, margin: 2 },
+      });
       const isLeft: boolean[] = [];
       // No time passes between these parts, so the learner's regular sweep does not run.
       learners.beforePart = (part) => {
@@ -1183,7 +1186,7 @@ describe('a learner that is far behind', () => {
     const { learners } = await withOne();
     await learners.choose([await learners.start(3)], 100);
     const second = await learners.start(2);
-    Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
+    Object.defineProperty(second.store, 'space', { value: { left: 110, forDeletion: 0, margin: 100 } });
     await learners.copy(second, 100);
     expect(learners.warnings[0]).toMatchObject({
       error: expect.stringContaining('may use nearly all the space if it comes from another learner') as unknown,
@@ -1196,7 +1199,7 @@ describe('a learner that is far behind', () => {
     const { learners } = await withOne();
     await learners.choose([await learners.start(3)], 100);
     const second = await learners.start(2);
-    Object.defineProperty(second.store, 'space', { value: { left: 10, margin: 100 } });
+    Object.defineProperty(second.store, 'space', { value: { left: 10, forDeletion: 0, margin: 100 } });
     await learners.copy(second, 100);
     await learners.pass(10_000);
     expect([new Set(learners.copies), learners.copies.length > 1]).toEqual([new Set(['failed']), true]);
@@ -1216,7 +1219,7 @@ describe('a learner that is far behind', () => {
         throw new SynodError(mayHave ? 'UNAVAILABLE' : 'NOT_FOUND', 'no copy');
       };
       const second = await learners.start(2);
-      Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
+      Object.defineProperty(second.store, 'space', { value: { left: 110, forDeletion: 0, margin: 100 } });
       await learners.copy(second, 100);
       await learners.pass(20_000);
       expect(nextOf(second)).toBe(next);
