@@ -49,6 +49,7 @@ export const LONG = {
   'test/e2e/readme.test.ts': 60,
   'test/e2e/replace.test.ts': 60,
   'test/e2e/restore.test.ts': 60,
+  'test/e2e/start-missing.test.ts': 30,
   'test/e2e/synodctl-tls.test.ts': 45,
   'test/e2e/synodctl.test.ts': 51,
   'test/e2e/versions.test.ts': 90,
@@ -89,6 +90,9 @@ export const LONG = {
   'test/unit/learner-store/store.test.ts': 25,
   'test/unit/runtime/held-back.test.ts': 16,
   'test/unit/store/work.test.ts': 16,
+  'test/unit/store/store.test.ts': 12,
+  'test/unit/learner-store/free-pages.test.ts': 5,
+  'test/unit/cli/history.test.ts': 5,
   'test/deploy/startup.test.ts': 5,
   'test/e2e/heap.test.ts': 30,
   'test/etcd/behind.test.ts': 4,
@@ -123,7 +127,7 @@ export const LONG = {
 
 /** Files of `npm test` that take more than a few seconds. */
 export const USUAL = {
-  'test/e2e/start.test.ts': 48,
+  'test/e2e/start.test.ts': 24,
   'test/etcd/greedy.test.ts': 2,
   'test/etcd/watch-answers.test.ts': 3,
   'test/hostile/messages.test.ts': 2,
@@ -179,7 +183,6 @@ export const USUAL = {
   'test/unit/learner-store/careless.test.ts': 4,
   'test/unit/learner/cut-off.test.ts': 2,
   'test/unit/platform/bind-error.test.ts': 1,
-  'test/unit/learner-store/free-pages.test.ts': 5,
   'test/unit/learner-store/damaged-pages.test.ts': 2,
   'test/integration/module-errors.test.ts': 2,
   'test/unit/learner-store/machine.test.ts': 2,
@@ -206,7 +209,6 @@ export const USUAL = {
   'test/unit/runtime/full-journal.test.ts': 1,
   'test/unit/store/reads.test.ts': 3,
   'test/unit/store/spans.test.ts': 1,
-  'test/unit/store/store.test.ts': 12,
   'test/unit/tls/strangers.test.ts': 1,
 };
 

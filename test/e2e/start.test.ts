@@ -2,79 +2,18 @@
  * Goal: what a new user does works, and what can go wrong at a start is said in one clear sentence. Method: the very script behind
  * `npm start`, as a process, with signals; afterwards no process of it is left.
  */
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { claimPortBase, isFree } from '../../deploy/local/layout.ts';
-import type { PortClaim } from '../../deploy/local/layout.ts';
+import { describe, expect, jest, test } from '@jest/globals';
+import { isFree } from '../../deploy/local/layout.ts';
 import { send } from '../console/http.ts';
-import { ROOT, built, eventually, isAlive, runToEnd, scratch, synodctl } from './cluster.ts';
+import { eventually, isAlive, runToEnd, synodctl } from './cluster.ts';
 import type { Ended } from './cluster.ts';
+import { SCRIPT, flags, folder, portBase, ready, start } from './started.ts';
 
 jest.setTimeout(120_000);
-
-const SCRIPT = 'deploy/local/start.mjs';
-const { path: folder, remove } = scratch();
-const data = join(folder, 'data');
-const started: Started[] = [];
-let claim: PortClaim | undefined;
-let portBase = 0;
-
-beforeAll(async () => {
-  await built();
-  claim = await claimPortBase();
-  portBase = claim.base;
-});
-afterAll(async () => {
-  for (const { child, ended } of started) {
-    child.kill('SIGKILL');
-    await ended;
-  }
-  remove();
-  await claim?.release();
-});
-
-interface Started {
-  readonly child: ChildProcess;
-  readonly ended: Promise<Ended>;
-  readonly out: () => string;
-}
-
-const flags = (...more: string[]): string[] => [SCRIPT, '--data', data, '--port-base', String(portBase), ...more];
-
-function start(...more: string[]): Started {
-  const child = spawn(process.execPath, flags(...more), { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
-  let out = '';
-  let err = '';
-  child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text));
-  const ended = new Promise<Ended>((resolve) => {
-    child.on('close', (code) => {
-      resolve({ code, out, err });
-    });
-  });
-  const run = { child, ended, out: () => out };
-  started.push(run);
-  return run;
-}
-
-/** The pids in the table that a start prints, one for each role's process. */
-async function ready({ out, ended }: Started): Promise<number[]> {
-  let early: Ended | undefined;
-  void ended.then((how) => (early = how));
-  await eventually('Synod is ready', () => {
-    if (early !== undefined) throw new Error(`it ended with ${early.code}: ${early.out}${early.err}`);
-    return out().includes('Synod is ready');
-  });
-  const pids = [...out().matchAll(/^ {2}(?:acceptor|proposer|learner) \d .* (\d+)$/gm)].map(([, pid]) => Number(pid));
-  expect(pids).toHaveLength(7);
-  expect(pids.every(isAlive)).toBe(true);
-  return pids;
-}
 
 async function logged(): Promise<{ slot: number; value: string }[]> {
   const { out, err, code } = await synodctl(portBase, ['log', '--json']);
@@ -140,46 +79,6 @@ describe('npm start', () => {
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
     expect(pids.filter(isAlive)).toEqual([]);
-  });
-
-  test('says that values are missing if the folders of all learners are gone, and so does a read', async () => {
-    const first = start('--no-console');
-    await ready(first);
-    for (const args of [
-      ['propose', '--log', 'ended', 'x'],
-      ['log', 'end', 'ended'],
-    ])
-      expect(await synodctl(portBase, args)).toMatchObject({ code: 0 });
-    expect(await synodctl(portBase, ['kv', 'put', 'colour', 'blue'])).toMatchObject({ code: 0 });
-    await eventually('acceptors have dropped the log that was ended', async () => {
-      const { out } = await synodctl(portBase, ['status', '--json', '--log', 'ended']);
-      return out.includes('"logs":[]');
-    });
-    await eventually('acceptors have dropped the put', async () => {
-      const { out } = await synodctl(portBase, ['status', '--json', '--all', '--log', 'synod.machine.store.1']);
-      return /"end":([1-9]\d*),.*"floor":\1,/.test(out);
-    });
-    first.child.kill('SIGINT');
-    await first.ended;
-    for (const name of ['learner-1', 'learner-2']) rmSync(join(data, name), { recursive: true });
-    const run = start('--no-console');
-    await ready(run);
-    await eventually('the warning', () => run.out().includes('VALUES ARE MISSING'));
-    expect(run.out()).toMatch(/VALUES ARE MISSING: no learner .* was moved away, keep it/);
-    await eventually('a read says why it fails', async () =>
-      (await synodctl(portBase, ['kv', 'get', 'colour'])).err.includes('No learner has it'),
-    );
-    const local = await synodctl(portBase, ['log', '--local', '--log', 'synod.machine.store.1']);
-    expect(local.err).toContain('that no learner has');
-    const subscriber = await synodctl(portBase, ['subscribe', '--log', 'ended', '--from', '0']);
-    expect(subscriber.err).toContain('was ended');
-    run.child.kill('SIGINT');
-    expect((await run.ended).code).toBe(0);
-    const fewer = start('--no-console', '--learners', '1');
-    await eventually('the warning', () => fewer.out().includes('VALUES ARE MISSING'));
-    expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* \S+learner-2 is not in use.* --learners 2/);
-    fewer.child.kill('SIGINT');
-    await fewer.ended;
   });
 });
 
