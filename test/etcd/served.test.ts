@@ -604,6 +604,21 @@ test('a store on a disk that is nearly full takes no more, and still deletes', a
   });
 });
 
+test.each([
+  { left: 150, causes: [] },
+  { left: 149, causes: ['disk'] },
+])('a store leaves space for a deletion, and says why it raises the alarm ($left left)', async ({ left, causes }) => {
+  client.close();
+  await store.stop();
+  const told: string[] = [];
+  store = await LocalStore.start({ onNoSpace: (cause) => told.push(cause) });
+  client = new Peer(store.address);
+  const space = { left, pinned: 0, forDeletion: 50, margin: 100 };
+  for (const learner of store.log.learners) Object.defineProperty(learner.store, 'space', { value: space });
+  await put('a');
+  expect([told, store.node.head.full]).toEqual([causes, causes.length]);
+});
+
 test('an answer that needs too much memory is refused, and the learner goes on', async () => {
   client.close();
   await store.stop();

@@ -10,6 +10,7 @@ import type { Hash } from '../../replica/digest.ts';
 import { endedError } from '../../replica/damage.ts';
 import type { Mending } from '../../replica/mending.ts';
 import type { CopiedRow } from '../../replica/pieces.ts';
+import { isShort } from '../../replica/rows.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import { NO_SPACE } from './applier.ts';
@@ -183,8 +184,9 @@ export class Copying {
 
   async #fetch(log: string, learner: number): Promise<Outcome> {
     const { store } = this.#ports;
+    // The rows of a copy take space, and may add as much to `forDeletion`.
     const fitsTwice = (): boolean =>
-      store.space.left >= (store.progress(log)?.bytes ?? 0) + store.space.forDeletion + 2 * store.space.margin;
+      !isShort({ ...store.space, left: store.space.left - 2 * (store.progress(log)?.bytes ?? 0) }, 2);
     let mended = this.#questionAbout(log).isWhole ? await this.#mend(log, learner) : 'nothing';
     // Each round reads a whole copy, so for large gaps it is quicker to keep one.
     while (mended === 'some' && !fitsTwice()) mended = await this.#mend(log, learner);
@@ -425,18 +427,18 @@ export class Copying {
     const { store, stopped } = this.#ports;
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const mayFill = !isBesideOwn && this.#mayFill(log, learner);
-    const isShort = (): boolean => store.space.left < store.space.forDeletion + BESIDE_MARGINS * store.space.margin;
-    const isFull = (): boolean => store.space.left < Math.min(store.space.margin, FULL_BYTES);
+    const isTight = (): boolean => isShort(store.space, BESIDE_MARGINS);
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
         if (store.isEnded(log)) throw endedError(log);
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
-        while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
+        while (isTight() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
         taken += weightOf(rows);
-        if (taken > SMALL_PARTS && (mayFill ? isFull() : isShort())) fits = false;
+        if (taken > SMALL_PARTS && (mayFill ? store.space.left < Math.min(store.space.margin, FULL_BYTES) : isTight()))
+          fits = false;
         if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner, mayFill);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.

@@ -401,9 +401,10 @@ export class LmdbRows implements Rows {
 
   get space(): SpaceLeft {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
-    const { spare, rewritable } = this.#file();
+    const file = this.#file();
+    const { spare } = file;
     const pinned = this.#snapshots.size === 0 ? 0 : this.#file([]).spare - spare;
-    return { left: free + spare, pinned, ...marginsOf(total, rewritable) };
+    return { left: free + spare, pinned, ...marginsOf(total, file) };
   }
 
   /** `spare`: half the bytes of the pages that can be used again while `snapshots` are open. */

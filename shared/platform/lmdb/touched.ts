@@ -1,4 +1,7 @@
-/** How much of the file a transaction writes anew. LMDB copies each page that it changes, and neighbouring rows share their pages. */
+/**
+ * How much of the file a transaction writes anew, and how much of the disk must stay free for that. LMDB copies each page that it changes, and
+ * neighbouring rows share their pages.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareBytes } from '../../base/batch.ts';
 import { after } from '../../base/bytes.ts';
@@ -21,8 +24,8 @@ const CHANGES_AT_ONCE = 100;
 /** The margin is this, or this part of the disk if that is less: a queue of values that wait must fit, and what deletes them. */
 const MARGIN_BYTES = 128 * 1024 * 1024;
 const MARGIN_PART = 4;
-/** The largest deletion of a store has 20,000 keys, and each may touch six pages of its own. */
-const DELETION_BYTES_MAX = 512 * 1024 * 1024;
+/** The largest deletion of a store has 20,000 short keys, and three rows of each may lie far from all others. */
+const DELETION_ROWS = 60_000;
 
 /** How the file is used. Bytes, but for `depth`. */
 export interface Usage {
@@ -71,15 +74,16 @@ function pagesOf({ treeBranchPageCount, treeLeafPageCount, overflowPages }: Tree
   return treeBranchPageCount + treeLeafPageCount + overflowPages;
 }
 
-/** What must stay free on a disk of `total` bytes. `rewritable`: as in `Usage`. */
-export function marginsOf(total: number, rewritable: number): Pick<SpaceLeft, 'margin' | 'forDeletion'> {
-  return { margin: Math.min(MARGIN_BYTES, total / MARGIN_PART), forDeletion: Math.min(DELETION_BYTES_MAX, rewritable) };
+/** What must stay free on a disk of `total` bytes. */
+export function marginsOf(total: number, { rewritable, depth }: Usage): Pick<SpaceLeft, 'margin' | 'forDeletion'> {
+  const forDeletion = Math.min(DELETION_ROWS * mostTouchedAt(0, depth), rewritable);
+  return { margin: Math.min(MARGIN_BYTES, total / MARGIN_PART), forDeletion };
 }
 
 /** The bytes that a transaction may take. `touched`: from `touchedBy`. */
 export function neededFor(changes: readonly Change[], { rewritable, depth }: Usage, touched = Infinity): number {
   let pages = 0;
-  for (const { key } of changes) pages += mostTouchedAt(key, depth);
+  for (const { key } of changes) pages += mostTouchedAt(key.length, depth);
   // However many rows it changes, no page is written twice.
   const all = rewritable + addedBy(changes.filter(({ value }) => value !== undefined));
   return Math.min(pages, all, touched) + 2 * bytesOf(changes);
@@ -99,9 +103,9 @@ function addedBy(changes: readonly Change[]): number {
   return bytes;
 }
 
-/** What a change of this key is taken to touch at most, apart from its own bytes. A short key may lie among long ones. */
-function mostTouchedAt(key: Uint8Array, depth: number): number {
-  return Math.max(TWO_PAGES * (1 + Math.floor(key.length / KEY_STEP_BYTES)), PAGE_BYTES * (depth - SHARED_LEVELS));
+/** What a change of such a key is taken to touch at most, apart from its own bytes. A short key may lie among long ones. */
+function mostTouchedAt(keyBytes: number, depth: number): number {
+  return Math.max(TWO_PAGES * (1 + Math.floor(keyBytes / KEY_STEP_BYTES)), PAGE_BYTES * (depth - SHARED_LEVELS));
 }
 
 /**
@@ -128,7 +132,7 @@ function touchedAt(keys: readonly Uint8Array[], depth: number, rowsFrom: (key: U
   let next: IteratorResult<Row, unknown> = { done: true, value: undefined };
   try {
     for (const key of keys) {
-      const most = mostTouchedAt(key, depth);
+      const most = mostTouchedAt(key.length, depth);
       let bytes = rows === undefined ? most : 0;
       while (bytes < most && next.done !== true && compareBytes(next.value.key, key) <= 0) {
         bytes += SPREAD * (next.value.key.length + next.value.value.length + ROW_BYTES);

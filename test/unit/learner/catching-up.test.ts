@@ -572,7 +572,10 @@ test.each([
   for (let slot = 0; slot < 8; slot++)
     first.applier.post({ kind: 'chosen', log: 'plain', first: slot, batch, ballot: BALLOT });
   await learners.pass(200);
-  Object.defineProperties(second.store, { isNearlyFull: { value: true }, space: { value: { left, margin: 2e7 } } });
+  Object.defineProperties(second.store, {
+    isNearlyFull: { value: true },
+    space: { value: { left, forDeletion: 0, margin: 2e7 } },
+  });
   learners.beforePart = () => learners.pass(200);
   await learners.copy(second, floor, 'plain');
   expect(nextOf(second, 'plain')).toBe(taken);
@@ -1147,7 +1150,7 @@ describe('a learner that is far behind', () => {
     const second = await learners.start(2);
     await learners.choose([second], 100);
     await learners.choose([first], 200);
-    const space = { left: 110, forDeletion: 0, margin: 100 };
+    const space = { left: 160, forDeletion: 50, margin: 100 };
     Object.defineProperty(second.store, 'space', { value: space });
     await learners.copy(second, 200);
     expect([rowsOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([99, 1, []]);
