@@ -25,7 +25,7 @@ export function authorityIn(dir: string): { readonly authority: Pair; readonly c
   if (certificate === undefined || key === undefined)
     throw new SynodError(
       'NOT_FOUND',
-      `there is no ${certificate === undefined ? path : keyPath}: give the folder of the authority with --dir, or make one with synodctl cert init`,
+      `there is no ${certificate === undefined ? path : keyPath}: give the folder of the authority with --dir (data/tls for npm start), or make one with synodctl cert init`,
     );
   return { authority: { certificate, key }, cluster: clusterIn(dir) };
 }

@@ -116,7 +116,7 @@ export function revokeCertificates(names: readonly string[], options: CertOption
   for (const name of names.filter((each) => !existsSync(fileOf(dir, each, 'crt'))))
     io.err(
       showLine(
-        `synodctl: ${dir} has no certificate for ${name}: check the name. This does not revoke a certificate that a whole role shares`,
+        `synodctl: ${dir} has no certificate for ${name}: check the name, and delete its line from ca.crt if it is wrong. This does not revoke a certificate that a whole role shares`,
       ),
     );
   io.out(showLine(`Copy ${caFile} to all members, clients and operators. Each uses it within 5 seconds.`));

@@ -173,7 +173,7 @@ export class TlsMembership implements Membership {
     const method = call.getPath().replace(/^.*\//, '');
     const allowed = `${method} is for ${roles.map((role) => `${role}s`).join(', ')}`;
     if ('unknown' in known)
-      throw new SynodError('PERMISSION_DENIED', `${allowed}, and the caller is unknown: ${known.unknown}`);
+      throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowed}`);
     if (!roles.includes(known.caller.role))
       throw new SynodError('PERMISSION_DENIED', `${allowed}, and the caller is ${known.caller.name}`);
     return known.caller;
