@@ -209,6 +209,7 @@ export function isCrowded(all: Kept, { journalBytes }: AcceptorOptions): boolean
  * A log that is known to be held back gets little from the start. `more`: bytes of the values that ask for a vote.
  */
 function hasUsedItsPart(log: LogRecord, all: Kept, { holders, journalBytes }: AcceptorOptions, more = 0): boolean {
+  if (isFarAhead(log)) return true;
   if (isHeldBack(log, holders) && bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / all.heldBack)) return true;
   if (all.bytes > journalBytes * KEPT_EARNED) {
     // Nobody knows whether learners will hold the next values. The best guess is that they go on as they did.
@@ -237,6 +238,7 @@ export function mayGrow(
   all: Kept,
   options: AcceptorOptions,
 ): boolean {
+  if (isFarAhead(log)) return false;
   if (log.name === options.relief) return true;
   return hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, all, options, batch.bytes.length));
 }
@@ -321,10 +323,22 @@ function stepsTo({ promised, voted }: LogRecord, { round }: Ballot): number {
  * that was away what they hold, and ask it for the slots that wait for its vote.
  */
 export function skipsTooFar(log: LogRecord, first: number, end: number): boolean {
-  if (first <= log.highest + 1) return false;
+  return first > log.highest + 1 && end > reachedBy(log) + LIMITS.skipSlotsMax;
+}
+
+/**
+ * Whether further votes could do that without skipping (R10). There may be a gap below them all, here or at the other acceptors, which
+ * learners cannot pass.
+ */
+function isFarAhead(log: LogRecord): boolean {
+  return log.highest + 1 >= reachedBy(log) + LIMITS.backlogSlotsMax;
+}
+
+/** How far learners have come, as far as is known here. */
+function reachedBy(log: LogRecord): number {
   let reached = Math.max(log.floor, log.asked);
   for (const { held } of log.holders.values()) reached = Math.max(reached, held);
-  return end > reached + LIMITS.skipSlotsMax;
+  return reached;
 }
 
 /** Whether the log is open for fast voting at the promised ballot from this slot on. */

@@ -61,13 +61,31 @@ describe('an Accept that skips slots', () => {
     expect(votesAt(a, FAR)).toBe(true);
   });
 
-  test('is judged by the floor after a start, and one that skips nothing needs no word of a learner', () => {
+  test('is judged by the floor after a start, and one that skips nothing may be further from it', () => {
     const a = away();
-    a.hold(FAR, ['disk-1']);
-    votesAt(a, FAR);
-    expect([FAR + 2, FAR + 1].map((slot) => votesAt(a.restarted(), slot))).toEqual([false, true]);
-    a.hold(FAR);
-    expect(votesAt(a.restarted(), FAR + 2)).toBe(true);
+    const slot = 2 * MIB;
+    a.hold(slot, ['disk-1']);
+    votesAt(a, slot);
+    expect([slot + 2, slot + 1].map((next) => votesAt(a.restarted(), next))).toEqual([false, true]);
+    a.hold(slot);
+    expect(votesAt(a.restarted(), slot + 2)).toBe(true);
+  });
+
+  test.each([
+    { from: 100_000, overlap: 0 },
+    { from: 100_000, overlap: 1 },
+    { from: 0, overlap: 0 },
+  ])('and those after it end before a gap is too large to fill, until a learner follows (%j)', ({ from, overlap }) => {
+    const a = new AcceptorRig();
+    const batch = Batch.of(new Array<Uint8Array>(60_000).fill(Uint8Array.of(1)));
+    const send = (first: number) => a.answer({ ...accept(classic(1), first, 'x', first), batch });
+    let first = from;
+    while (first < 2 * LIMITS.gapSlotsMax && send(first).kind === 'accepted') first += batch.count - overlap;
+    expect(first).toBeGreaterThanOrEqual(LIMITS.backlogSlotsMax);
+    expect(first).toBeLessThan(LIMITS.gapSlotsMax);
+    expect(send(first)).toMatchObject({ reason: 'space' });
+    a.hold(MIB, ['disk-1']);
+    expect(send(first).kind).toBe('accepted');
   });
 });
 
