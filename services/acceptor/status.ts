@@ -131,7 +131,7 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     : `${slots}: held by ${String(held)} learner disks, whose digests agree below slot ${String(agreedTo)} only (${compared})`;
 }
 
-/** The logs that get no new slots because they have used their part. The log that ends other logs is never refused. */
+/** The logs that get no new slots because they have used their part. The log that ends other logs is not refused for its size. */
 export function refusedAmong(keepers: Iterable<Pick<AcceptorLogStatus, 'log' | 'hasUsedItsPart'>>): string[] {
   return [...keepers].flatMap(({ log, hasUsedItsPart }) =>
     hasUsedItsPart === true && log !== RETENTION_LOG ? log : [],

@@ -332,7 +332,7 @@ class LearnerProcess implements RunningLearner {
   #askOthers(): void {
     const { links } = this.#peers;
     this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
-    this.#node.comparison.askAbout(this.#stalled);
+    this.#node.comparison.askAbout(this.#stalled, this.#stuck.filling(this.#host.clock.now()));
     const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
     void this.#absent?.look(this.#withSoundSlots(wanted), this.#presentDisks());
   }
@@ -578,6 +578,7 @@ class LearnerProcess implements RunningLearner {
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {
+          this.#stuck.asked(log, this.#host.clock.now());
           this.#finishing.ask(log, from, to);
         },
         lateBecause: () => this.#deafness() ?? this.#data.lateBecause,

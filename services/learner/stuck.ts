@@ -2,6 +2,8 @@
 
 const STALLED_MS = 10_000;
 const STUCK_MS = 120_000;
+/** A gap is filled in parts, and the learner asks for each. */
+const FILLING_MS = 10_000;
 
 interface Progress {
   readonly log: string;
@@ -13,6 +15,18 @@ interface Progress {
 export class StuckLogs {
   /** Logs that lacked slots at the last look: how far they were applied, and since when. */
   #behind = new Map<string, { readonly applied: number; readonly since: number }>();
+  /** When proposers were last asked to finish slots of each log. */
+  readonly #askedAt = new Map<string, number>();
+
+  asked(log: string, now: number): void {
+    this.#askedAt.set(log, now);
+  }
+
+  /** The logs that may go on, but only as fast as proposers finish their slots. Call it now and then. */
+  filling(now: number): Set<string> {
+    for (const [log, at] of this.#askedAt) if (now - at >= FILLING_MS) this.#askedAt.delete(log);
+    return new Set(this.#askedAt.keys());
+  }
 
   /** Which of these logs lack slots, and have applied none for ten seconds (stalled) and for two minutes (stuck). Call it now and then. */
   look(logs: Iterable<Progress>, now: number): { readonly stalled: string[]; readonly stuck: string[] } {

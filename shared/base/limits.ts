@@ -24,7 +24,7 @@ export const LIMITS = {
   gapSlotsMax: 2 ** 22,
   /** An Accept that skips slots ends at most this far above what learners have. Well below `gapSlotsMax`, so that its gap is filled. */
   skipSlotsMax: 2 ** 20,
-  /** A log gets no new slots while its votes reach this far above what learners have. With one more Accept, it is still below `gapSlotsMax`. */
+  /** A log gets no new slots while its votes reach this far above what learners have. With one more Accept and the slots that a learner asks for, it is still below `gapSlotsMax`. */
   backlogSlotsMax: 4_000_000,
   /** A fast Accept is at most this many slots above the greatest vote and watermark: there is no leader that would fill the gap. */
   fastSlotsAheadMax: 1_024,

@@ -327,7 +327,7 @@ export function skipsTooFar(log: LogRecord, first: number, end: number): boolean
 }
 
 /**
- * Whether further votes could do that without skipping (R10). There may be a gap below them all, here or at the other acceptors, which
+ * Whether further votes could leave a gap that is too large to fill, even if they skip nothing (R10). There may be a gap below them all, here or at the other acceptors, which
  * learners cannot pass.
  */
 function isFarAhead(log: LogRecord): boolean {

@@ -369,6 +369,17 @@ test.each([
   expect([...node.machine.names()]).toEqual(['x']);
 });
 
+test.each([
+  { lead: 10_000, stalled: [], excused: ['gap'] },
+  { lead: 10_001, stalled: [], excused: [] },
+  { lead: 1, stalled: ['gap'], excused: [] },
+])('a log whose gap is being filled is excused while the others are about as far: %j', async (each) => {
+  const { comparison } = await new Learners().start(1);
+  comparison.askAbout(each.stalled, ['gap']);
+  comparison.hear(2, { digests: [], learned: [{ log: 'gap', watermark: each.lead, held: 0 }] });
+  expect(comparison.noFurtherElsewhere([2])).toEqual(each.excused);
+});
+
 test('a stalled log is excused only once all connected learners have answered that they have no more of it', async () => {
   const learners = new Learners();
   const [node, empty, full] = [await learners.start(1), await learners.start(2), await learners.start(3)];

@@ -84,8 +84,12 @@ describe('an Accept that skips slots', () => {
     expect(first).toBeGreaterThanOrEqual(LIMITS.backlogSlotsMax);
     expect(first).toBeLessThan(LIMITS.gapSlotsMax);
     expect(send(first)).toMatchObject({ reason: 'space' });
+    expect(votesAt(a, 0) || from === 0).toBe(true);
     a.hold(MIB, ['disk-1']);
-    expect(send(first).kind).toBe('accepted');
+    const again = a.restarted();
+    expect([send(first).kind, votesAt(again, first + overlap)]).toEqual(['accepted', false]);
+    again.hold(MIB, ['disk-1']);
+    expect(votesAt(again, first + overlap)).toBe(true);
   });
 });
 
