@@ -455,10 +455,13 @@ export class ProposeStream {
       return;
     }
     this.#trouble = message;
-    const numbers = range(firstSequence, firstSequence + count);
     realClock.after(this.#backoff.next(), () => {
       // A new session may have begun. What is above `sent` is sent in it anyway.
-      this.#again.push(...numbers.filter((each) => each <= this.#sent && this.#open.valueOf(each) !== undefined));
+      this.#open.eachRun(firstSequence, count, (from, length) => {
+        for (const sequence of range(from, Math.min(from + length, this.#sent + 1))) this.#again.push(sequence);
+      });
+      // A faulty proposer may refuse the same ones again and again.
+      if (this.#again.length > 2 * this.#open.length) this.#again = [...new Set(this.#again)];
       this.#schedule();
     });
   }

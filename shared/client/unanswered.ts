@@ -114,9 +114,10 @@ export class Unanswered {
 
   /** Visits the ranges of [first, first + count) without an answer. The others were answered on an earlier stream. */
   eachRun(first: number, count: number, visit: (from: number, length: number) => void): void {
-    let from = first;
+    // Both numbers may come from a server.
+    let from = Math.max(first, this.#floor + 1);
     const end = Math.min(first + count, this.#next);
-    for (let at = first; at <= end; at++) {
+    for (let at = from; at <= end; at++) {
       if (at < end && this.valueOf(at) !== undefined) continue;
       if (at > from) visit(from, at - from);
       from = at + 1;

@@ -523,6 +523,13 @@ describe('a stream of proposals', () => {
     expect([log.texts().length, answers]).toEqual([5, ['unknown']]);
   });
 
+  test('sends again only what it has proposed, however many proposals a refusal names', async () => {
+    Object.assign(log, { refusesStreams: true, refusalCode: 14, refusedOnce: 2 ** 32 - 1 });
+    const stream = client().proposeStream('a');
+    await stream.propose('x');
+    expect([log.refusesStreams, log.texts()]).toEqual([false, ['x']]);
+  });
+
   test('never says that what was refused is done: neither does writing go on, nor does it finish', async () => {
     log.refusesStreams = true;
     const stream = client().proposeStream('a');

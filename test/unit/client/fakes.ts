@@ -59,6 +59,8 @@ export class FakeLog {
   expireOnBreak = false;
   /** What comes on a stream is refused, whatever its session. */
   refusesStreams = false;
+  /** The first refusal on a stream names so many proposals, and ends `refusesStreams`. */
+  refusedOnce: number | undefined;
   /** By client: opening a session again gives the one that is open. */
   readonly #open = new Map<string, number>();
 
@@ -250,12 +252,13 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
           if (log.expired.has(session) || log.refusesStreams) {
             const refused = message.proposals.map(({ firstSequence, payloads, retry }) => ({
               firstSequence,
-              count: payloads.length,
+              count: log.refusedOnce ?? payloads.length,
               code: log.refusalCode,
               message: 'the session expired',
               leader: '',
               outcome: retry ? (2 as const) : (1 as const),
             }));
+            if (refused.length > 0 && log.refusedOnce !== undefined) log.refusesStreams = false;
             if (refused.length > 0) stream.write({ welcome: undefined, chosen: [], refused, progress: [] });
             return;
           }

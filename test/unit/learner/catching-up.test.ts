@@ -376,7 +376,7 @@ test.each([
 ])('a log whose gap is being filled is excused while the others are about as far: %j', async (each) => {
   const { comparison } = await new Learners().start(1);
   comparison.askAbout(each.stalled, ['gap']);
-  comparison.hear(2, { digests: [], learned: [{ log: 'gap', watermark: each.lead, held: 0 }] });
+  comparison.hear(2, { digests: [], learned: [{ log: 'gap', watermark: each.lead, held: 0, first: 0 }] });
   expect(comparison.noFurtherElsewhere([2])).toEqual(each.excused);
 });
 
