@@ -65,7 +65,7 @@ import { asClientError, withRetries } from './retry.ts';
 import type { Attempt, RetryOptions } from './retry.ts';
 import { Routes } from './routes.ts';
 import type { Towards } from './routes.ts';
-import { Session } from './session.ts';
+import { Session, windowOf } from './session.ts';
 import { StoreClient } from './store/client.ts';
 import { StoredConsumer } from './store/consumer.ts';
 import { electionOf, leaseOf, lockOf } from './store/holding.ts';
@@ -635,7 +635,7 @@ export class SynodClient {
       const answer = await this.#openings.inTurn(1, { ...patience, signal: undefined }, (timeoutMs) =>
         this.#try(log, { timeoutMs, wholeMs: patience.wholeMs }, once),
       );
-      return new Session(answer.session, client, answer.window, this.#options.waitingMax);
+      return new Session(answer.session, client, windowOf(answer), this.#options.waitingMax);
     }, patience);
   }
 

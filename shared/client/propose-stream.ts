@@ -8,6 +8,7 @@ import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { windowOf } from './session.ts';
 import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
@@ -380,7 +381,7 @@ export class ProposeStream {
 
   #onWelcome(connection: Connection, stream: Wire, welcome: ProposeStreamWelcome): void {
     this.#session = welcome.session;
-    this.#window = Math.min(welcome.window, LIMITS.sessionWindow);
+    this.#window = windowOf(welcome);
     this.#backoff.reset();
     this.#misses.reset();
     this.#trouble = '';

@@ -5,6 +5,7 @@
 import { assert } from '../base/assert.ts';
 import { SynodError } from '../base/errors.ts';
 import { Fifo } from '../base/fifo.ts';
+import { LIMITS } from '../base/limits.ts';
 
 export class Session {
   /** The slot at which the session was opened. */
@@ -85,4 +86,9 @@ interface Waiter {
   readonly resolve: (sequence: number) => void;
   /** Served, or no longer interested. */
   gone: boolean;
+}
+
+/** The window that a proposer names, within what can work. With 0, nothing would ever be sent. */
+export function windowOf({ window }: { readonly window: number }): number {
+  return Math.max(1, Math.min(window, LIMITS.sessionWindow));
 }

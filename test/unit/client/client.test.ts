@@ -530,6 +530,15 @@ describe('a stream of proposals', () => {
     expect([log.refusesStreams, log.texts()]).toEqual([false, ['x']]);
   });
 
+  test('goes on one at a time if a proposer names a window of 0', async () => {
+    log.window = 0;
+    const synod = client();
+    const stream = synod.proposeStream('a');
+    for (const value of ['x', 'y']) await stream.propose(value);
+    await synod.propose('a', 'z');
+    expect(log.texts()).toEqual(['x', 'y', 'z']);
+  });
+
   test('never says that what was refused is done: neither does writing go on, nor does it finish', async () => {
     log.refusesStreams = true;
     const stream = client().proposeStream('a');
