@@ -1,7 +1,6 @@
 /** A proposer's record of a proposal, as plain data. */
 import type { Outcome } from '../base/errors.ts';
-import { formatBallot } from '../paxos/ballot.ts';
-import { readBallot } from '../wire/codec/fields.ts';
+import { ballotText } from './log-rows.ts';
 import { PROPOSAL_ENDS } from '../wire/codec/history.ts';
 import type { ProposalEnd } from '../wire/codec/history.ts';
 import { OUTCOMES } from '../wire/codec/peers.ts';
@@ -42,7 +41,7 @@ export function sendingOf(proposer: number, record: ProposalRecord): Sending {
     end: PROPOSAL_ENDS[record.end] ?? 'refused',
     slot: slot ?? null,
     otherSlot: otherSlot ?? null,
-    ballot: ballot === undefined ? null : formatBallot(readBallot(ballot, 'ballot')),
+    ballot: ballotText(ballot),
     leader: leader ?? null,
     ms: Math.round(tookUs / 100) / 10,
     ...refusalOf(record),

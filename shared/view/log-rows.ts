@@ -132,8 +132,13 @@ function stateText(state: number | undefined): LogRow['state'] {
   }
 }
 
+/** Never throws: these views are where one looks for a faulty member. */
 export function ballotText(ballot: Ballot | undefined): string | null {
-  return ballot === undefined ? null : formatBallot(readBallot(ballot, 'ballot'));
+  try {
+    return ballot === undefined ? null : formatBallot(readBallot(ballot, 'ballot'));
+  } catch {
+    return 'malformed';
+  }
 }
 
 function greatest(numbers: readonly number[]): number {

@@ -28,6 +28,7 @@ import type { ServedService } from '../../shared/platform/grpc/methods.ts';
 import { range } from '../../shared/store/range.ts';
 import { atOnce } from '../../shared/store/steps.ts';
 import type { Steps } from '../../shared/store/steps.ts';
+import { ballotText } from '../../shared/view/log-rows.ts';
 import { PutRequest, RangeRequest, WatchRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Proposals, ProposeStreamHello } from '../../shared/wire/gen/synod/v1/proposer.ts';
@@ -320,4 +321,12 @@ describe('in a store', () => {
     await until(() => store.node.watches.length === 1);
     expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
   });
+});
+
+test('a malformed ballot of a member is shown as such, and fails no view', () => {
+  const ballot = { round: 99, proposer: 1, incarnation: Buffer.alloc(8, 0xab) };
+  expect([ballotText({ ...ballot, kind: 2 }), ballotText({ ...ballot, kind: 0 })]).toEqual([
+    '99.p1.abababab',
+    'malformed',
+  ]);
 });

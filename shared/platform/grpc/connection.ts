@@ -231,12 +231,18 @@ export class Connection {
   /** What the `error` event of a stream says, as our error. */
   errorOf(error: ServiceError): SynodError {
     // Where grpc-js cannot decompress an answer, its status has neither a code nor a text, whatever its types say.
-    const { code = status.INTERNAL, details = '' } = error as Partial<ServiceError>;
+    // And a stream also reports errors of Node, which have no trailers.
+    const {
+      code: given,
+      metadata,
+      details = metadata === undefined ? error.message : '',
+    } = error as Partial<ServiceError>;
+    const code = typeof given === 'number' ? given : status.INTERNAL;
     return this.#fromStatus({
       code: details === NO_ANSWER ? status.INTERNAL : code,
       details: details || `${this.address} gave an answer that cannot be read, or an error without a text`,
       get: (trailer) => {
-        const [value] = error.metadata.get(trailer);
+        const [value] = metadata?.get(trailer) ?? [];
         return typeof value === 'string' ? value : undefined;
       },
     });

@@ -234,3 +234,10 @@ test('a connection that is closed in the turn of its first call does not dial', 
   await Promise.all([call, askStatus(control).catch(() => undefined)]);
   expect(sockets).toHaveLength(1);
 });
+
+test('an error of Node on a stream, which has no trailers, is an error of that stream', () => {
+  const connection = connect('127.0.0.1:9');
+  const error = Object.assign(new Error('write after end'), { code: 'ERR_STREAM_WRITE_AFTER_END' });
+  expect(connection.errorOf(error as never)).toMatchObject({ code: 'INTERNAL', message: 'write after end' });
+  connection.close();
+});
