@@ -2,6 +2,7 @@
 import type { Http2Server, Settings } from 'node:http2';
 import { Server, ServerCredentials, ServerInterceptingCall, status } from '@grpc/grpc-js';
 import type { ServerInterceptor } from '@grpc/grpc-js';
+import { outliveStreams } from './guarded-session.ts';
 import { serverOptions } from './options.ts';
 import type { Transport, TransportOptions } from './transport.ts';
 
@@ -56,6 +57,7 @@ function openConnections(server: Server, bytes: number): void {
   for (const listening of (server as unknown as Inner).http2Servers.keys())
     listening.on('session', (session) => {
       session.setLocalWindowSize(bytes);
+      outliveStreams(session);
     });
 }
 

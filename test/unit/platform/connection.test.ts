@@ -5,6 +5,9 @@ import http2, { createServer as createHttp2Server } from 'node:http2';
 import type { OutgoingHttpHeaders, Settings } from 'node:http2';
 import { connect as dial, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { gzipSync } from 'node:zlib';
 import { createServer as createTlsServer } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
@@ -207,6 +210,27 @@ test('a stream that the peer pushes is refused, although the peer has not acknow
   // If the push is taken, the call ends when a ping has had no answer.
   await expect(askStatus(await connectTo(pusher))).rejects.toMatchObject({ outcome: 'unknown' });
   expect(isRefused).toBe(true);
+});
+
+// Otherwise Node can abort the process, but only if a collection comes at a moment that no test can choose.
+test('the native part of a session is not collected as soon as the session ends', async () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const { connect: real } = http2;
+  let session: http2.ClientHttp2Session | undefined;
+  http2.connect = ((...args: Parameters<typeof real>) => (session = real(...args))) as typeof real;
+  cleanUps.push(() => (http2.connect = real));
+  await askStatus(await connectTo(answering(EMPTY, {}, { 'grpc-status': 0 })));
+  const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'kHandle')!;
+  const handle = new WeakRef(Reflect.get(session!, key) as object);
+  const timers = jest.spyOn(globalThis, 'setTimeout');
+  cleanUps.push(() => timers.mockRestore());
+  session!.destroy();
+  await once(session!, 'close');
+  // The spy keeps the callbacks of all timers, however slow the machine is.
+  await nextTurn();
+  collect();
+  expect(handle.deref()).toBeDefined();
 });
 
 test('only our own sessions forbid pushes, also beside a second copy of Synod', async () => {
