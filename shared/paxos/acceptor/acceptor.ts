@@ -36,6 +36,7 @@ import {
   pageOf,
   raise,
   RECORD_BYTES,
+  isRelief,
   reliefBytes,
   restoreHead,
   setFloor,
@@ -765,7 +766,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** The same for a proposer's request. `slot`: that of a vote. */
   #takesFor(log: LogRecord, bytes: number, slot?: number): boolean {
-    if (log.name === this.#options.relief) return this.#takes(bytes);
+    if (isRelief(log, this.#options)) return this.#takes(bytes);
     return (
       this.#takes(bytes + reliefBytes(this.#options)) &&
       (slot === undefined || !isOverdrawn(log, slot, this.#kept, this.#options))

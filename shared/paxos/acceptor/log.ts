@@ -28,6 +28,8 @@ const PARTS_BYTES = 16 * 1024 * 1024;
 const OVERDRAWN_BYTES = 2 * PART_BYTES;
 /** What is left free for the log that ends other logs. */
 export const RELIEF_BYTES = 256 * 1024;
+/** The fraction of the journal that this log may keep whatever the others do. */
+const RELIEF_PART = 1 / 16;
 /** What a record with a sector of its own takes beside its values. */
 export const ALONE_BYTES = 512;
 /** The fraction of the journal that all logs may keep together. With much more, moving votes frees too little in time (`isWorthMoving`). */
@@ -230,6 +232,14 @@ function isBegun(log: LogRecord, slot: number): boolean {
   return slot <= log.highest || slot < log.asked;
 }
 
+/**
+ * Whether this is the log that ends other logs, which no part limits. Its commands are small, so it loses that right once it keeps much:
+ * otherwise a faulty proposer could fill the journal with it.
+ */
+export function isRelief(log: LogRecord, { relief, journalBytes }: AcceptorOptions): boolean {
+  return log.name === relief && bytesKept(log) <= journalBytes * RELIEF_PART;
+}
+
 /** Whether the log gets a vote above its last one. `hasRoom`: the journal is not down to its reserve. */
 export function mayGrow(
   log: LogRecord,
@@ -239,7 +249,7 @@ export function mayGrow(
   options: AcceptorOptions,
 ): boolean {
   if (isFarAhead(log)) return false;
-  if (log.name === options.relief) return true;
+  if (isRelief(log, options)) return true;
   return hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, all, options, batch.bytes.length));
 }
 

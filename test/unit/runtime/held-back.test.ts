@@ -220,6 +220,11 @@ describe('a log that no learner holds', () => {
     expect(fill(new AcceptorRig(), LOG)).toBe(120);
   });
 
+  test('gets no more than that as the log that ends logs, so that a faulty proposer cannot fill the journal with it', () => {
+    const a = new AcceptorRig({ journalBytes: 10 * MIB, relief: 'retention' });
+    expect([fill(a, 'retention'), fill(a, LOG)]).toEqual([46, 10]);
+  });
+
   test('takes only small values once very many do so, unless learners have held large ones of it', () => {
     const a = new AcceptorRig({ journalBytes: 10 * MIB });
     const known = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5'];
@@ -263,8 +268,9 @@ describe('a log that no learner holds', () => {
     expect([vote(a, LOG, 47, 'z', 2), vote(a, LOG, 48, 'z', 2)]).toEqual(['accepted', 'space']);
   });
 
-  test('can be ended, which gives its part to the others: the log that ends logs has no limit', () => {
-    expect(fill(refusing(), 'retention')).toBe(120);
+  test('can be ended, which gives its part to the others: the log that ends logs always has 1/16', () => {
+    const crowded = refusing();
+    expect(['b', 'c', 'd', 'retention'].map((log) => fill(crowded, log))).toEqual([10, 2, 1, 7]);
     const a = refusing();
     for (const disk of ['d1', 'd2']) a.step({ kind: 'learner', from: 'l', disk, message: { kind: 'ended', log: LOG } });
     tick(a);
