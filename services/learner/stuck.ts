@@ -2,8 +2,8 @@
 
 const STALLED_MS = 10_000;
 const STUCK_MS = 120_000;
-/** A gap is filled in parts, and the learner asks for each. */
-const FILLING_MS = 10_000;
+/** A gap is filled in parts, and the learner asks for each: every 20 s, if its requests wait behind those for other gaps. */
+const FILLING_MS = 60_000;
 
 interface Progress {
   readonly log: string;
