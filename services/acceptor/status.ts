@@ -4,7 +4,6 @@ import type { Configurations } from '../../shared/node/configurations/configurat
 import type { Host } from '../../shared/platform/host.ts';
 import { SortedNames } from '../../shared/platform/shared-work.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
-import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
 import { LOG_STATES } from '../../shared/wire/codec/acceptor.ts';
 import { bytesOf, ID_BYTES, writeBallot, writeOrNone } from '../../shared/wire/codec/fields.ts';
@@ -131,11 +130,9 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     : `${slots}: held by ${String(held)} learner disks, whose digests agree below slot ${String(agreedTo)} only (${compared})`;
 }
 
-/** The logs that get no new slots because they have used their part. The log that ends other logs is not refused for its size. */
+/** The logs that get no new slots because they have used their part. */
 export function refusedAmong(keepers: Iterable<Pick<AcceptorLogStatus, 'log' | 'hasUsedItsPart'>>): string[] {
-  return [...keepers].flatMap(({ log, hasUsedItsPart }) =>
-    hasUsedItsPart === true && log !== RETENTION_LOG ? log : [],
-  );
+  return [...keepers].flatMap(({ log, hasUsedItsPart }) => (hasUsedItsPart === true ? log : []));
 }
 
 /** What the status of a journal says of the logs in it. */

@@ -15,11 +15,11 @@ const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
 /**
- * Slots that are asked for between two looks in large requests, over all logs. A faulty proposer can make long gaps in thousands of logs,
+ * Limit for the slots in large requests, per second, over all logs. A faulty proposer can make long gaps in thousands of logs,
  * and their no-ops would crowd out everything else. What a leader leaves unfinished is no more than this.
  */
 const LARGE_SLOTS_MAX = 10_000;
-/** Smaller requests do not count, so that a log with a few unfinished slots does not wait behind such gaps. */
+/** Smaller requests do not count, and never wait. A request reaches up to the log's last vote, so that of a busy log may be large, too. */
 const LARGE_SLOTS = FINISH_SLOTS / 10;
 /** So many looks in a row without a proposer mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
 const MISSES_MAX = 10;
@@ -48,6 +48,8 @@ export class Finishing {
   #at = 0;
   #looks = 0;
   #largeSlots = 0;
+  /** Large requests that wait for their turn, by log. */
+  readonly #waiting = new Map<string, readonly [from: number, to: number]>();
   #misses = 0;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
@@ -93,6 +95,11 @@ export class Finishing {
   look(): void {
     const { log } = this.#ports;
     this.#largeSlots = 0;
+    for (const [name, range] of this.#waiting) {
+      if (this.#largeSlots >= LARGE_SLOTS_MAX) break;
+      this.#waiting.delete(name);
+      this.ask(name, ...range);
+    }
     if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
     if (this.#isConnected) {
@@ -174,7 +181,10 @@ export class Finishing {
   ask(log: string, from: number, to: number): void {
     if (this.#running.has(log) || this.#running.size >= RUNNING_MAX) return;
     if (to - from >= LARGE_SLOTS) {
-      if (this.#largeSlots >= LARGE_SLOTS_MAX) return;
+      if (this.#largeSlots >= LARGE_SLOTS_MAX) {
+        this.#waiting.set(log, [from, to]);
+        return;
+      }
       this.#largeSlots += to - from;
     }
     this.#running.add(log);

@@ -578,7 +578,7 @@ class LearnerProcess implements RunningLearner {
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {
-          this.#stuck.asked(log, this.#host.clock.now());
+          this.#stuck.asked(log, to, this.#host.clock.now());
           this.#finishing.ask(log, from, to);
         },
         lateBecause: () => this.#deafness() ?? this.#data.lateBecause,

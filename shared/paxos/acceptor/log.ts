@@ -233,8 +233,8 @@ function isBegun(log: LogRecord, slot: number): boolean {
 }
 
 /**
- * Whether this is the log that ends other logs, which no part limits. Its commands are small, so it loses that right once it keeps much:
- * otherwise a faulty proposer could fill the journal with it.
+ * Whether this is the log that ends other logs, and keeps little enough to be exempt from the parts. Without that bound,
+ * a faulty proposer could fill the journal with it.
  */
 export function isRelief(log: LogRecord, { relief, journalBytes }: AcceptorOptions): boolean {
   return log.name === relief && bytesKept(log) <= journalBytes * RELIEF_PART;
@@ -337,8 +337,8 @@ export function skipsTooFar(log: LogRecord, first: number, end: number): boolean
 }
 
 /**
- * Whether further votes could leave a gap that is too large to fill, even if they skip nothing (R10). There may be a gap below them all, here or at the other acceptors, which
- * learners cannot pass.
+ * Whether further votes could leave a gap that is too large to fill, even if they skip nothing (R10). Learners may be waiting
+ * at a gap, which this acceptor need not have itself.
  */
 function isFarAhead(log: LogRecord): boolean {
   return log.highest + 1 >= reachedBy(log) + LIMITS.backlogSlotsMax;
@@ -412,6 +412,8 @@ export function* statusOf(
     inMemory: log.votes.size,
     holders: [...log.holders.values()].map(({ disk, held, agreed }) => ({ disk, held, agreed })),
     ...(isHeldBack(log, options.holders) ? { isHeldBack: true } : {}),
-    ...(hasUsedItsPart(log, all, options) ? { hasUsedItsPart: true } : {}),
+    ...(isFarAhead(log) || (!isRelief(log, options) && hasUsedItsPart(log, all, options))
+      ? { hasUsedItsPart: true }
+      : {}),
   };
 }

@@ -63,7 +63,7 @@ function learner() {
   return { finishing, lines, clock, look, find: (address: string, id = 2) => watcher!.onMember(id, address) };
 }
 
-test('long gaps of all logs together are filled at a bounded pace, and short ones do not wait for them', () => {
+test('long gaps of all logs together are filled in turn and at a bounded pace, and short ones do not wait for them', () => {
   const { finishing, look } = learner();
   const unary = jest.spyOn(Connection.prototype, 'unary').mockReturnValue(new Promise(() => undefined));
   toClose.push(() => unary.mockRestore());
@@ -73,8 +73,10 @@ test('long gaps of all logs together are filled at a bounded pace, and short one
     return unary.mock.calls.length;
   };
   expect([sent('long', 1_000), sent('short', 99), sent('more', 1_000)]).toEqual([10, 15, 0]);
+  unary.mockClear();
   look(1);
-  expect(sent('more', 1_000)).toBe(10);
+  const served = unary.mock.calls.map(([, request]) => (request as { finish: { log: string } }).finish.log);
+  expect(served.join(' ')).toBe('long10 long11 long12 long13 long14 more0 more1 more2 more3 more4');
 });
 
 /** Takes connections. Its `Status` fails with `code`, unless that is OK. */
