@@ -163,14 +163,16 @@ describe('callers that are known, but not there', () => {
 
   test('a member is nobody at the port for clients, and hears of the other port', async () => {
     const shown = { ca, pair: await roles.pair('learner/2') };
-    expect(await answersOf(shown)).toEqual(refused(/members call at the port 300 above .* of learner 2$/));
+    expect(await answersOf(shown)).toEqual(
+      refused(/members call at the port 300 above .* of learner 2; Status is for /),
+    );
     expect(await codesOf('/metrics', shown.pair)).toEqual(all(403));
   });
 });
 
 describe('without a certificate', () => {
   test('no role answers, and each says why', async () => {
-    expect(await answersOf({ ca })).toEqual(refused(/it showed no certificate$/));
+    expect(await answersOf({ ca })).toEqual(refused(/it showed no certificate; Status is for /));
   });
 
   test('there is no connection at the port for members, and the log says why', async () => {
