@@ -154,7 +154,8 @@ function rosterIn(said: Said): Configuration | undefined {
   return firstConfiguration(originOf(disks), 'majority', new Map(), disks);
 }
 
-function unlessMalformed<T>(read: () => T): T | undefined {
+/** What `read` returns; undefined if it refuses what a member has sent. */
+export function unlessMalformed<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

@@ -1,6 +1,7 @@
 /** One log as all roles together see it. */
 import { formatBallot } from '../paxos/ballot.ts';
 import { readBallot } from '../wire/codec/fields.ts';
+import { unlessMalformed } from './later.ts';
 import type { Ballot } from '../wire/gen/synod/v1/common.ts';
 import { LogState } from '../wire/gen/synod/v1/common.ts';
 import { Leading } from '../wire/gen/synod/v1/proposer.ts';
@@ -132,13 +133,10 @@ function stateText(state: number | undefined): LogRow['state'] {
   }
 }
 
-/** Never throws: these views are where one looks for a faulty member. */
+/** A malformed ballot is shown as such, because operators use these views to find a faulty member. */
 export function ballotText(ballot: Ballot | undefined): string | null {
-  try {
-    return ballot === undefined ? null : formatBallot(readBallot(ballot, 'ballot'));
-  } catch {
-    return 'malformed';
-  }
+  if (ballot === undefined) return null;
+  return unlessMalformed(() => formatBallot(readBallot(ballot, 'ballot'))) ?? 'malformed';
 }
 
 function greatest(numbers: readonly number[]): number {

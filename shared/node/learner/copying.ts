@@ -427,18 +427,17 @@ export class Copying {
     const { store, stopped } = this.#ports;
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const mayFill = !isBesideOwn && this.#mayFill(log, learner);
-    const isTight = (): boolean => isShort(store.space, BESIDE_MARGINS);
+    const isFull = (): boolean => store.space.left < Math.min(store.space.margin, FULL_BYTES);
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
         if (store.isEnded(log)) throw endedError(log);
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
-        while (isTight() && store.sweep(SWEPT_ROWS)) await store.save();
+        while (isShort(store.space, BESIDE_MARGINS) && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
         taken += weightOf(rows);
-        if (taken > SMALL_PARTS && (mayFill ? store.space.left < Math.min(store.space.margin, FULL_BYTES) : isTight()))
-          fits = false;
+        if (taken > SMALL_PARTS && (mayFill ? isFull() : isShort(store.space, BESIDE_MARGINS))) fits = false;
         if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner, mayFill);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.

@@ -75,22 +75,25 @@ describe('an Accept that skips slots', () => {
     { from: 100_000, overlap: 0 },
     { from: 100_000, overlap: 1 },
     { from: 0, overlap: 0 },
-  ])('and those after it end before a gap is too large to fill, until a learner follows (%j)', ({ from, overlap }) => {
-    const a = new AcceptorRig();
-    const batch = Batch.of(new Array<Uint8Array>(60_000).fill(Uint8Array.of(1)));
-    const send = (first: number) => a.answer({ ...accept(classic(1), first, 'x', first), batch });
-    let first = from;
-    while (first < 2 * LIMITS.gapSlotsMax && send(first).kind === 'accepted') first += batch.count - overlap;
-    expect(first).toBeGreaterThanOrEqual(LIMITS.backlogSlotsMax);
-    expect(first).toBeLessThan(LIMITS.gapSlotsMax);
-    expect(send(first)).toMatchObject({ reason: 'space' });
-    expect(votesAt(a, 0) || from === 0).toBe(true);
-    a.hold(MIB, ['disk-1']);
-    const again = a.restarted();
-    expect([send(first).kind, votesAt(again, first + overlap)]).toEqual(['accepted', false]);
-    again.hold(MIB, ['disk-1']);
-    expect(votesAt(again, first + overlap)).toBe(true);
-  });
+  ])(
+    'cannot be followed by so many votes that its gap is too large to fill, unless a learner follows (%j)',
+    ({ from, overlap }) => {
+      const a = new AcceptorRig();
+      const batch = Batch.of(new Array<Uint8Array>(60_000).fill(Uint8Array.of(1)));
+      const send = (first: number) => a.answer({ ...accept(classic(1), first, 'x', first), batch });
+      let first = from;
+      while (first < 2 * LIMITS.gapSlotsMax && send(first).kind === 'accepted') first += batch.count - overlap;
+      expect(first).toBeGreaterThanOrEqual(LIMITS.backlogSlotsMax);
+      expect(first).toBeLessThan(LIMITS.gapSlotsMax);
+      expect(send(first)).toMatchObject({ reason: 'space' });
+      expect(votesAt(a, 0) || from === 0).toBe(true);
+      a.hold(MIB, ['disk-1']);
+      const again = a.restarted();
+      expect([send(first).kind, votesAt(again, first + overlap)]).toEqual(['accepted', false]);
+      again.hold(MIB, ['disk-1']);
+      expect(votesAt(again, first + overlap)).toBe(true);
+    },
+  );
 });
 
 describe('state that does not grow with the number of messages', () => {

@@ -220,7 +220,7 @@ describe('a log that no learner holds', () => {
     expect(fill(new AcceptorRig(), LOG)).toBe(120);
   });
 
-  test('gets no more than that as the log that ends logs, so that a faulty proposer cannot fill the journal with it', () => {
+  test('gets no more than 45 % even if it is the log that ends logs, so that a faulty proposer cannot fill the journal with it', () => {
     const a = new AcceptorRig({ journalBytes: 10 * MIB, relief: 'retention' });
     expect([fill(a, 'retention'), fill(a, LOG)]).toEqual([46, 10]);
   });
