@@ -98,6 +98,8 @@ export class Phase1 {
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
     // A repeated page, or one for another question at this ballot, is not the next one.
     if (known?.complete === true || page.from !== Math.max(start, page.floor)) return { kind: 'ignored' };
+    // It adds nothing, and asking again at once could go on without an end.
+    if (known !== undefined && page.until === known.next) return { kind: 'ignored' };
     const report = known ?? { from: page.from, next: page.from, complete: false, votes: [] };
     // R14: no acceptor has more votes above its watermark, and nobody asks for so many below it.
     if (report.votes.length + page.votes.length > LIMITS.slotsAheadMax) return { kind: 'ignored' };

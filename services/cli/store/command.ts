@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/base/errors.ts';
+import { TIMER_MS_MAX } from '../../../shared/platform/clock.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
@@ -96,7 +97,7 @@ const kill = () => {
 const look = () => {
   clearTimeout(timer);
   // A line that waits is read first.
-  timer = setTimeout(() => setImmediate(() => (left() > 0 ? look() : kill())), Math.max(0, left()));
+  timer = setTimeout(() => setImmediate(() => (left() > 0 ? look() : kill())), Math.min(Math.max(0, left()), ${String(TIMER_MS_MAX)}));
 };
 require('node:readline').createInterface({ input: process.stdin }).on('close', kill).on('line', (line) => {
   [target, endsAt] = line.split(' ').map(Number);

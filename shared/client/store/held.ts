@@ -1,6 +1,6 @@
 /** A lease that is renewed for as long as something is held: keys, a lock, or the lead of an election. */
 import { setMaxListeners } from 'node:events';
-import { realClock } from '../../platform/clock.ts';
+import { realClock, TIMER_MS_MAX } from '../../platform/clock.ts';
 import { KVService, LeaseService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { sleep } from '../retry.ts';
@@ -154,12 +154,16 @@ export class HeldLease {
     this.#endsAt = endsAt;
     this.#onEndsAt?.();
     clearTimeout(this.#end);
-    this.#end = setTimeout(
-      () => {
-        this.#lose(LATE);
-      },
-      Math.max(0, this.#leftMs()),
-    );
+    this.#awaitEnd();
+  }
+
+  /** A lease can live longer than one timer waits. */
+  #awaitEnd(): void {
+    const leftMs = Math.max(0, this.#leftMs());
+    this.#end =
+      leftMs > TIMER_MS_MAX
+        ? setTimeout(() => this.#awaitEnd(), TIMER_MS_MAX)
+        : setTimeout(() => this.#lose(LATE), leftMs);
   }
 
   #hasEnded(cause: string): void {

@@ -20,6 +20,7 @@ afterEach(() => {
 /** Answers take `delayMs`. `ttl` undefined: renewals are refused; `keys` undefined: reads are. */
 class FakeStore {
   delayMs = 0;
+  grantedTtl = 30n;
   ttl: bigint | undefined = 30n;
   keys: object[] | undefined = [{ createRevision: 5n }];
   renewals = 0;
@@ -28,7 +29,7 @@ class FakeStore {
     const late = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, this.delayMs));
     const refusal = new ClientError('UNKNOWN', 'refused', 'none');
     const connection = {
-      unary: () => late().then(() => ({ ID: 1n, TTL: 30n })),
+      unary: () => late().then(() => ({ ID: 1n, TTL: this.grantedTtl })),
       bidi: (): Transform => {
         this.renewals++;
         const TTL = this.ttl;
@@ -123,3 +124,13 @@ test.each([
     expect([held.endsAt, String(held.lost.reason)]).toEqual([0, expect.stringContaining('its key was deleted')]);
   },
 );
+
+test('a lease that lives longer than a timer can wait is lost when its time is over, and not before', async () => {
+  const ttlMs = 100 * 86_400_000;
+  const store = Object.assign(new FakeStore(), { grantedTtl: BigInt(ttlMs / 1_000), ttl: undefined });
+  const { lost } = await store.take();
+  await jest.advanceTimersByTimeAsync(0.9 * ttlMs - 1);
+  expect(lost.aborted).toBe(false);
+  await jest.advanceTimersByTimeAsync(1);
+  expect(lost.aborted).toBe(true);
+});

@@ -28,6 +28,13 @@ test('a promise with a vote further above its watermark than any acceptor votes 
   expect(p.onPromised(1, page(last)).kind).toBe('counted');
 });
 
+test('a page that ends where the last one did is no reason to ask again', () => {
+  const p = phase1();
+  expect(p.onPromised(0, promised(MINE, { until: 5, highest: 9 }))).toEqual({ kind: 'more', from: 5 });
+  expect(p.onPromised(0, promised(MINE, { from: 5, until: 5, highest: 9 })).kind).toBe('ignored');
+  expect(p.onPromised(0, promised(MINE, { from: 5, until: 6, highest: 9 }))).toEqual({ kind: 'more', from: 6 });
+});
+
 describe('R8: the value of a slot', () => {
   test('is free where no acceptor of the quorum voted', () => {
     const p = phase1();
