@@ -69,7 +69,7 @@ export class StatusPages {
         lacking: namedInStatus(node.lacking()),
       };
     };
-    this.#missing = sparing(findMissing, node.machine, host.clock);
+    this.#missing = sparing(findMissing, node, host.clock);
   }
 
   status(): LearnerServiceStatusResponse {
@@ -87,7 +87,7 @@ export class StatusPages {
       links: this.#links(),
       acceptors: this.#remembered(),
       activity: undefined,
-      stopped: stopped.list().slice(0, STOPPED_MAX),
+      stopped: stopped.list(STOPPED_MAX),
       stoppedLogs: stopped.length,
       stalled: this.#options
         .stalled()
@@ -126,7 +126,7 @@ export class StatusPages {
       configuration: header.configuration,
       disk: store.identity.disk,
       process,
-      stopped: stopped.list().slice(0, STOPPED_MAX),
+      stopped: stopped.list(STOPPED_MAX),
       stoppedLogs: stopped.length,
       logs,
       behind: machine.behind,
@@ -178,7 +178,7 @@ export class StatusPages {
   /** A log may stop, or be lost, before anything of it is applied. */
   #neverApplied(): string[] {
     const { node } = this.#options;
-    const logs = new Set([...node.stopped.list().map(({ log }) => log), ...node.lacking()]);
+    const logs = new Set([...node.stopped.names(), ...node.lacking()]);
     return [...logs].filter((log) => node.store.progress(log) === undefined);
   }
 

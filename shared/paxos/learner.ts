@@ -42,7 +42,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #logs = new LearnerLogs();
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
-  /** Every log that is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
+  /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
   readonly #touched = new Set<LearnerLog>();
   #fetches = new Fetches();
   /** Bytes of the values that the tallies of all logs hold. */
@@ -169,7 +169,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   /** R17: votes count in their own configuration only. The new acceptors say how far the logs reach. */
   #onConfigured(quorum: QuorumSystem, source: number): void {
-    for (const log of this.#touched) {
+    for (const log of this.#logs.values()) {
+      if (!log.isStopped && !this.#touched.has(log)) continue;
       log.tallies.clear();
       Object.assign(log, { bytes: 0, head: log.next - 1, ownHead: log.next - 1, named: new Named() });
     }
@@ -462,10 +463,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
   }
 
-  /** The same for the logs that have slots which are not applied. Idle logs cost no time. */
+  /** The same for the logs that have slots which are not applied. Idle and stopped logs cost no time. */
   unsettled(): IterableIterator<LearnerLogStatus> {
     for (const log of this.#touched)
-      if (log.applied >= Math.max(log.head + 1, log.next, log.floor)) this.#touched.delete(log);
+      if (log.isStopped || log.applied >= Math.max(log.head + 1, log.next, log.floor)) this.#touched.delete(log);
     return this.status(Array.from(this.#touched, ({ name }) => name));
   }
 

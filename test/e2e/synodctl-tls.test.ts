@@ -169,7 +169,8 @@ function tryAll(steps: readonly Step[]): void {
   test.each(steps)('%s: %s', async (who, line, printed) => {
     if (who !== 'nobody') {
       const { code, out, err } = await synodctl(BELOW[who], line);
-      expect({ code, err }).toEqual({ code: EXIT.refused, err: expect.stringMatching(/, and the caller is /) });
+      const why = BELOW[who] === 'nobody' ? /the caller is unknown: it showed no certificate/ : /, and the caller is /;
+      expect({ code, err }).toEqual({ code: EXIT.refused, err: expect.stringMatching(why) });
       expect(`${out}${err}`).not.toMatch(/no answer|no member answers/);
     }
     const { code, out, err } = await synodctl(who, line);

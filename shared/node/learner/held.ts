@@ -19,7 +19,7 @@ export class HeldReports {
   /** What each acceptor is still to hear since it connected, by position. */
   readonly #untold = new Map<number, Iterator<readonly [log: string, held: number], void>>();
   /** The logs that reports call stopped. */
-  #unmendable = new Set<string>();
+  readonly #unmendable = new Set<string>();
 
   constructor(store: LearnerStore, agreement: Agreement, acceptors: Acceptors, stopped: StoppedLogs) {
     this.#store = store;
@@ -41,7 +41,7 @@ export class HeldReports {
 
   /** Each is read when its turn comes, so it is never older than a report that `tick` has sent. */
   *#all(): Iterator<readonly [string, number], void> {
-    for (const { log } of this.#stopped.list()) if ((this.#store.progress(log)?.held ?? 0) === 0) yield [log, 0];
+    for (const log of this.#stopped.names()) if ((this.#store.progress(log)?.held ?? 0) === 0) yield [log, 0];
     for (const { log, held } of this.#store.logs()) if (held > 0) yield [log, held];
   }
 
@@ -56,9 +56,11 @@ export class HeldReports {
 
   /** Call a few times a second. */
   tick(): void {
-    const [before, now] = [this.#unmendable, this.#stopped.unmendable()];
-    for (const log of [...before, ...now]) if (before.has(log) !== now.has(log)) this.#changed.add(log);
-    this.#unmendable = now;
+    for (const log of this.#stopped.takeChanged()) {
+      if (this.#stopped.isUnmendable(log) === this.#unmendable.has(log)) continue;
+      if (!this.#unmendable.delete(log)) this.#unmendable.add(log);
+      this.#changed.add(log);
+    }
     for (const log of this.#changed) {
       const held = this.#store.progress(log)?.held ?? 0;
       for (const { position } of this.#acceptors.all) this.#tell(position, log, held);

@@ -2,7 +2,7 @@
  * A learner without sockets: it counts votes, applies what is chosen in the order of the slots, compares its state with other
  * learners, and copies from them what acceptors no longer have. The service connects it by gRPC, the simulator by its network.
  */
-import { RETENTION_LOG } from '../../machine/machines.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../machine/machines.ts';
 import { Learner } from '../../paxos/learner.ts';
 import type { LearnerOptions } from '../../paxos/learner-options.ts';
 import { idsOf, quorumOf } from '../../paxos/membership/configuration.ts';
@@ -241,6 +241,11 @@ export class LearnerNode {
     return this.#savingSince === undefined ? 0 : this.#ports.clock.now() - this.#savingSince;
   }
 
+  /** How many logs are behind or stopped. */
+  get troubled(): number {
+    return this.machine.behind + this.stopped.length;
+  }
+
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
     return this.applier.waitsFor(log);
@@ -293,7 +298,7 @@ export class LearnerNode {
   }
 
   stoppedWithoutModule(): string[] {
-    return this.stopped.list().flatMap(({ log }) => (this.store.missingMachine(log) === undefined ? [] : log));
+    return this.stopped.names(MACHINE_LOG_PREFIX).filter((log) => !this.store.hasMachine(log));
   }
 
   /** A learner that has not answered, or that DNS does not list, may hold all that acceptors have dropped. */
@@ -336,7 +341,7 @@ export class LearnerNode {
 
   /** The logs that this learner `lacks`. Every check of readiness asks, and there may be 100,000: keep the work for each one small. */
   lacking(): string[] {
-    const known = new Set([...this.stopped.list().map(({ log }) => log), ...this.#copied.keys()]);
+    const known = new Set([...this.stopped.damaged(), ...this.stopped.disputed(), ...this.#copied.keys()]);
     const lacking = [...known].filter((log) => this.lacks(log));
     if (this.machine.behind > 0)
       for (const { log, next, floor } of this.machine.unsettled())
@@ -396,11 +401,9 @@ export class LearnerNode {
       this.#keeping.dropEntries();
       this.#discardUnnamed();
       this.#askForFloors();
-      for (const { log, isDamaged } of this.stopped.list()) {
-        if (isDamaged === true) this.#copying.ask(log);
-        // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
-        if (this.store.missingMachine(log) !== undefined) this.comparison.changed(log);
-      }
+      for (const log of this.stopped.damaged()) this.#copying.ask(log);
+      // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
+      for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);
     });
     every(this.#options.checkMs, () => {
       if (this.#stopCheck === undefined) this.#check();

@@ -1,8 +1,10 @@
 /**
  * The logs that are stopped at this learner, and why: an entry that cannot be applied, two values in one slot (R9), a damaged row, or a
- * digest that differs from that of other learners (R11). All other logs continue.
+ * digest that differs from that of other learners (R11). All other logs continue. A faulty proposer can stop 100,000 logs, so
+ * nothing that is asked several times a second may go through all of them.
  */
 import { shortened } from '../../base/errors.ts';
+import { partitionPoint } from '../../base/search.ts';
 import { ENDED, stoppedError, supersedes } from '../../replica/damage.ts';
 import type { Stopped } from '../../replica/types.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -18,6 +20,11 @@ export class StoppedLogs {
   readonly #broken = new Map<string, Stopped>();
   /** Stopped while their digests differ. */
   #differing = new Map<string, Stopped>();
+  /** The logs that are halted or differ, sorted. `#index` keeps this and the next three up to date. */
+  readonly #names: string[] = [];
+  readonly #damaged = new Set<string>();
+  readonly #withoutPlace = new Set<string>();
+  readonly #changed = new Set<string>();
 
   /** Readers that wait for a log are notified when it stops. `isEnded`: a log was ended, and is not in the store. */
   constructor(log: Log, waiting: Waiting, isEnded: (log: string) => boolean = () => false) {
@@ -42,9 +49,7 @@ export class StoppedLogs {
   }
 
   get length(): number {
-    let both = 0;
-    for (const log of this.#differing.keys()) if (this.#halted.has(log)) both++;
-    return this.#differing.size + this.#halted.size - both;
+    return this.#names.length;
   }
 
   /** False while the digests of any log differ from those of other learners. */
@@ -52,10 +57,47 @@ export class StoppedLogs {
     return this.#differing.size === 0;
   }
 
-  /** Sorted by name. */
-  list(): Stopped[] {
-    const names = new Set([...this.#differing.keys(), ...this.#halted.keys()]);
-    return [...names].sort().flatMap((log) => this.#stopOf(log) ?? []);
+  /** The first `most` by name. Default: all. */
+  list(most = Infinity): Stopped[] {
+    return this.#names.slice(0, most).flatMap((log) => this.#stopOf(log) ?? []);
+  }
+
+  /** The names that begin with `prefix`, sorted. Default: all. */
+  names(prefix = ''): string[] {
+    const from = partitionPoint(this.#names, (name) => name < prefix);
+    const to = partitionPoint(this.#names, (name) => name.startsWith(prefix), from);
+    return this.#names.slice(from, to);
+  }
+
+  /** The logs that a copy would mend. */
+  damaged(): string[] {
+    return [...this.#damaged];
+  }
+
+  /** The logs whose digests differ from those of other learners. */
+  disputed(): string[] {
+    return [...this.#differing.keys()];
+  }
+
+  /** The logs that have stopped, gone on, or changed their kind of stop since the last call. For one caller. */
+  takeChanged(): string[] {
+    const logs = [...this.#changed];
+    this.#changed.clear();
+    return logs;
+  }
+
+  /** Call it after a log has changed in `#halted` or `#differing`. */
+  #index(log: string): void {
+    const at = partitionPoint(this.#names, (name) => name < log);
+    const isListed = this.#names[at] === log;
+    if (this.has(log) && !isListed) this.#names.splice(at, 0, log);
+    if (!this.has(log) && isListed) this.#names.splice(at, 1);
+    const halted = this.#halted.get(log);
+    if (halted?.isDamaged === true) this.#damaged.add(log);
+    else this.#damaged.delete(log);
+    if (halted?.isFull === true) this.#withoutPlace.add(log);
+    else this.#withoutPlace.delete(log);
+    this.#changed.add(log);
   }
 
   /** Returns true if this is a change: the log was not stopped before, or this reason `supersedes` the other. */
@@ -71,6 +113,7 @@ export class StoppedLogs {
         : { ...broken, slot: stopped.slot, reason: `${broken.reason}. Also, ${stopped.reason}` };
     // Proposers and synodctl take a learner for dead whose status, with all these reasons, does not fit into a message.
     this.#halted.set(stopped.log, { ...now, reason: shortened(now.reason) });
+    this.#index(stopped.log);
     this.#say(stopped);
     return true;
   }
@@ -101,18 +144,17 @@ export class StoppedLogs {
     return this.#differing.has(log);
   }
 
-  /** The logs that wait for an operator: no copy mends them. */
-  unmendable(): Set<string> {
-    const logs = new Set(this.#differing.keys());
-    for (const { log, isDamaged } of this.#halted.values()) if (isDamaged !== true) logs.add(log);
-    return logs;
+  /** Whether a log waits for an operator: no copy mends it. */
+  isUnmendable(log: string): boolean {
+    return this.#differing.has(log) || !this.mayResume(log);
   }
 
   /** Logs that had no place here go on. Returns their names. */
   resumeFull(): string[] {
-    const logs = [...this.#halted.values()].flatMap(({ log, isFull }) => (isFull === true ? [log] : []));
+    const logs = [...this.#withoutPlace];
     for (const log of logs) {
       this.#halted.delete(log);
+      this.#index(log);
       this.#log.info({ log }, 'a log goes on: another one was ended, so there is a place for it');
     }
     return logs;
@@ -122,14 +164,16 @@ export class StoppedLogs {
   move(stopped: Stopped): void {
     if (this.#halted.get(stopped.log)?.isDamaged !== true) return;
     this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });
+    this.#index(stopped.log);
     this.#log.error(stopped, 'entries of a log were mended, but more is damaged');
   }
 
   /** The log was replaced by a copy, or mended with one, and goes on. */
   resume(log: string): void {
     this.#broken.delete(log);
-    if (this.#halted.delete(log))
-      this.#log.info({ log }, 'a log goes on: it was copied from another learner, whole or in part');
+    if (!this.#halted.delete(log)) return;
+    this.#index(log);
+    this.#log.info({ log }, 'a log goes on: it was copied from another learner, whole or in part');
   }
 
   /** The log was ended: nobody waits for it any more, whether it was stopped or not. */
@@ -137,6 +181,7 @@ export class StoppedLogs {
     this.#halted.delete(log);
     this.#broken.delete(log);
     this.#differing.delete(log);
+    this.#index(log);
     this.#waiting.stopped(log);
   }
 
@@ -150,6 +195,8 @@ export class StoppedLogs {
   differ(now: readonly Stopped[]): boolean {
     const before = this.#differing;
     this.#differing = new Map(now.map((stopped) => [stopped.log, stopped]));
+    for (const log of [...before.keys(), ...this.#differing.keys()])
+      if (before.has(log) !== this.#differing.has(log)) this.#index(log);
     // Reported again and again while digests differ; logged once.
     for (const stopped of now) if (before.get(stopped.log)?.reason !== stopped.reason) this.#say(stopped);
     for (const log of before.keys())

@@ -187,7 +187,7 @@ test('a learner tells a new stream of very many logs a part at a time, each with
     { logs: () => logs },
     { agreed: () => 0 },
     { all: [], send: (_: number, report: (typeof told)[number]) => told.push(report) },
-    { list: () => [], unmendable: () => new Set() },
+    { names: () => [], takeChanged: () => [] },
   ];
   const reports = new HeldReports(...(parts as unknown as ConstructorParameters<typeof HeldReports>));
   reports.tellAll(0);

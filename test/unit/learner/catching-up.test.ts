@@ -1264,3 +1264,19 @@ describe('a learner that is far behind', () => {
     expect(rowsOf(second)).toBe(99);
   });
 });
+
+test('logs that wait for an operator cost a learner nothing while time passes and its readiness is checked', async () => {
+  const learners = new Learners();
+  const node = await learners.start(1);
+  for (const log of ['c', 'a', 'b']) {
+    node.applier.heard(0, { kind: 'head', log, highest: 6, watermark: 7, floor: 0 });
+    node.store.onStopped({ log, slot: 0, reason: 'an unknown kind of entry' });
+  }
+  await learners.pass(1_000);
+  expect(node.troubled).toBe(3);
+  expect(node.stopped.list(2).map(({ log }) => log)).toEqual(['a', 'b']);
+  const [listed, status] = [jest.spyOn(node.stopped, 'list'), jest.spyOn(node.machine, 'status')];
+  await learners.pass(2_000);
+  expect([node.lacking(), node.lag(), node.withoutModule([2])]).toEqual([[], 0, undefined]);
+  expect([listed.mock.calls, status.mock.calls.flatMap(([names = []]) => [...names])]).toEqual([[], []]);
+});

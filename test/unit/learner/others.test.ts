@@ -279,7 +279,7 @@ test('the list of logs is right when one ends while another begins', () => {
     host: {},
     node: {
       store: { names: () => logs, progress: NOTHING, sessionCount: NOTHING },
-      stopped: { list: () => [], of: NOTHING },
+      stopped: { names: () => [], of: NOTHING },
       machine: { seen: () => 0 },
       waitsFor: () => '',
       lacking: () => [],
