@@ -16,6 +16,7 @@ import type { Returned } from '../../shared/paxos/acceptor/types.ts';
 import { originOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
+import { FETCHES_MAX } from '../../shared/paxos/places.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
 import { checkHeader } from '../../shared/wire/codec/header.ts';
@@ -93,8 +94,6 @@ export interface FollowerStatus extends Greeted {
 /** Prefixes of tokens: for requests of a learner, and for the heads that it gets after it was too slow. */
 export const FOLLOW = 'f';
 export const HEAD = 'h';
-/** How many fetches of one learner may be in progress. More are ignored, and the learner asks again. */
-const FETCHES_MAX = 64;
 /** How many heads are requested at once when the queue of a slow learner is empty. */
 const HEADS_A_PAGE = 1_000;
 /** Bytes of votes in one frame; a single batch of any size fits. */

@@ -22,6 +22,7 @@ import { hexOf, ID_BYTES, logName, need, writeOrNone } from '../../shared/wire/c
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
 import { readIntroduction, writeIntroduceResponse, writeIntroduction } from '../../shared/wire/codec/introduction.ts';
+import { withSharedAnswers } from '../../shared/wire/encoded.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type {
   AcceptorServiceStatusResponse,
@@ -47,7 +48,7 @@ import { logsResponse, lostWith } from './status.ts';
 
 const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
 const DEFINITION = {
-  ...served(AcceptorServiceService),
+  ...served({ ...AcceptorServiceService, status: withSharedAnswers(AcceptorServiceService.status) }),
   session: { ...raw(AcceptorServiceService.session), ...BOTH_WAYS },
   follow: { ...raw(AcceptorServiceService.follow), ...BOTH_WAYS },
 };

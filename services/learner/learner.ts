@@ -362,7 +362,7 @@ class LearnerProcess implements RunningLearner {
   }
 
   #sparing<T>(pass: () => T): () => T {
-    return sparing(pass, this.#node, this.#host.clock);
+    return sparing(pass, this.#node.machine, this.#host.clock);
   }
 
   #missingSlots(): number {

@@ -11,6 +11,7 @@ import { isStoreLog } from '../../shared/machine/stores.ts';
 import type { ServedService } from '../../shared/platform/grpc/methods.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected } from '../../shared/wire/codec/header.ts';
+import { withSharedAnswers } from '../../shared/wire/encoded.ts';
 import type { Header as WireHeader } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { SessionsRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -63,7 +64,7 @@ export function learnerService(parts: ServiceParts): ServedService {
     return request;
   };
   const copyStreams = new CopyStreams(copies);
-  return service(served(LearnerServiceService), {
+  return service(served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) }), {
     read: (request, call) => {
       guardStore(request.log, call);
       const kind = request.linearizable ? 'linearizable' : 'local';

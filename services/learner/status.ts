@@ -69,7 +69,13 @@ export class StatusPages {
         lacking: namedInStatus(node.lacking()),
       };
     };
-    this.#missing = sparing(findMissing, node, host.clock);
+    // This pass goes through the stopped logs, too.
+    const logs = {
+      get behind() {
+        return node.machine.behind + node.stopped.length;
+      },
+    };
+    this.#missing = sparing(findMissing, logs, host.clock);
   }
 
   status(): LearnerServiceStatusResponse {

@@ -12,7 +12,7 @@ import { readHistoryRequest } from '../../shared/wire/codec/history.ts';
 import { readFinish } from '../../shared/wire/codec/peers.ts';
 import type { FinishRequest, FinishResponse } from '../../shared/wire/gen/synod/v1/peer_service.ts';
 import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.ts';
-import { withSharedWriter } from '../../shared/wire/encoded.ts';
+import { withSharedAnswers, withSharedWriter } from '../../shared/wire/encoded.ts';
 import { ProposeResponse, ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { raw, served } from '../../shared/wire/raw.ts';
 import { proposerActivity } from './metrics.ts';
@@ -27,6 +27,7 @@ import type { StatusParts } from './status.ts';
 const CLIENT_DEFINITION = {
   ...ProposerServiceService,
   propose: withSharedWriter(ProposerServiceService.propose, ProposeResponse),
+  status: withSharedAnswers(ProposerServiceService.status),
 };
 const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
 const PEER_DEFINITION = {

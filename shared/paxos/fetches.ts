@@ -7,20 +7,25 @@
 
 import type { Batch } from '../base/batch.ts';
 import { SMALL_VALUE_BYTES } from '../base/limits.ts';
+import { ANSWER_MS, Places } from './places.ts';
+import type { QuorumSystem } from './quorum/quorum.ts';
 
 /** A message with more bytes of values, in all or for each, shows that the streams may be full, for so many milliseconds. */
 const LARGE = { bytes: 64 * 1024, bytesEach: SMALL_VALUE_BYTES, ms: 2_000 };
 /** How many logs may wait for an answer then. */
 const UNANSWERED_MAX = 4;
-/** An acceptor may drop a request or its answer. One that has taken so long counts as lost. Milliseconds. */
-const ANSWER_MS = 4_000;
 
 export class Fetches {
+  readonly places: Places;
   /** By log, the oldest first. `acceptors`: the positions of those that were asked for values, as bits. */
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
   /** Logs that somebody waits for. Each asks once before the others, of which there may be hundreds. */
   readonly #wanted = new Set<string>();
   #largeAt = -Infinity;
+
+  constructor(quorum: QuorumSystem) {
+    this.places = new Places(quorum);
+  }
 
   onValues({ bytes, count }: Batch, now: number): void {
     if (bytes.length > Math.min(LARGE.bytes, count * LARGE.bytesEach)) this.#largeAt = now;
@@ -28,6 +33,11 @@ export class Fetches {
 
   onWanted(log: string): void {
     this.#wanted.add(log);
+  }
+
+  /** Some places are kept for logs that somebody waits for. `heard`: positions of acceptors, as bits. */
+  hasPlace(log: string, heard: number): boolean {
+    return this.#wanted.has(log) || this.places.isFree(heard);
   }
 
   /** The logs that are `behind`, in the order in which they may ask. Those that are added meanwhile wait for the next time. */
@@ -51,15 +61,18 @@ export class Fetches {
   }
 
   onAnswer(log: string, acceptor: number): void {
+    this.places.onAnswer(log, acceptor);
     const acceptors = this.#unanswered.get(log)?.acceptors ?? 0;
     if ((acceptors & (1 << acceptor)) !== 0) this.#unanswered.delete(log);
   }
 
   onDown(acceptor: number): void {
+    this.places.onDown(acceptor);
     for (const log of this.#unanswered.keys()) this.onAnswer(log, acceptor);
   }
 
   onTick(now: number): void {
+    this.places.onTick(now);
     for (const [log, { at }] of this.#unanswered) {
       if (now - at < ANSWER_MS) return;
       this.#unanswered.delete(log);

@@ -8,32 +8,15 @@ import { Batch } from '../base/batch.ts';
 import { LIMITS } from '../base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
 import { Fetches } from './fetches.ts';
+import { requestsFor } from './gap.ts';
 import { identityOfOne } from './identity.ts';
 import { logOf, type LearnerEffect, type LearnerEvent } from './learner-events.ts';
-import {
-  chosenWithoutValue,
-  LearnerLogs,
-  patienceOf,
-  readHead,
-  waitsFor,
-  type LearnerLog,
-  type LearnerLogStatus,
-} from './learner-log.ts';
-import { FINISH_SLOTS, IN_VAIN_STEPS, LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
+import { LearnerLogs, patienceOf, readHead, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
+import { IN_VAIN_STEPS, LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetched, Head, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment } from './step.ts';
-import {
-  assertOneChosen,
-  bytesOf,
-  differ,
-  everybody,
-  isChosen,
-  Named,
-  voterOf,
-  withFewVotes,
-  type Tally,
-} from './tally.ts';
+import { assertOneChosen, bytesOf, differ, everybody, isChosen, Named, withFewVotes, type Tally } from './tally.ts';
 import { VoteMemory } from './vote-memory.ts';
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
@@ -44,7 +27,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #behind = new Set<LearnerLog>();
   /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
   readonly #touched = new Set<LearnerLog>();
-  #fetches = new Fetches();
+  #fetches: Fetches;
   /** Bytes of the values that the tallies of all logs hold. */
   #heldBytes = 0;
   readonly #voteMemory = new VoteMemory();
@@ -57,6 +40,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   constructor(quorum: QuorumSystem, source: number, options: Partial<LearnerOptions> = {}) {
     this.#quorum = quorum;
+    this.#fetches = new Fetches(quorum);
     this.#source = source % quorum.size;
     this.#options = { ...LEARNER_DEFAULTS, ...options };
   }
@@ -72,6 +56,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#out = [];
     this.#now = moment.now;
     const name = logOf(event);
+    // Also for a log that has stopped since it asked.
+    if (event.kind === 'acceptor' && event.message.kind === 'fetched')
+      this.#fetches.onAnswer(event.message.log, event.from);
     const isForStopped = event.kind === 'replaced' || event.kind === 'ended';
     if (name !== undefined && !isForStopped && this.#logs.get(name)?.isStopped === true) {
       if (event.kind === 'acceptor') this.#noteForStopped(event.from, event.message, event.isDropped !== true);
@@ -95,6 +82,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#hold(log, -log.bytes);
     this.#behind.delete(log);
     this.#touched.delete(log);
+    this.#fetches.places.onEnded(name);
     this.#logs.delete(name);
   }
 
@@ -174,7 +162,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       log.tallies.clear();
       Object.assign(log, { bytes: 0, head: log.next - 1, ownHead: log.next - 1, named: new Named() });
     }
-    [this.#quorum, this.#source, this.#fetches] = [quorum, source, new Fetches()];
+    [this.#quorum, this.#source, this.#fetches] = [quorum, source, new Fetches(quorum)];
     this.#heard = this.#heldBytes = 0;
     this.#behind.clear();
     this.#logs.onConfigured();
@@ -198,7 +186,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'head':
         return this.#onHead(from, message, hasFloor);
       case 'fetched':
-        this.#fetches.onAnswer(message.log, from);
         return this.#onFetched(from, message);
       default:
         return assertNever(message);
@@ -398,7 +385,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#fetches.onTick(this.#now);
     let active = 0;
     for (const log of this.#fetches.inLine(this.#behind, this.#logs)) {
-      if (active >= this.#options.catchUpLogs) break;
+      if (active >= this.#options.catchUpLogs || !this.#fetches.hasPlace(log.name, this.#heard)) break;
       // Nobody gives what another learner claimed. If it does have more, it says so again.
       if (log.step >= IN_VAIN_STEPS) log.head = log.ownHead;
       if (log.next > log.head) {
@@ -410,46 +397,26 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       if (full.has(log.name) || this.#now - log.progressAt < patienceOf(log, this.#options)) continue;
       if (!this.#fetches.mayAsk(log.name, this.#now)) continue;
       active++;
-      this.#ask(log);
+      if (this.#ask(log)) this.#fetches.places.take(log.name, this.#heard, this.#now);
       // The log goes to the end of the line, so that logs that no member can help do not keep others from asking.
       this.#behind.delete(log);
       this.#behind.add(log);
     }
   }
 
-  /** After every request without result, the next one goes to a different source. */
-  #ask(log: LearnerLog): void {
+  /** Returns whether acceptors were asked. */
+  #ask(log: LearnerLog): boolean {
+    const to = Math.min(log.head + 1, log.next + this.#options.fetchSlots);
+    const sources = { quorum: this.#quorum, source: this.#source, believedBelow: this.#believedBelow(log) };
+    const { effects, source, askedForValues } = requestsFor(log, to, sources);
+    this.#out.push(...effects);
+    this.#source = source;
     log.progressAt = this.#now;
-    const step = log.step++;
-    const from = log.next;
-    const to = Math.min(log.head + 1, from + this.#options.fetchSlots);
-    if (from < log.floor || (step % 4 === 2 && from < this.#believedBelow(log))) {
-      this.#out.push({ kind: 'catch-up', log: log.name, from, floor: log.floor });
-      this.#gap(log, to, 'learners');
-      // The floor may be one acceptor's mistake, so now and then all are asked again.
-      if (from < log.floor && (step === 0 || step % 4 !== 0)) return;
-    }
-    const chosen = chosenWithoutValue(log, this.#quorum);
-    if (step % 4 === 3 || (step % 4 === 1 && chosen === undefined)) {
-      // All existing votes have arrived or were requested, and they are not enough: a proposer must complete these slots. Where one is
-      // known to be chosen and nobody has sent its value, the acceptors may have voted again since, each at another ballot.
-      this.#out.push({ kind: 'finish', log: log.name, from, to: Math.min(to, from + FINISH_SLOTS) });
-      this.#gap(log, to, 'finish');
-    }
-    if (step > 0 && step % 4 === 0) this.#source = (this.#source + 1) % this.#quorum.size;
-    log.askedFrom = from;
-    const source = chosen === undefined ? this.#source : voterOf(chosen, this.#source, this.#quorum.size);
-    const sources = step >= 2 ? everybody(this.#quorum) : 1 << source;
-    this.#fetches.onAsked(log.name, sources, this.#now);
-    for (let acceptor = 0; acceptor < this.#quorum.size; acceptor++) {
-      const values = (sources & (1 << acceptor)) !== 0;
-      this.#out.push({ kind: 'fetch', to: acceptor, message: { kind: 'fetch', log: log.name, from, to, values } });
-    }
-    this.#gap(log, to, 'acceptors');
-  }
-
-  #gap(log: LearnerLog, to: number, asked: 'acceptors' | 'learners' | 'finish'): void {
-    this.#out.push({ kind: 'note', note: { kind: 'gap', log: log.name, from: log.next, to, asked } });
+    log.step++;
+    if (askedForValues === 0) return false;
+    log.askedFrom = log.next;
+    this.#fetches.onAsked(log.name, askedForValues, this.#now);
+    return true;
   }
 
   // ── for people ───────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -468,6 +435,13 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     for (const log of this.#touched)
       if (log.isStopped || log.applied >= Math.max(log.head + 1, log.next, log.floor)) this.#touched.delete(log);
     return this.status(Array.from(this.#touched, ({ name }) => name));
+  }
+
+  /** Those of them of which acceptors have dropped slots that are not applied. Much faster than a search in `unsettled`. */
+  belowFloor(): IterableIterator<LearnerLogStatus> {
+    const names: string[] = [];
+    for (const { name, applied, floor } of this.#touched) if (applied < floor) names.push(name);
+    return this.status(names);
   }
 
   /** Every log that was heard of, stopped ones too. */

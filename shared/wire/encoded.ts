@@ -28,3 +28,16 @@ export function withSharedWriter<M extends { readonly responseSerialize: (messag
 ): M {
   return { ...method, responseSerialize: (message: T) => Buffer.from(encoded(answer, message)) };
 }
+
+/** The same method, for an answer that many calls share and nobody changes: it is encoded for the first of them only. */
+export function withSharedAnswers<T extends object, M>(
+  method: M & { readonly responseSerialize: (message: T) => Buffer },
+): M {
+  const known = new WeakMap<T, Buffer>();
+  const responseSerialize = (message: T): Buffer => {
+    const bytes = known.get(message) ?? method.responseSerialize(message);
+    known.set(message, bytes);
+    return bytes;
+  };
+  return { ...method, responseSerialize };
+}

@@ -3,7 +3,7 @@
  * bytes that an independent implementation writes from the page, with every field set, with each case of each oneof, and with none.
  */
 import { describe, expect, test } from '@jest/globals';
-import { encoded } from '../../shared/wire/encoded.ts';
+import { encoded, withSharedAnswers } from '../../shared/wire/encoded.ts';
 import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { messageOf } from '../support/message.ts';
 import { loadGenerated, loadMessages } from './reflect.ts';
@@ -110,4 +110,14 @@ test('a writer that is used again changes no earlier message, and keeps nothing 
     return encoded(PutRequest, put);
   });
   expect(all).toEqual(puts.map((put) => PutRequest.encode(put).finish()));
+});
+
+test('an answer that many calls share is encoded once, and the next answer anew', () => {
+  let encodings = 0;
+  const { responseSerialize } = withSharedAnswers({
+    responseSerialize: ({ text }: { text: string }) => Buffer.from(`${text}${++encodings}`),
+  });
+  const shared = { text: 'a' };
+  const answers = [shared, shared, { text: 'b' }];
+  expect(answers.map((answer) => responseSerialize(answer).toString())).toEqual(['a1', 'a1', 'b2']);
 });

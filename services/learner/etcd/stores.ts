@@ -104,7 +104,11 @@ export class Stores {
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
-    const lacking = sparing(() => node.lacking().filter((log) => storeNumber(log) !== undefined), node, host.clock);
+    const lacking = sparing(
+      () => node.lacking().filter((log) => storeNumber(log) !== undefined),
+      node.machine,
+      host.clock,
+    );
     host.every(LOOK_MS, () => {
       // A log that no learner has shows only after the acceptors have named it. Its store may be deleted.
       if (lacking().some((log) => !this.#servers.has(log))) this.#seen = -1;

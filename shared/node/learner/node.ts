@@ -241,11 +241,6 @@ export class LearnerNode {
     return this.#savingSince === undefined ? 0 : this.#ports.clock.now() - this.#savingSince;
   }
 
-  /** How many logs are behind or stopped. */
-  get troubled(): number {
-    return this.machine.behind + this.stopped.length;
-  }
-
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
     return this.applier.waitsFor(log);
@@ -262,8 +257,8 @@ export class LearnerNode {
 
   /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
   overtaken(): string | undefined {
-    for (const { log, applied, floor, next } of this.machine.unsettled())
-      if (applied < floor && floor <= next)
+    for (const { log, floor, next } of this.machine.belowFloor())
+      if (floor <= next)
         return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
     return undefined;
   }
@@ -344,7 +339,7 @@ export class LearnerNode {
     const known = new Set([...this.stopped.damaged(), ...this.stopped.disputed(), ...this.#copied.keys()]);
     const lacking = [...known].filter((log) => this.lacks(log));
     if (this.machine.behind > 0)
-      for (const { log, next, floor } of this.machine.unsettled())
+      for (const { log, next, floor } of this.machine.belowFloor())
         if (next < floor && !known.has(log)) lacking.push(log);
     return lacking;
   }

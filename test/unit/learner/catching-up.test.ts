@@ -1265,7 +1265,7 @@ describe('a learner that is far behind', () => {
   });
 });
 
-test('logs that wait for an operator cost a learner nothing while time passes and its readiness is checked', async () => {
+test('timers and readiness do not go through the plain logs that wait for an operator', async () => {
   const learners = new Learners();
   const node = await learners.start(1);
   for (const log of ['c', 'a', 'b']) {
@@ -1273,10 +1273,12 @@ test('logs that wait for an operator cost a learner nothing while time passes an
     node.store.onStopped({ log, slot: 0, reason: 'an unknown kind of entry' });
   }
   await learners.pass(1_000);
-  expect(node.troubled).toBe(3);
+  expect(node.stopped.length).toBe(3);
   expect(node.stopped.list(2).map(({ log }) => log)).toEqual(['a', 'b']);
   const [listed, status] = [jest.spyOn(node.stopped, 'list'), jest.spyOn(node.machine, 'status')];
+  const named = jest.spyOn(node.stopped, 'names');
   await learners.pass(2_000);
   expect([node.lacking(), node.lag(), node.withoutModule([2])]).toEqual([[], 0, undefined]);
   expect([listed.mock.calls, status.mock.calls.flatMap(([names = []]) => [...names])]).toEqual([[], []]);
+  expect(named.mock.results.flatMap(({ value }) => value)).toEqual([]);
 });

@@ -70,11 +70,11 @@ test.each([
 });
 
 test('a pass over the logs that are behind is repeated less often while there are many', () => {
-  const [node, clock] = [{ troubled: 999 }, new ManualClock()];
+  const [machine, clock] = [{ behind: 999 }, new ManualClock()];
   let passes = 0;
-  const pass = sparing(() => ++passes, node, clock);
-  const twice = (troubled: number, afterMs = 0): number[] => {
-    node.troubled = troubled;
+  const pass = sparing(() => ++passes, machine, clock);
+  const twice = (behind: number, afterMs = 0): number[] => {
+    machine.behind = behind;
     clock.advance(afterMs);
     return [pass(), pass()];
   };
@@ -87,7 +87,7 @@ test('a pass over the logs that are behind is repeated less often while there ar
 
 test('a check that has passed is made again each time, however many logs are behind', () => {
   const answers: (true | string)[] = [true, 'copying', true];
-  const check = sparing(() => answers.shift(), { troubled: 100_000 }, new ManualClock());
+  const check = sparing(() => answers.shift(), { behind: 100_000 }, new ManualClock());
   expect([check(), check(), check()]).toEqual([true, 'copying', 'copying']);
 });
 

@@ -108,8 +108,9 @@ describe('state that does not grow with the number of messages', () => {
 
   test('the pages of a promise hold no more votes than an acceptor can have above its watermark', () => {
     const phase1 = new Phase1(classic(2), majority(3), 0, true);
-    const page = promised(classic(2), { until: 0, votes: new Array(1_024).fill(vote(0, classic(1), 'x')) });
-    const heard = Array.from({ length: 70 }, () => phase1.onPromised(0, page).kind);
+    const page = (from: number): Promised =>
+      promised(classic(2), { from, until: from + 1, votes: new Array(1_024).fill(vote(from, classic(1), 'x')) });
+    const heard = Array.from({ length: 70 }, (_, from) => phase1.onPromised(0, page(from)).kind);
     expect(heard.filter((kind) => kind === 'more')).toHaveLength(LIMITS.slotsAheadMax / 1_024);
   });
 

@@ -2,6 +2,7 @@
 // of three acceptors, votes by hand; beside each rule a count that makes the classic mistake, and learns what is not chosen.
 import { describe, expect, test } from '@jest/globals';
 import type { ToLearner, Votes } from '../../../shared/paxos/messages.ts';
+import { FETCHES_MAX } from '../../../shared/paxos/places.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
@@ -240,6 +241,58 @@ describe('a gap', () => {
       if (logs.includes(LOG)) return expect(round).toBe(rounds);
       for (const log of logs) from({ kind: 'fetched', log, from: 0, until: 1, ...head });
     }
+  });
+
+  describe('among hundreds', () => {
+    const head = { highest: 0, watermark: 1, floor: 0 };
+    const fetching = (r: Rig, ms = 20): string[] =>
+      r.tick(ms).flatMap((e) => (e.kind === 'fetch' && e.to === 0 ? [e.message.log] : []));
+    function crowded(acceptors: readonly number[]): Rig {
+      const r = new Rig();
+      for (const log of [...Array.from({ length: 300 }, (_, i) => `log-${i}`), LOG])
+        for (const from of acceptors) r.step({ kind: 'acceptor', from, message: { kind: 'head', log, ...head } });
+      r.now += 50;
+      return r;
+    }
+
+    test('waits until a quorum has answered earlier requests', () => {
+      const r = crowded([0, 1, 2]);
+      const [log = '', ...others] = fetching(r);
+      expect([others.length, fetching(r)]).toEqual([47, []]);
+      const message = { kind: 'fetched', log, from: 0, until: 1, ...head } as const;
+      r.step({ kind: 'acceptor', from: 0, message });
+      expect(fetching(r)).toEqual([]);
+      r.step({ kind: 'acceptor', from: 2, message });
+      expect(fetching(r)).toEqual(['log-48']);
+    });
+
+    test('gets the place of a log that has stopped or was ended since it asked', () => {
+      const r = crowded([0, 1]);
+      fetching(r);
+      r.step({ kind: 'stopped', log: 'log-0' });
+      const message = { kind: 'fetched', log: 'log-0', from: 0, until: 1, ...head } as const;
+      for (const from of [0, 1]) r.step({ kind: 'acceptor', from, message });
+      r.step({ kind: 'ended', log: 'log-1' });
+      expect(fetching(r)).toEqual(['log-48', 'log-49']);
+    });
+
+    test('waits no longer for acceptors that have fallen silent', () => {
+      const r = crowded([0, 1]);
+      expect([20, 3_999, 1, 20].map((ms) => fetching(r, ms).length)).toEqual([48, 0, 64, 64]);
+    });
+
+    test('finds a place at the acceptors at once if somebody waits for it', () => {
+      const r = crowded([0, 1, 2]);
+      const before = [...fetching(r), ...fetching(r)];
+      r.step({ kind: 'wanted', log: LOG, slot: 0 });
+      expect(before.length).toBeLessThan(FETCHES_MAX);
+      expect(fetching(r)).toEqual([LOG]);
+    });
+
+    test('does not wait for answers while no quorum is heard', () => {
+      const r = crowded([0]);
+      expect([fetching(r).length, fetching(r).length]).toEqual([64, 64]);
+    });
   });
 
   test('in a slot that is chosen is finished too, where its acceptors have voted again at different ballots since', () => {
