@@ -164,3 +164,9 @@ test('JSON keeps its large numbers, and what a text field would change is edited
   expect(shown('a\r\n').draft).toEqual({ form: 'hex', text: '61 0d 0a' });
   expect(shown('a\n', 'json')).toMatchObject({ form: 'text', draft: { form: 'text', text: 'a\n' } });
 });
+
+test('a value with more than 50,000 arrays or objects is shown as text, because it would take long to parse', () => {
+  const formOf = (arrays: number): string =>
+    versionOf({ ...KV, value: Buffer.from('['.repeat(arrays) + ']'.repeat(arrays)) }, undefined).form;
+  expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
+});

@@ -5,9 +5,10 @@ import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { watch } from '../../../../shared/client/store/watching.ts';
+import { Slices } from '../../../../shared/platform/shared-work.ts';
 import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
-import type { History, KeyFacts, KeyWish } from '../../api/store.ts';
+import type { Form, History, KeyFacts, KeyWish, Version } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
 import { live } from './live.ts';
 import { versionOf } from './value.ts';
@@ -15,6 +16,9 @@ import { versionOf } from './value.ts';
 const HISTORY_ROWS = 10;
 /** How far back the deletion of an absent key is looked for. The store reads all changes of these revisions. */
 const DELETION_REVISIONS = 1_000;
+
+/** A large value takes time to parse, and many feeds may get theirs in one turn. They share the event loop, so they share this. */
+const PARSING = new Slices();
 
 type Missing = 'absent' | 'compacted' | 'future';
 
@@ -43,14 +47,19 @@ export function followKey(
   const stamp = async (): Promise<number> =>
     Number((await read(client, { key, keysOnly: true }, { signal })).kvs[0]?.modRevision ?? 0);
   const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
+  const shown = (kv: KeyValue, form: Form | undefined): Promise<Version> =>
+    PARSING.get(wish.key, () => {
+      signal.throwIfAborted();
+      return versionOf(kv, form);
+    });
   const look = async (): Promise<KeyFacts> => {
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
     const deletedAt = kv === undefined ? await deletionOf(client, key, now, limited()) : undefined;
     const then = wish.at === 0 ? undefined : await keyAt(client, { key }, wish.at);
-    const earlier = typeof then === 'object' ? versionOf(then, wish.form) : then;
+    const earlier = typeof then === 'object' ? await shown(then, wish.form) : then;
     // Two versions are compared in one form.
-    const present = kv && versionOf(kv, typeof earlier === 'object' ? earlier.form : wish.form);
+    const present = kv && (await shown(kv, typeof earlier === 'object' ? earlier.form : wish.form));
     const newest = wish.older || (deletedAt === undefined ? now : deletedAt - 1);
     return { present, deletedAt, earlier, history: await historyOf(client, key, newest, present?.revision) };
   };
