@@ -30,11 +30,9 @@ export function withSharedWriter<M extends { readonly responseSerialize: (messag
 }
 
 /** The same method, for an answer that many calls share and nobody changes: it is encoded for the first of them only. */
-export function withSharedAnswers<T extends object, M>(
-  method: M & { readonly responseSerialize: (message: T) => Buffer },
-): M {
-  const known = new WeakMap<T, Buffer>();
-  const responseSerialize = (message: T): Buffer => {
+export function withSharedAnswers<M extends { readonly responseSerialize: (message: never) => Buffer }>(method: M): M {
+  const known = new WeakMap<object, Buffer>();
+  const responseSerialize = (message: never): Buffer => {
     const bytes = known.get(message) ?? method.responseSerialize(message);
     known.set(message, bytes);
     return bytes;
