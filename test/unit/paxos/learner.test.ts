@@ -573,3 +573,12 @@ describe('slots of another learner', () => {
     expect(given(r)).toEqual(['0@1 a b c']);
   });
 });
+
+test('R17: a new configuration forgets how far the old acceptors said that a stopped log reaches', () => {
+  const r = new Rig();
+  r.step({ kind: 'acceptor', from: 0, message: { kind: 'head', log: LOG, highest: 6, watermark: 7, floor: 0 } });
+  r.step({ kind: 'stopped', log: LOG });
+  expect([[...r.learner.unsettled()], r.learner.seen(LOG)]).toEqual([[], 7]);
+  r.step({ kind: 'configured', quorum: majority(3), source: 0 });
+  expect(r.learner.seen(LOG)).toBe(0);
+});
