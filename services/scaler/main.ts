@@ -22,7 +22,7 @@ import { Scaler } from './scaler.ts';
 const SUMMARY = "on Kubernetes, makes the pods of the acceptors' StatefulSet the members of the cluster.";
 /** Between two rounds. Milliseconds. */
 const ROUND_MS = 2_000;
-/** `may-stop.ts` reads these. */
+/** `hook.ts` reads these. */
 const STATUS = { go: 200, stay: 409, unknown: 503 } as const;
 
 const settings = z

@@ -1,8 +1,12 @@
 /** What the scaler decides, without a cluster. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Acceptors } from '../../services/scaler/acceptors.ts';
 import { GoneNodes } from '../../services/scaler/gone.ts';
+import { UNKNOWN_MS, waitToStop } from '../../services/scaler/hook.ts';
 import type { Answer, Api } from '../../services/scaler/kubernetes.ts';
 import { addressOf, isPodOf, mayStop, nextStep } from '../../services/scaler/order.ts';
 import type { Pod, Pods, Step, View } from '../../services/scaler/order.ts';
@@ -13,6 +17,7 @@ import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../shared/wire/codec/succession.ts';
 import type { Standing } from '../../shared/wire/codec/succession.ts';
+import { ManualClock } from '../support/manual-clock.ts';
 import { silentLog } from '../support/silent-log.ts';
 
 const pods = (replicas: number): Pods => ({ name: 'set', service: 'all', namespace: 'here', port: 7101, replicas });
@@ -101,6 +106,32 @@ describe('a pod', () => {
     ['unknown', 'if there is no quorum with it either', 3, 3, view('123', { down: '12' })],
   ])('is told %s %s', (kind, _, id, replicas, seen) => {
     expect(mayStop(id, pods(replicas), seen, { stopping: [], adding: [] }).kind).toBe(kind);
+  });
+});
+
+describe('the hook of a pod', () => {
+  const LONG = UNKNOWN_MS + 1;
+
+  // Each answer is a status, and the time that the scaler takes for it.
+  test.each<[string, string | undefined, ...[status: number, ms: number][]]>([
+    ['waits for a scaler that is slow', undefined, [409, 10 * LONG], [200, 10 * LONG]],
+    ['does not give up after one late failure', undefined, [503, LONG], [200, 0]],
+    ['counts anew after it was told to stay', undefined, [503, 0], [409, 0], [503, LONG], [200, 0]],
+    ['gives up once its questions have failed for 30 s (control)', 'said 503', [503, 0], [503, LONG]],
+  ])('%s', async (_, why, ...answers) => {
+    const clock = new ManualClock();
+    const server = createServer((_request, response) => {
+      const [status, ms] = answers.shift()!;
+      clock.advance(ms);
+      response.writeHead(status).end(`said ${String(status)}`);
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const port = String((server.address() as AddressInfo).port);
+      expect([await waitToStop({ host: '127.0.0.1', port, id: '1' }, clock), answers]).toEqual([why, []]);
+    } finally {
+      server.close();
+    }
   });
 });
 
