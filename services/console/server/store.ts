@@ -8,6 +8,7 @@ import { followChanges } from './store/changes.ts';
 import { followKey } from './store/key.ts';
 import { LeaseIds } from './store/lease-ids.ts';
 import { followLeases, followLines } from './store/leases.ts';
+import { SharedClients } from './store/sharing.ts';
 import { Stores, explained } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
 
@@ -22,6 +23,7 @@ const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
   const stores = new Stores(setting);
+  const clients = new SharedClients((name) => stores.open(name));
   const ids = new LeaseIds();
 
   const feed = <Input extends InStore, Output>(
@@ -31,13 +33,13 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
     kind: 'feed' as const,
     input,
     async *run(given: Input, { signal }: Call): AsyncGenerator<Output> {
-      const client = await stores.open(given.store);
+      const { client, release } = clients.take(given.store);
       try {
-        yield* follow(client, given, signal);
+        yield* follow(await client, given, signal);
       } catch (error) {
         if (!signal.aborted) throw explained(error);
       } finally {
-        client.close();
+        release();
       }
     },
   });

@@ -5,7 +5,7 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, rootCertificates } from 'node:tls';
-import type { PeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
+import type { PeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { CHAIN_MAX } from '../../grpc-server/flight.ts';
@@ -14,7 +14,7 @@ import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
 import { canSignInTls13, countDamaged, hasHugeUsages, hasUnusual, isValidNow, leadsToRoot } from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
-import { shakeHands } from './handshake.ts';
+import { callerContext, shakeHands } from './handshake.ts';
 import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
 import type { Shown } from './revoked.ts';
 import { faultInHandshake } from './trial.ts';
@@ -60,6 +60,8 @@ export class Certificates {
   /** Open connections, with the certificate of the other side. */
   readonly #admitted = new Map<TLSSocket, Shown>();
   #loaded: Loaded;
+  /** Of `#loaded`, from the first connection on. */
+  #context: SecureContext | undefined;
   /** The list that holds now. It may have more than `#loaded`, from files that cannot be used otherwise. */
   #revoked: ReadonlySet<string>;
   /** Why the files could not be used when they were last read, and what was said of it. */
@@ -158,6 +160,7 @@ export class Certificates {
       this.#revoked = loaded.revoked;
       if (!isNew || this.#isClosed) return false;
       this.#loaded = loaded;
+      this.#context = undefined;
       return true;
     } catch (error) {
       this.#addRevoked(readFile);
@@ -195,7 +198,7 @@ export class Certificates {
   credentials(check: (certificate: PeerCertificate) => Error | undefined): ChannelCredentials {
     return new RenewedCredentials(async (socket, servername) => {
       const secured = await shakeHands(socket, {
-        ...tlsOf(this.#loaded),
+        secureContext: (this.#context ??= callerContext(tlsOf(this.#loaded))),
         servername,
         checkServerIdentity: (_, certificate) => check(certificate),
       });

@@ -1,11 +1,19 @@
 /** The handshake of a caller. Whoever listens at an address is a stranger until it has ended, and gets the limits of one. */
 import type { Socket } from 'node:net';
-import { connect, TLSSocket } from 'node:tls';
-import type { ConnectionOptions, DetailedPeerCertificate } from 'node:tls';
+import { connect, createSecureContext, TLSSocket } from 'node:tls';
+import type { ConnectionOptions, DetailedPeerCertificate, SecureContext, SecureContextOptions } from 'node:tls';
 import { NO_COMPRESSION } from '../../grpc-server/flight.ts';
 import { boundHandshakeWithServer } from '../../grpc-server/handshakes.ts';
 
-/** TLS 1.3 for HTTP/2 over an open connection. Rejects unless the server's certificate is valid. Destroy `socket` to give up. */
+/** For `shakeHands`. Making one costs about as much as a handshake, so keep it for all connections with the same certificates. */
+export function callerContext(options: SecureContextOptions): SecureContext {
+  return createSecureContext({ ...options, minVersion: 'TLSv1.3', secureOptions: NO_COMPRESSION });
+}
+
+/**
+ * TLS 1.3 for HTTP/2 over an open connection. Rejects unless the server's certificate is valid. Destroy `socket` to give up.
+ * A `secureContext` among the options must come from `callerContext`.
+ */
 export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     // Node would hand these bytes to OpenSSL unseen.
@@ -17,8 +25,7 @@ export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<
       ...options,
       socket,
       ALPNProtocols: ['h2'],
-      minVersion: 'TLSv1.3',
-      secureOptions: NO_COMPRESSION,
+      secureContext: options.secureContext ?? callerContext(options),
       rejectUnauthorized: true,
     });
     // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. It gets only the first, which was verified.

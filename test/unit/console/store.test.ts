@@ -1,15 +1,18 @@
 /** Goal: the view "store" loses no key and misreads no value. Method: a sorted list in the place of a store, and values made by hand. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
 import type { Form, Search, Version } from '../../../services/console/api/store.ts';
 import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
 import { LeaseIds } from '../../../services/console/server/store/lease-ids.ts';
+import { OFFERED_MS, SharedClients, joined } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { versionOf } from '../../../services/console/server/store/value.ts';
 import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { POD, enveloped, message } from '../../console/pod.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 
 const KV = KeyValue.fromPartial({ modRevision: 2n });
 
@@ -112,6 +115,44 @@ test('pages share a list of leases, but not that of another store, nor the failu
   await lists;
   expect([...(await all.of('a', ask))]).toEqual([2n, 2n ** 64n - 1n]);
   expect(asked).toBe(2);
+});
+
+test('feeds that begin together share a client, which is closed after the last of them', async () => {
+  const [clock, closed] = [new ManualClock(), [] as string[]];
+  let opened = 0;
+  const clients = new SharedClients(async (store) => {
+    const name = `${store}${String(++opened)}`;
+    return { name, close: () => closed.push(name) };
+  }, clock);
+  const feeds = [clients.take('a'), clients.take('a'), clients.take('b')];
+  await nextTurn();
+  feeds.push(clients.take('a'));
+  clock.advance(OFFERED_MS);
+  feeds.push(clients.take('a'));
+  const names = await Promise.all(feeds.map(async ({ client }) => (await client).name));
+  expect(names).toEqual(['a1', 'a1', 'b2', 'a1', 'a3']);
+  const after = async (at: number): Promise<string> => {
+    feeds[at]!.release();
+    await nextTurn();
+    return closed.join();
+  };
+  expect([await after(0), await after(1), await after(3), await after(4)]).toEqual(['', '', 'a1', 'a1']);
+  clock.advance(OFFERED_MS);
+  expect(await after(2)).toBe('a1,a3,b2');
+});
+
+test('a store that cannot be opened fails the feeds that wait, and the next one tries again', async () => {
+  let tries = 0;
+  const clients = new SharedClients(() => Promise.reject(new Error(`try ${String(++tries)}`)), new ManualClock());
+  const feeds = [clients.take('a'), clients.take('a')];
+  for (const { client, release } of feeds) await expect(client.finally(release)).rejects.toThrow('try 1');
+  await expect(clients.take('a').client).rejects.toThrow('try 2');
+});
+
+test('requests share a search for stores that is under way, and none that has ended', async () => {
+  let searches = 0;
+  const search = joined(async () => ++searches);
+  expect([...(await Promise.all([search(), search()])), await search()]).toEqual([1, 1, 2]);
 });
 
 test('the page knows the default store by its name', () => {

@@ -5,6 +5,7 @@ import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { watch } from '../../../../shared/client/store/watching.ts';
+import type { CallOptions } from '../../../../shared/client/types.ts';
 import { Slices } from '../../../../shared/platform/shared-work.ts';
 import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
@@ -21,15 +22,17 @@ const DELETION_REVISIONS = 1_000;
 const PARSING = new Slices();
 
 type Missing = 'absent' | 'compacted' | 'future';
+type VersionAt = (revision: number) => Promise<KeyValue | Missing>;
 
 /** The key as it was at a revision, or why that cannot be had. */
 export async function keyAt(
   client: StoreClient,
   range: { readonly key: Uint8Array; readonly keysOnly?: boolean },
   at: number,
+  options: CallOptions = {},
 ): Promise<KeyValue | Missing> {
   try {
-    return (await read(client, { ...range, revision: BigInt(at) }, {})).kvs[0] ?? 'absent';
+    return (await read(client, { ...range, revision: BigInt(at) }, options)).kvs[0] ?? 'absent';
   } catch (error) {
     if (!(error instanceof SynodError) || error.code !== 'OUT_OF_RANGE') throw error;
     return error.message.includes('compacted') ? 'compacted' : 'future';
@@ -56,21 +59,22 @@ export function followKey(
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
     const deletedAt = kv === undefined ? await deletionOf(client, key, now, limited()) : undefined;
-    const then = wish.at === 0 ? undefined : await keyAt(client, { key }, wish.at);
+    const then = wish.at === 0 ? undefined : await keyAt(client, { key }, wish.at, { signal });
     const earlier = typeof then === 'object' ? await shown(then, wish.form) : then;
     // Two versions are compared in one form.
     const present = kv && (await shown(kv, typeof earlier === 'object' ? earlier.form : wish.form));
     const newest = wish.older || (deletedAt === undefined ? now : deletedAt - 1);
-    return { present, deletedAt, earlier, history: await historyOf(client, key, newest, present?.revision) };
+    const versionAt: VersionAt = (at) => keyAt(client, { key, keysOnly: true }, at, { signal });
+    return { present, deletedAt, earlier, history: await historyOf(versionAt, newest, present?.revision) };
   };
   return live({ stamp, look }, signal);
 }
 
 /** Each version is found just below the revision of the next one, so the work does not depend on how much else the store has. */
-async function historyOf(client: StoreClient, key: Uint8Array, newest: number, present = 0): Promise<History> {
+async function historyOf(versionAt: VersionAt, newest: number, present = 0): Promise<History> {
   const rows: History['rows'][number][] = [];
   for (let at = newest; rows.length < HISTORY_ROWS;) {
-    const kv = await keyAt(client, { key, keysOnly: true }, at);
+    const kv = await versionAt(at);
     if (typeof kv === 'string') return { rows, before: kv === 'compacted' ? kv : 'unknown' };
     const revision = Number(kv.modRevision);
     rows.push({ revision, version: Number(kv.version), at: revision === present ? 0 : at });

@@ -12,11 +12,18 @@ import { askLearners, listedBy, placesOf } from '../../../../shared/view/store/s
 import type { Listed } from '../../../../shared/view/store/served.ts';
 import { UsageError } from '../../../../shared/view/usage.ts';
 import type { Setting } from '../route.ts';
+import { joined } from './sharing.ts';
 
 const LOGIN = 'start the console with SYNOD_USER=NAME and SYNOD_PASSWORD';
 
 export class Stores {
   readonly #setting: Setting;
+  readonly #created = joined(() => this.#list());
+  readonly #served = joined(async () => {
+    const { reach, stopping } = this.#setting;
+    const { stores, cluster } = await this.#created();
+    return { stores, learners: await askLearners(await reach(), cluster, stopping) };
+  });
 
   constructor(setting: Setting) {
     this.#setting = setting;
@@ -41,19 +48,19 @@ export class Stores {
   }
 
   async #find(name: string): Promise<Pick<StorePlace, 'addresses' | 'tls'>> {
-    const { env, reach, stopping } = this.#setting;
+    const { env } = this.#setting;
     const files = readTls(env);
     const tls = files === 'half' ? undefined : files;
     if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens, storeUrlAt });
-    const { stores, cluster } = await this.#created();
+    const { stores, learners } = await this.#served();
     const entry = stores.find((each) => each.name === name);
     if (entry === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
-    const { urls, notServed } = placesOf(entry, await askLearners(await reach(), cluster, stopping));
+    const { urls, notServed } = placesOf(entry, learners);
     if (urls.length > 0) return parseStore(urls.join(','), `the address of store ${name}`, tls);
     throw new SynodError('UNAVAILABLE', [`no learner that answers serves store ${name}`, ...notServed].join('; '));
   }
 
-  async #created(): Promise<Listed> {
+  async #list(): Promise<Listed> {
     const { reach, patienceMs, stopping } = this.#setting;
     const { endpoints, tls } = await reach();
     if (!endpoints.roles.includes('learner')) return { stores: [], cluster: '' };

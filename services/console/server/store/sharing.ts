@@ -1,0 +1,52 @@
+/** Requests that come together share their connections. With TLS, a handshake for each would keep the console from all else. */
+import { realClock } from '../../../../shared/platform/clock.ts';
+import type { Clock } from '../../../../shared/ports/clock.ts';
+
+/** Short, because the port of a deleted store goes to the next new one. Milliseconds. */
+export const OFFERED_MS = 1_000;
+
+interface Shared<Client> {
+  readonly client: Promise<Client>;
+  /** The feeds that use it, and one more while it is offered. */
+  holders: number;
+}
+
+/** The feeds of a store get the same client while it is opened, and for `OFFERED_MS` after that. */
+export class SharedClients<Client extends { close: () => void }> {
+  readonly #open: (store: string) => Promise<Client>;
+  readonly #clock: Pick<Clock, 'after'>;
+  readonly #offered = new Map<string, Shared<Client>>();
+
+  constructor(open: (store: string) => Promise<Client>, clock: Pick<Clock, 'after'> = realClock) {
+    this.#open = open;
+    this.#clock = clock;
+  }
+
+  /** Call `release` once. Others go on with the client, so each call on it needs a signal of its own. */
+  take(store: string): { readonly client: Promise<Client>; readonly release: () => void } {
+    const shared = this.#offered.get(store) ?? this.#offer(store);
+    shared.holders++;
+    return { client: shared.client, release: () => void release(shared) };
+  }
+
+  #offer(store: string): Shared<Client> {
+    const shared = { client: this.#open(store), holders: 1 };
+    const withdraw = (): void => {
+      this.#offered.delete(store);
+      void release(shared);
+    };
+    this.#offered.set(store, shared);
+    shared.client.then(() => this.#clock.after(OFFERED_MS, withdraw), withdraw);
+    return shared;
+  }
+}
+
+async function release(shared: Shared<{ close: () => void }>): Promise<void> {
+  if (--shared.holders === 0) (await shared.client.catch(() => undefined))?.close();
+}
+
+/** Whoever calls while the work is under way gets its result. */
+export function joined<T>(work: () => Promise<T>): () => Promise<T> {
+  let underWay: Promise<T> | undefined;
+  return () => (underWay ??= work().finally(() => (underWay = undefined)));
+}
