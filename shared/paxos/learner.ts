@@ -397,15 +397,14 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       if (full.has(log.name) || this.#now - log.progressAt < patienceOf(log, this.#options)) continue;
       if (!this.#fetches.mayAsk(log.name, this.#now)) continue;
       active++;
-      if (this.#ask(log)) this.#fetches.places.take(log.name, this.#heard, this.#now);
+      this.#ask(log);
       // The log goes to the end of the line, so that logs that no member can help do not keep others from asking.
       this.#behind.delete(log);
       this.#behind.add(log);
     }
   }
 
-  /** Returns whether acceptors were asked. */
-  #ask(log: LearnerLog): boolean {
+  #ask(log: LearnerLog): void {
     const to = Math.min(log.head + 1, log.next + this.#options.fetchSlots);
     const sources = { quorum: this.#quorum, source: this.#source, believedBelow: this.#believedBelow(log) };
     const { effects, source, askedForValues } = requestsFor(log, to, sources);
@@ -413,10 +412,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#source = source;
     log.progressAt = this.#now;
     log.step++;
-    if (askedForValues === 0) return false;
+    if (askedForValues === 0) return;
     log.askedFrom = log.next;
     this.#fetches.onAsked(log.name, askedForValues, this.#now);
-    return true;
+    this.#fetches.places.take(log.name, this.#heard, this.#now);
   }
 
   // ── for people ───────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -6,7 +6,7 @@ import type { QuorumSystem } from './quorum/quorum.ts';
 
 /** How many fetches of one learner may be in progress at an acceptor. More are ignored, and the learner asks again. */
 export const FETCHES_MAX = 64;
-/** The rest is for logs that somebody waits for, for the next parts of long ones, and for requests that only bring a floor. */
+/** The rest is for logs that somebody waits for, and for requests that only bring a floor. */
 const USUAL_FETCHES_MAX = 48;
 /** An acceptor may drop a request or its answer. One that has taken so long counts as lost. Milliseconds. */
 export const ANSWER_MS = 4_000;
@@ -31,10 +31,10 @@ export class Places {
     return this.#quorum.isPhase2(free) || !this.#quorum.isPhase2(answering);
   }
 
-  /** The acceptors that are `heard` were asked for a log. */
+  /** The acceptors that are `heard` were asked for a log. One whose places are all taken will not answer, so nothing waits for that. */
   take(log: string, heard: number, now: number): void {
     for (const [acceptor, logs] of this.#taken.entries())
-      if ((heard & (1 << acceptor)) !== 0 && !logs.has(log)) logs.set(log, now);
+      if ((heard & (1 << acceptor)) !== 0 && logs.size < FETCHES_MAX && !logs.has(log)) logs.set(log, now);
   }
 
   onAnswer(log: string, acceptor: number): void {
@@ -44,6 +44,7 @@ export class Places {
 
   onDown(acceptor: number): void {
     this.#taken[acceptor]?.clear();
+    this.#silent &= ~(1 << acceptor);
   }
 
   /** Answers for a log that was ended do not reach the machine. */

@@ -281,6 +281,27 @@ describe('a gap', () => {
       expect([20, 3_999, 1, 20].map((ms) => fetching(r, ms).length)).toEqual([48, 0, 64, 64]);
     });
 
+    test('is not held back by requests that acceptors ignored while they seemed silent', () => {
+      const r = crowded([0, 1]);
+      fetching(r);
+      const burst = [...fetching(r, 4_000), ...fetching(r)];
+      expect(burst).toHaveLength(2 * FETCHES_MAX);
+      for (const log of burst.slice(0, FETCHES_MAX))
+        for (const from of [0, 1])
+          r.step({ kind: 'acceptor', from, message: { kind: 'fetched', log, from: 0, until: 1, ...head } });
+      expect(fetching(r)).toHaveLength(48);
+    });
+
+    test('does not get the place of a log that has asked for its next part', () => {
+      const [r, log] = [crowded([0, 1]), 'log-0'];
+      fetching(r);
+      for (const from of [0, 1]) r.vote(from, { ...votes(classic(1), 0, 'a'), log });
+      const message = { kind: 'fetched', log, from: 0, until: 1, ...head, highest: 9 } as const;
+      // The first answer is followed by the request. The second one then looks like an answer to that.
+      const next = [0, 1].flatMap((from) => asked(r.step({ kind: 'acceptor', from, message })));
+      expect([next[0], fetching(r)]).toEqual(['fetch 1,10 of 0 values', []]);
+    });
+
     test('finds a place at the acceptors at once if somebody waits for it', () => {
       const r = crowded([0, 1, 2]);
       const before = [...fetching(r), ...fetching(r)];
