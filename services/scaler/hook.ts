@@ -3,16 +3,18 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../shared/base/errors.ts';
+import { pause } from '../../shared/node/configurations/peer.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 
-/** From the first failure on. Long enough for the scaler's pod to move to another node. Milliseconds. */
-export const UNKNOWN_MS = 30_000;
+/** How long questions may fail in a row. Long enough for the scaler's pod to move to another node. Milliseconds. */
+const UNKNOWN_MS = 30_000;
 const CONNECT_MS = 5_000;
+/** A failure counts for at most so long: after a question that hung, the scaler still needs its time to restart. Milliseconds. */
+const FAILURE_MS_MAX = 5_000;
 /** After so long a silence, TCP checks whether the scaler's node is still there. Milliseconds. */
 const KEEPALIVE_MS = 5_000;
-const PAUSE_MS = 500;
+export const PAUSE_MS = 500;
 
 export interface Asking {
   /** Of the scaler. */
@@ -24,12 +26,13 @@ export interface Asking {
 
 /** Resolves once the scaler lets the acceptor go, or with the reason why the wait was given up. */
 export async function waitToStop(asking: Asking, clock: Clock): Promise<string | undefined> {
-  for (let failedAt: number | undefined; ;) {
+  for (let failedMs = 0; ;) {
+    const began = clock.now();
     const { status, why } = await ask(asking, clock);
     if (status === 200) return undefined;
-    failedAt = status === 409 ? undefined : (failedAt ?? clock.now());
-    if (failedAt !== undefined && clock.now() - failedAt > UNKNOWN_MS) return why;
-    await sleep(PAUSE_MS);
+    failedMs = status === 409 ? 0 : failedMs + Math.min(clock.now() - began, FAILURE_MS_MAX) + PAUSE_MS;
+    if (failedMs > UNKNOWN_MS) return why;
+    await pause(clock, PAUSE_MS);
   }
 }
 
@@ -42,6 +45,8 @@ async function ask({ host, port, id }: Asking, clock: Clock): Promise<{ status: 
   try {
     const sent = request({ host, port, path: `/may-stop/${id}`, method: 'POST', agent: false });
     cancel = clock.after(CONNECT_MS, () => sent.destroy(new Error(`no connection within ${String(CONNECT_MS)} ms`)));
+    // A reset during the answer also fails `text`.
+    sent.on('error', () => undefined);
     sent.once('socket', (socket) => socket.setKeepAlive(true, KEEPALIVE_MS).once('connect', cancel));
     const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
     return { status: response.statusCode, why: (await text(response)).trim() };

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Acceptors } from '../../services/scaler/acceptors.ts';
 import { GoneNodes } from '../../services/scaler/gone.ts';
-import { UNKNOWN_MS, waitToStop } from '../../services/scaler/hook.ts';
+import { PAUSE_MS, waitToStop } from '../../services/scaler/hook.ts';
 import type { Answer, Api } from '../../services/scaler/kubernetes.ts';
 import { addressOf, isPodOf, mayStop, nextStep } from '../../services/scaler/order.ts';
 import type { Pod, Pods, Step, View } from '../../services/scaler/order.ts';
@@ -18,6 +18,7 @@ import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../shared/wire/codec/succession.ts';
 import type { Standing } from '../../shared/wire/codec/succession.ts';
 import { ManualClock } from '../support/manual-clock.ts';
+import { freePorts } from '../support/ports.ts';
 import { silentLog } from '../support/silent-log.ts';
 
 const pods = (replicas: number): Pods => ({ name: 'set', service: 'all', namespace: 'here', port: 7101, replicas });
@@ -110,18 +111,32 @@ describe('a pod', () => {
 });
 
 describe('the hook of a pod', () => {
-  const LONG = UNKNOWN_MS + 1;
+  /** The pauses between questions pass at once. */
+  class HastyClock extends ManualClock {
+    override after(ms: number, callback: () => void): () => void {
+      if (ms === PAUSE_MS) setImmediate(() => this.advance(ms));
+      return super.after(ms, callback);
+    }
+  }
 
-  // Each answer is a status, and the time that the scaler takes for it.
-  test.each<[string, string | undefined, ...[status: number, ms: number][]]>([
-    ['waits for a scaler that is slow', undefined, [409, 10 * LONG], [200, 10 * LONG]],
-    ['does not give up after one late failure', undefined, [503, LONG], [200, 0]],
-    ['counts anew after it was told to stay', undefined, [503, 0], [409, 0], [503, LONG], [200, 0]],
-    ['gives up once its questions have failed for 30 s (control)', 'said 503', [503, 0], [503, LONG]],
-  ])('%s', async (_, why, ...answers) => {
-    const clock = new ManualClock();
+  /** An answer, and the time that the scaler takes for it. */
+  type Said = readonly [status: number, ms: number];
+  const failures = (count: number, ms: number): Said[] => Array.from({ length: count }, () => [503, ms]);
+
+  test.each<[string, Said[], string | undefined]>([
+    ['waits for an answer that takes minutes', [[200, 300_000]], undefined],
+    [
+      'leaves time for a restart after a question that hung',
+      [[503, 0], [503, 60_000], ...failures(40, 0), [200, 0]],
+      undefined,
+    ],
+    ['counts anew after it was told to stay', [...failures(60, 0), [409, 0], ...failures(60, 0), [200, 0]], undefined],
+    ['gives up once its questions have failed for 30 s (control)', failures(61, 0), 'said 503'],
+    ['gives up after six slow failures (control)', failures(6, 60_000), 'said 503'],
+  ])('%s', async (_, answers, why) => {
+    const clock = new HastyClock();
     const server = createServer((_request, response) => {
-      const [status, ms] = answers.shift()!;
+      const [status, ms] = answers.shift() ?? [500, 0];
       clock.advance(ms);
       response.writeHead(status).end(`said ${String(status)}`);
     });
@@ -132,6 +147,12 @@ describe('the hook of a pod', () => {
     } finally {
       server.close();
     }
+  });
+
+  test('gives up after 30 s if no scaler listens', async () => {
+    const [clock, [port]] = [new HastyClock(), await freePorts(1)];
+    const why = await waitToStop({ host: '127.0.0.1', port: String(port), id: '1' }, clock);
+    expect([why, clock.now()]).toEqual([expect.stringMatching(/^the scaler does not answer: .*ECONNREFUSED/), 30_000]);
   });
 });
 

@@ -8,7 +8,7 @@ import { followChanges } from './store/changes.ts';
 import { followKey } from './store/key.ts';
 import { LeaseIds } from './store/lease-ids.ts';
 import { followLeases, followLines } from './store/leases.ts';
-import { SharedClients } from './store/sharing.ts';
+import { SharedClients, joined } from './store/sharing.ts';
 import { Stores, explained } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
 
@@ -22,8 +22,8 @@ const fromLease = z.strictObject({ store, from: z.string().regex(/^[0-9a-f]{0,16
 const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
-  const stores = new Stores(setting);
-  const clients = new SharedClients((name) => stores.open(name));
+  const [forActs, forReads] = [new Stores(setting), new Stores(setting, joined)];
+  const clients = new SharedClients((name) => forReads.open(name));
   const ids = new LeaseIds();
 
   const feed = <Input extends InStore, Output>(
@@ -52,7 +52,7 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
     right: 'write' as const,
     input,
     async run(given: Input): Promise<Written> {
-      const client = await stores.open(given.store);
+      const client = await forActs.open(given.store);
       try {
         return await change(client, given);
       } catch (error) {
@@ -64,7 +64,7 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
   });
 
   return {
-    'store.names': { kind: 'query', input: z.strictObject({}), run: () => stores.names() },
+    'store.names': { kind: 'query', input: z.strictObject({}), run: () => forReads.names() },
     'store.keys': feed(finding, followKeys),
     'store.search': feed(finding, followSearch),
     'store.key': feed(

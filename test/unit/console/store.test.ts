@@ -1,16 +1,27 @@
 /** Goal: the view "store" loses no key and misreads no value. Method: a sorted list in the place of a store, and values made by hand. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
+import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
 import type { Form, Search, Version } from '../../../services/console/api/store.ts';
+import type { Call, Setting } from '../../../services/console/server/route.ts';
+import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
 import { LeaseIds } from '../../../services/console/server/store/lease-ids.ts';
-import { OFFERED_MS, SharedClients, joined } from '../../../services/console/server/store/sharing.ts';
+import { FEEDS_MAX, OFFERED_MS, SharedClients, joined } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { versionOf } from '../../../services/console/server/store/value.ts';
 import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import {
+  ClusterService,
+  KVService,
+  MemberListResponse,
+  RangeResponse,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { POD, enveloped, message } from '../../console/pod.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -139,6 +150,32 @@ test('feeds that begin together share a client, which is closed after the last o
   expect([await after(0), await after(1), await after(3), await after(4)]).toEqual(['', '', 'a1', 'a1']);
   clock.advance(OFFERED_MS);
   expect(await after(2)).toBe('a1,a3,b2');
+});
+
+test('a store sees one connection for every 16 feeds that begin together', async () => {
+  const [server, peers] = [new Server(), new Set<string>()];
+  const range = (call: ServerUnaryCall<unknown, RangeResponse>, answer: sendUnaryData<RangeResponse>): void => {
+    peers.add(call.getPeer());
+    answer(null, RangeResponse.fromPartial({ header: { revision: 1n } }));
+  };
+  const memberList = (_: unknown, answer: sendUnaryData<MemberListResponse>): void => {
+    answer(null, MemberListResponse.fromPartial({ header: { revision: 1n } }));
+  };
+  server.addService({ range: KVService.range, memberList: ClusterService.memberList }, { range, memberList });
+  const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
+  const setting = { env: { SYNOD_ENDPOINT: `127.0.0.1:${String(port)}` }, patienceMs: 60_000 } as unknown as Setting;
+  const route = storeRoutes(setting)['store.keys'];
+  const wish = { store: DEFAULT_STORE, folder: '', find: '', from: '' };
+  try {
+    const feeds = Array.from({ length: 2 * FEEDS_MAX + 1 }, async () => {
+      for await (const first of route.run(wish, { signal: new AbortController().signal } as Call)) return first;
+      throw new Error('the feed has ended without a value');
+    });
+    await Promise.all(feeds);
+    expect(peers.size).toBe(3);
+  } finally {
+    server.forceShutdown();
+  }
 });
 
 test('a store that cannot be opened fails the feeds that wait, and the next one tries again', async () => {

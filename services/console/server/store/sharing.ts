@@ -4,6 +4,8 @@ import type { Clock } from '../../../../shared/ports/clock.ts';
 
 /** Short, because the port of a deleted store goes to the next new one. Milliseconds. */
 export const OFFERED_MS = 1_000;
+/** So many feeds share a client at most. Each may have 25 calls under way, and a connection takes 1,024. */
+export const FEEDS_MAX = 16;
 
 interface Shared<Client> {
   readonly client: Promise<Client>;
@@ -24,7 +26,8 @@ export class SharedClients<Client extends { close: () => void }> {
 
   /** Call `release` once. Others go on with the client, so each call on it needs a signal of its own. */
   take(store: string): { readonly client: Promise<Client>; readonly release: () => void } {
-    const shared = this.#offered.get(store) ?? this.#offer(store);
+    const offered = this.#offered.get(store);
+    const shared = offered !== undefined && offered.holders <= FEEDS_MAX ? offered : this.#offer(store);
     shared.holders++;
     return { client: shared.client, release: () => void release(shared) };
   }
@@ -32,7 +35,7 @@ export class SharedClients<Client extends { close: () => void }> {
   #offer(store: string): Shared<Client> {
     const shared = { client: this.#open(store), holders: 1 };
     const withdraw = (): void => {
-      this.#offered.delete(store);
+      if (this.#offered.get(store) === shared) this.#offered.delete(store);
       void release(shared);
     };
     this.#offered.set(store, shared);

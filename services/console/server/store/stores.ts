@@ -9,31 +9,33 @@ import type { StorePlace } from '../../../../shared/client/store/client.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import { findStore, parseStore, parseUser } from '../../../../shared/view/store/place.ts';
 import { askLearners, listedBy, placesOf } from '../../../../shared/view/store/served.ts';
-import type { Listed } from '../../../../shared/view/store/served.ts';
+import type { Learner, Listed } from '../../../../shared/view/store/served.ts';
 import { UsageError } from '../../../../shared/view/usage.ts';
 import type { Setting } from '../route.ts';
-import { joined } from './sharing.ts';
+import type { joined } from './sharing.ts';
 
 const LOGIN = 'start the console with SYNOD_USER=NAME and SYNOD_PASSWORD';
 
 export class Stores {
   readonly #setting: Setting;
-  readonly #created = joined(() => this.#list());
-  readonly #served = joined(async () => {
-    const { reach, stopping } = this.#setting;
-    const { stores, cluster } = await this.#created();
-    return { stores, learners: await askLearners(await reach(), cluster, stopping) };
-  });
+  readonly #created: () => Promise<Listed>;
+  readonly #served: () => Promise<Pick<Listed, 'stores'> & { readonly learners: Learner[] }>;
 
-  constructor(setting: Setting) {
+  /** `share` lets requests share their lookups. Not for actions: a lookup that is older than one may lead it to another store. */
+  constructor(setting: Setting, share: typeof joined = (lookUp) => lookUp) {
     this.#setting = setting;
+    this.#created = share(() => this.#list());
+    this.#served = share(async () => {
+      const { stores, cluster } = await this.#created();
+      return { stores, learners: await askLearners(await setting.reach(), cluster, setting.stopping) };
+    });
   }
 
   async names(): Promise<string[]> {
     return [DEFAULT_STORE, ...(await this.#created()).stores].map(({ name }) => name);
   }
 
-  /** The caller closes it. No client is kept, because the port of a deleted store goes to the next new one. */
+  /** The caller closes it, and does not keep it for later requests: the port of a deleted store goes to the next new one. */
   async open(name: string): Promise<StoreClient> {
     const { env, patienceMs: timeoutMs } = this.#setting;
     try {
