@@ -8,47 +8,50 @@ export interface Range<T> {
 }
 
 /**
- * Values over disjoint ranges of slots, in slot order. Optimised for work at the end: setting above the last range and dropping from the
- * front take constant time, everything else a binary search and a splice.
+ * Values over disjoint ranges of slots, in slot order. A change takes a binary search and a splice of one chunk.
+ * With a single array, whoever sends slots in descending order would make the work quadratic.
  */
 export class RangeMap<T> {
   /** Cuts a value to the positions [from, to) within it. Values that do not depend on their slots can return themselves. */
   readonly #cut: (value: T, from: number, to: number) => T;
-  /** Those before `#head` are dropped, and their places are empty: a value may be large, and the map may rest for ever. */
-  #items: (Range<T> | undefined)[] = [];
-  #head = 0;
+  readonly #chunkMax: number;
+  /** None is empty. */
+  #chunks: Range<T>[][] = [];
+  #size = 0;
 
-  constructor(cut: (value: T, from: number, to: number) => T) {
+  /** `chunkMax`: the most ranges in a chunk. */
+  constructor(cut: (value: T, from: number, to: number) => T, chunkMax = 512) {
     this.#cut = cut;
+    this.#chunkMax = chunkMax;
   }
 
   get size(): number {
-    return this.#items.length - this.#head;
+    return this.#size;
   }
 
   /** The first slot that has a value, undefined when there is none. */
   get first(): number | undefined {
-    return this.#items[this.#head]?.from;
+    return this.#chunks[0]?.[0]?.from;
   }
 
   /** One above the last slot that has a value, undefined when there is none. */
   get end(): number | undefined {
-    return this.size === 0 ? undefined : this.#items[this.#items.length - 1]?.to;
+    return this.#chunks.at(-1)?.at(-1)?.to;
   }
 
   /** The whole range that holds the slot. */
   rangeAt(slot: number): Range<T> | undefined {
-    const item = this.#items[this.#search(slot)];
+    const item = this.#above(slot);
     return item !== undefined && item.from <= slot ? item : undefined;
   }
 
   /** The ranges that overlap [from, to), cut to it. */
   within(from: number, to: number): Range<T>[] {
     const out: Range<T>[] = [];
-    for (let i = this.#search(from); i < this.#items.length; i++) {
-      const item = this.#items[i];
-      if (item === undefined || item.from >= to) break;
+    let item = this.#above(from);
+    while (item !== undefined && item.from < to) {
       out.push(this.#clip(item, from, to));
+      item = item.to < to ? this.#above(item.to) : undefined;
     }
     return out;
   }
@@ -56,12 +59,11 @@ export class RangeMap<T> {
   /** Replaces all values in [from, to). */
   set(from: number, to: number, value: T): void {
     if (from >= to) return;
-    const end = this.end;
-    if (end === undefined || from >= end) {
-      this.#items.push({ from, to, value });
-      return;
-    }
-    this.#replace(from, to, [{ from, to, value }]);
+    const chunk = this.#chunks.at(-1);
+    if (chunk === undefined || chunk.length >= this.#chunkMax || from < (this.end ?? 0))
+      return this.#replace(from, to, [{ from, to, value }]);
+    chunk.push({ from, to, value });
+    this.#size++;
   }
 
   /**
@@ -98,37 +100,39 @@ export class RangeMap<T> {
   }
 
   dropBelow(slot: number): void {
-    for (;;) {
-      const item = this.#items[this.#head];
-      if (item === undefined || item.from >= slot) break;
-      if (item.to > slot) {
-        this.#items[this.#head] = this.#clip(item, slot, item.to);
-        break;
-      }
-      this.#items[this.#head++] = undefined;
-    }
-    if (this.#head > 64 && this.#head * 2 > this.#items.length) {
-      this.#items = this.#items.slice(this.#head);
-      this.#head = 0;
-    }
+    if ((this.first ?? slot) < slot) this.#replace(-Infinity, slot, []);
   }
 
   clear(): void {
-    this.#items = [];
-    this.#head = 0;
+    this.#chunks = [];
+    this.#size = 0;
   }
 
   /** All ranges, in order. */
-  *[Symbol.iterator](): IterableIterator<Range<T>> {
-    for (let i = this.#head; i < this.#items.length; i++) {
-      const item = this.#items[i];
-      if (item !== undefined) yield item;
-    }
+  [Symbol.iterator](): IterableIterator<Range<T>> {
+    return this.from(-Infinity);
   }
 
-  /** The position of the first item that ends above the slot. */
-  #search(slot: number): number {
-    return partitionPoint(this.#items, (item) => item === undefined || item.to <= slot, this.#head);
+  /** The whole ranges that end above the slot, in order. */
+  *from(slot: number): IterableIterator<Range<T>> {
+    for (let item = this.#above(slot); item !== undefined; item = this.#above(item.to)) yield item;
+  }
+
+  /** The first range that ends above the slot. */
+  #above(slot: number): Range<T> | undefined {
+    const chunk = this.#chunks[this.#chunkAbove(slot)];
+    return chunk?.[positionAbove(chunk, slot)];
+  }
+
+  /** The position of its chunk; that of the last chunk if there is no such range, and 0 if there is no chunk. */
+  #chunkAbove(slot: number): number {
+    const last = this.#chunks.length - 1;
+    return last < 1
+      ? 0
+      : Math.min(
+          last,
+          partitionPoint(this.#chunks, (chunk) => (chunk.at(-1)?.to ?? 0) <= slot),
+        );
   }
 
   #clip(item: Range<T>, from: number, to: number): Range<T> {
@@ -139,16 +143,33 @@ export class RangeMap<T> {
   }
 
   #replace(from: number, to: number, pieces: Range<T>[]): void {
-    const start = this.#search(from);
+    const [first, last] = [this.#chunkAbove(from), this.#chunkAbove(to - 1)];
+    const only = first === last ? this.#chunks[first] : undefined;
+    const items = only ?? this.#chunks.slice(first, last + 1).flat();
+    const start = positionAbove(items, from);
     let end = start;
     const before: Range<T>[] = [];
     const after: Range<T>[] = [];
-    for (; end < this.#items.length; end++) {
-      const item = this.#items[end];
-      if (item === undefined || item.from >= to) break;
+    for (let item = items[end]; item !== undefined && item.from < to; item = items[++end]) {
       if (item.from < from) before.push(this.#clip(item, item.from, from));
       if (item.to > to) after.push(this.#clip(item, to, item.to));
     }
-    this.#items.splice(start, end - start, ...before, ...pieces, ...after);
+    this.#size -= items.length;
+    items.splice(start, end - start, ...before, ...pieces, ...after);
+    this.#size += items.length;
+    if (only === undefined || items.length === 0 || items.length > this.#chunkMax)
+      this.#chunks.splice(first, last + 1 - first, ...chunksOf(items, this.#chunkMax));
   }
+}
+
+function positionAbove(ranges: readonly Range<unknown>[], slot: number): number {
+  return partitionPoint(ranges, ({ to }) => to <= slot);
+}
+
+/** As few as possible, of about the same length. */
+function chunksOf<T>(items: T[], most: number): T[][] {
+  const size = Math.ceil(items.length / Math.ceil(items.length / most));
+  const chunks: T[][] = [];
+  for (let at = 0; at < items.length; at += size) chunks.push(items.slice(at, at + size));
+  return chunks;
 }

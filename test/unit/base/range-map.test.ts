@@ -59,13 +59,15 @@ function slots(map: RangeMap<Piece>): (string | undefined)[] {
 }
 
 describe('a range map', () => {
-  test('holds for every slot what was set there last', () => {
+  test.each([1, 2, 3, 512])('holds for every slot what was set there last, in chunks of %i ranges', (chunkMax) => {
     fc.assert(
       fc.property(fc.array(command, { maxLength: 30 }), slot, slot, (commands, a, b) => {
-        const map = new RangeMap<Piece>(cut);
+        const map = new RangeMap<Piece>(cut, chunkMax);
         const model = new Array<string | undefined>(SLOTS).fill(undefined);
         commands.forEach((c, i) => run(map, model, c, String.fromCharCode(97 + (i % 26))));
         expect(slots(map)).toEqual(model);
+        expect(map.size).toBe([...map].length);
+        expect([...map.from(a)]).toEqual([...map].filter(({ to }) => to > a));
         const held = model.flatMap((name, i) => (name === undefined ? [] : [i]));
         expect([map.first, map.end]).toEqual([
           held[0],
