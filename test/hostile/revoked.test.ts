@@ -139,3 +139,11 @@ test.each([
   expect(() => revokedIn(`# Ours\n${line}\n`, 'ca.crt')).toThrow(/^line 2 of ca.crt is malformed/);
   expect(revokedIn('# Ours\r\nRevoked: serial 0A\r\n', 'ca.crt')).toEqual(['Revoked: serial A']);
 });
+
+test.each(['latin1', 'utf8'] as const)(
+  'a line after a byte order mark counts, in a file that is read as %s',
+  (encoding) => {
+    const text = Buffer.from('\uFEFFRevoked: serial 0A\r\n').toString(encoding);
+    expect(revokedIn(text, 'ca.crt')).toEqual(['Revoked: serial A']);
+  },
+);

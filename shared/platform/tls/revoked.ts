@@ -32,8 +32,8 @@ export function serialLine(serial: string): string {
 
 /** The list in the text of a file, in the form of `idLine` and `serialLine`. Malformed lines are skipped. */
 export function soundLines(text: string): string[] {
-  return text.split('\n').flatMap((line) => {
-    const { id, serial } = LINE.exec(line.trim())?.groups ?? {};
+  return linesOf(text).flatMap((line) => {
+    const { id, serial } = LINE.exec(line)?.groups ?? {};
     if (id !== undefined) return [idLine(id)];
     return serial === undefined ? [] : [serialLine(serial)];
   });
@@ -41,12 +41,17 @@ export function soundLines(text: string): string[] {
 
 /** The same, but it throws FAILED_PRECONDITION for a malformed line. */
 export function revokedIn(text: string, file: string): string[] {
-  const at = text.split('\n').findIndex((line) => MEANT.test(line.trim()) && !LINE.test(line.trim()));
+  const at = linesOf(text).findIndex((line) => MEANT.test(line) && !LINE.test(line));
   if (at < 0) return soundLines(text);
   throw new SynodError(
     'FAILED_PRECONDITION',
     `line ${String(at + 1)} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX", or begin a comment with #`,
   );
+}
+
+/** Without the byte order mark that editors on Windows put first, also in joined files. Read as UTF-8, it counts as white space. */
+function linesOf(text: string): string[] {
+  return text.split('\n').map((line) => line.replace(/^\xEF\xBB\xBF/, '').trim());
 }
 
 export function shownOf({ subjectAltName, serialNumber }: X509Certificate): Shown {
