@@ -363,8 +363,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   #remember(log: LogRecord, position: number, ballot: Ballot, first: number, batch: Batch): void {
     const end = first + batch.count;
-    // The new vote replaces the earlier one. This matters after a change (R17), when acceptors vote again for all that learners lack.
-    if (first <= log.highest) log.index.release(first, end, log.floor);
     log.index.add(position, first, end, batch.bytes.length, this.#written);
     this.#written += batch.bytes.length;
     if (first < log.kept) log.oldVotesVersion++;
@@ -572,7 +570,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** The end of the votes in the journal. Unlike the highest slot, it counts none that only the head of a segment speaks of. */
   storedBelow(name: string): number {
-    return (this.#logs.get(name)?.index.find(0, Infinity) ?? []).reduce((end, { to }) => Math.max(end, to), 0);
+    return this.#logs.get(name)?.index.end ?? 0;
   }
 
   /** Whether nothing more is to be inherited in this log: it was inherited, or was begun or ended in this configuration. */
@@ -652,7 +650,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     log.rewriting = false;
     if (votes.end < event.to) return;
     if (!this.#takes(votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0))) return;
-    log.index.release(event.from, event.to, log.floor);
     log.index.close();
     for (const { from, to, value } of votes.ranges) {
       // The same vote, not a new one: the state of the log does not change, and nothing is sent.
@@ -667,6 +664,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       log.index.add(position, from, to, value.batch.bytes.length, this.#written);
       this.#written += value.batch.bytes.length;
     }
+    // New votes go into another piece: this one could not be freed until they were moved too.
+    log.index.close();
     // R10: a load that began before may find nothing where these votes were, because the journal can be trimmed now.
     log.oldVotesVersion++;
   }

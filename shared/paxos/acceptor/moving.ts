@@ -87,13 +87,11 @@ function oldestParts(logs: readonly LogRecord[], below: number, bytesMax: number
   return [...shares].map(([log, share]) => partOf(log, share));
 }
 
-/** The slots from those of the oldest piece on, as far as their votes fit into so many bytes; one slot at least. */
+/** The slots from those of the oldest piece on, as far as their pieces fit into so many bytes; one piece at least. */
 function partOf(log: LogRecord, bytesMax: number): Move {
-  const from = Math.max(log.floor, log.index.below(Infinity)[0]?.from ?? 0);
-  const pieces = log.index.find(from, Infinity).sort((a, b) => a.from - b.from);
+  const from = log.index.oldestSlot ?? log.floor;
   let bytes = 0;
-  const beyond = pieces.find((piece) => (bytes += costOf(piece)) > bytesMax && piece.from > from);
-  return { log, from, to: beyond?.from ?? log.highest + 1 };
+  return { log, from, to: log.index.endBefore(from, log.highest + 1, (piece) => (bytes += costOf(piece)) > bytesMax) };
 }
 
 /** The most that these votes take when they are written again. */

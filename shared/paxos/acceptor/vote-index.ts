@@ -1,14 +1,14 @@
 /**
- * Finds an acceptor's votes for old slots in the journal. It records pieces of the journal, not single votes, so its size grows with the
- * journal (one piece per log and megabyte), no matter how many slots that is.
+ * Finds an acceptor's votes for old slots in the journal. It records which piece of the journal has the latest vote of each run of slots. Votes
+ * that come in order make one run for each piece, no matter how many slots that is. In any order, a slot is in one piece only, and a
+ * piece is dropped with its last slot: a proposer that votes in the same slots again and again leaves nothing behind.
  */
+import { RangeMap } from '../../base/range-map.ts';
+
 export interface Piece {
   /** Journal positions, both inclusive. */
   readonly first: number;
   readonly last: number;
-  /** The slots with votes in this piece are within [from, to). */
-  readonly from: number;
-  readonly to: number;
 }
 
 /** An amount of the journal: bytes of values, and the number of records. */
@@ -18,25 +18,22 @@ export interface Weight {
 }
 
 interface OpenPiece {
-  first: number;
+  readonly first: number;
   last: number;
-  from: number;
-  to: number;
+  /** How many slots have their latest vote here. */
+  slots: number;
   bytes: number;
   records: number;
   /** Bytes of the whole journal before this piece. */
   readonly before: number;
-  isClosed: boolean;
 }
 
 const PIECE_BYTES = 256 * 1024;
 const PIECE_ENTRIES = 2_048;
 /** Maximum distance from its first vote to its last, including the records of other logs: the cost of finding one vote. */
 const PIECE_SPAN_BYTES = 1024 * 1024;
-/** A vote further than this from the slots of a piece begins another one: a piece is free only when all slots between were moved. */
-const PIECE_GAP_SLOTS = 64;
 
-/** Number of pieces that one load reads, unless a single slot is spread over more. */
+/** Number of pieces that one load reads. */
 const LOAD_PIECES = 6;
 /** The same for a load that shares its reads with those of other logs, as long as it holds no more bytes. */
 const SHARED_LOAD_PIECES = 64;
@@ -44,51 +41,104 @@ const SHARED_LOAD_PIECES = 64;
 const LOAD_BYTES = 2 * 1024 * 1024;
 
 export class VoteIndex {
-  #pieces: OpenPiece[] = [];
+  /** Oldest first. */
+  readonly #pieces: OpenPiece[] = [];
+  readonly #runs = new RangeMap<OpenPiece>((piece) => piece);
+  /** The piece that may take the next vote. */
+  #open: OpenPiece | undefined;
+  #floor = 0;
+  #bytes = 0;
+  #records = 0;
 
-  /** Adds a vote for [from, to) at this position, after `before` bytes of the journal. Positions must increase. */
-  add(position: number, from: number, to: number, bytes: number, before: number): void {
-    const piece = this.#pieces[this.#pieces.length - 1];
-    const isOpen = piece?.isClosed === false && piece.bytes < PIECE_BYTES && position - piece.first < PIECE_ENTRIES;
-    const isNear = isOpen && Math.max(from - piece.to, piece.from - to) <= PIECE_GAP_SLOTS;
-    if (isNear && before - piece.before < PIECE_SPAN_BYTES) {
-      piece.last = position;
-      piece.from = Math.min(piece.from, from);
-      piece.to = Math.max(piece.to, to);
-      piece.bytes += bytes;
-      piece.records++;
-    } else {
-      this.#pieces.push({ first: position, last: position, from, to, bytes, records: 1, before, isClosed: false });
+  /**
+   * Adds a vote for [first, to) at this position, after `before` bytes of the journal. Positions must increase. It replaces earlier votes for
+   * these slots.
+   */
+  add(position: number, first: number, to: number, bytes: number, before: number): void {
+    const from = Math.max(first, this.#floor);
+    if (from >= to) return;
+    this.#release(from, to);
+    const piece = this.#pieceFor(position, before);
+    piece.last = position;
+    piece.slots += to - from;
+    piece.bytes += bytes;
+    piece.records++;
+    this.#bytes += bytes;
+    this.#records++;
+    const [lower, upper] = [this.#runs.rangeAt(from - 1), this.#runs.rangeAt(to)];
+    this.#runs.set(lower?.value === piece ? lower.from : from, upper?.value === piece ? upper.to : to, piece);
+  }
+
+  #pieceFor(position: number, before: number): OpenPiece {
+    const open = this.#open;
+    const hasRoom = open !== undefined && open.bytes < PIECE_BYTES && position - open.first < PIECE_ENTRIES;
+    if (hasRoom && before - open.before < PIECE_SPAN_BYTES) return open;
+    this.#open = { first: position, last: position, slots: 0, bytes: 0, records: 0, before };
+    this.#pieces.push(this.#open);
+    return this.#open;
+  }
+
+  #release(from: number, to: number): void {
+    for (const { from: a, to: b, value: piece } of this.#runs.within(from, to)) {
+      piece.slots -= b - a;
+      if (piece.slots > 0) continue;
+      this.#pieces.splice(this.#pieces.indexOf(piece), 1);
+      this.#bytes -= piece.bytes;
+      this.#records -= piece.records;
+      if (piece === this.#open) this.close();
     }
   }
 
-  /** The pieces that may contain votes for [from, to), oldest first. If two contain the same slot, the later one has the vote. */
+  /** The pieces with the votes for [from, to), oldest first. They may also contain earlier votes for these slots: the last one counts. */
   find(from: number, to: number): (Piece & Weight)[] {
-    return this.#pieces.filter((piece) => piece.from < to && piece.to > from);
+    return [...new Set(this.#runs.within(from, to).map(({ value }) => value))].sort((a, b) => a.first - b.first);
   }
 
   /** The end of one load of [from, to): enough pieces, but at least one slot. */
   loadEnd(from: number, to: number, isShared: boolean): number {
-    const pieces = this.find(from, to).sort((a, b) => a.from - b.from);
     let bytes = 0;
-    const beyond = pieces.find((piece, at) => {
+    return this.endBefore(from, to, (piece, at) => {
       if (bytes >= LOAD_BYTES) return true;
       bytes += piece.bytes;
       return at >= LOAD_PIECES && (!isShared || at >= SHARED_LOAD_PIECES || bytes > LOAD_PIECES * PIECE_BYTES);
     });
-    return Math.min(to, Math.max(from + 1, beyond?.from ?? to));
   }
 
-  /** Drops pieces that contain only slots below the floor. */
+  /**
+   * Goes through the pieces of [from, to) in the order of their slots, and returns the slot at which one is too many, or else `to`. The first
+   * piece is never too many.
+   */
+  endBefore(from: number, to: number, isTooMany: (piece: Weight, at: number) => boolean): number {
+    const seen = new Set<OpenPiece>();
+    for (const { from: slot, value: piece } of this.#runs.from(from)) {
+      if (slot >= to) break;
+      if (!seen.has(piece) && isTooMany(piece, seen.size) && seen.size > 0) return slot;
+      seen.add(piece);
+    }
+    return to;
+  }
+
+  /** Forgets the slots below the floor, and the pieces that have no others. */
   dropBelow(floor: number): void {
-    // The pieces are in the order of the journal, not of the slots, so any of them may be below.
-    if (this.#pieces.some((piece) => piece.to <= floor))
-      this.#pieces = this.#pieces.filter((piece) => piece.to > floor);
+    this.#floor = Math.max(this.#floor, floor);
+    this.#release(0, floor);
+    this.#runs.dropBelow(floor);
   }
 
   /** The oldest journal position that is still needed, undefined if there is none. */
   get oldest(): number | undefined {
     return this.#pieces[0]?.first;
+  }
+
+  /** The lowest slot for which the oldest piece is needed, undefined if there is none. */
+  get oldestSlot(): number | undefined {
+    for (const { from, value } of this.#runs) if (value === this.#pieces[0]) return from;
+    return undefined;
+  }
+
+  /** One above the highest slot with a vote, 0 if there is none. */
+  get end(): number {
+    return this.#runs.end ?? 0;
   }
 
   /** What the journal had before the oldest piece, undefined if there is none. */
@@ -102,28 +152,22 @@ export class VoteIndex {
     return this.#pieces.filter((piece) => piece.first < position);
   }
 
-  /** The votes for [from, to) are about to be written again, so no piece is needed for them. None is needed below `floor` either. */
-  release(from: number, to: number, floor: number): void {
-    for (const piece of this.#pieces) if (Math.max(piece.from, floor) >= from) piece.from = Math.max(piece.from, to);
-    this.#pieces = this.#pieces.filter((piece) => piece.from < piece.to);
-  }
-
   /** The next vote begins a new piece. */
   close(): void {
-    const last = this.#pieces[this.#pieces.length - 1];
-    if (last !== undefined) last.isClosed = true;
+    this.#open = undefined;
   }
 
+  /** The number of pieces. */
   get size(): number {
     return this.#pieces.length;
   }
 
   /** Bytes of the votes in all pieces. */
   get bytes(): number {
-    return this.#pieces.reduce((sum, piece) => sum + piece.bytes, 0);
+    return this.#bytes;
   }
 
   get records(): number {
-    return this.#pieces.reduce((sum, piece) => sum + piece.records, 0);
+    return this.#records;
   }
 }

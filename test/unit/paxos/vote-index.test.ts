@@ -1,7 +1,8 @@
 // Goal: whatever the journal holds of a slot above the floor is found again (R10), and memory does not grow with slots.
-// Method: pieces by hand, on either side of each limit. Losing a piece would be forgetting votes that were spoken.
+// Method: pieces by hand, on either side of each limit, and by chance. Losing a piece would be forgetting votes that were spoken.
 import { describe, expect, test } from '@jest/globals';
 import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
+import { Prng } from '../../support/prng.ts';
 
 /** Pieces of one vote each: at position 0 slots [0, 10), at 1 [10, 20), and so on. */
 function pieces(count: number): VoteIndex {
@@ -13,8 +14,12 @@ function pieces(count: number): VoteIndex {
   return votes;
 }
 
+/** The positions of each piece, and its lowest and highest slot. */
 function shown(votes: VoteIndex, from = 0, to = Infinity): string[] {
-  return votes.find(from, to).map((p) => `${p.first}-${p.last}: ${p.from} to ${p.to - 1}`);
+  return votes.find(from, to).map((piece) => {
+    const slots = Array.from({ length: votes.end }, (_, at) => at).filter((at) => votes.find(at, at + 1)[0] === piece);
+    return `${piece.first}-${piece.last}: ${slots[0]} to ${slots.at(-1)}`;
+  });
 }
 
 describe('where votes stand in the journal', () => {
@@ -34,8 +39,8 @@ describe('where votes stand in the journal', () => {
     byBytes.add(2, 2, 3, 1, 0);
     expect(shown(byBytes)).toEqual(['0-1: 0 to 1', '2-2: 2 to 2']);
     const byPositions = new VoteIndex();
-    for (const position of [10_000, 12_047, 12_048]) byPositions.add(position, 0, 1, 1, 0);
-    expect(shown(byPositions)).toEqual(['10000-12047: 0 to 0', '12048-12048: 0 to 0']);
+    for (const [slot, position] of [10_000, 12_047, 12_048].entries()) byPositions.add(position, slot, slot + 1, 1, 0);
+    expect(shown(byPositions)).toEqual(['10000-12047: 0 to 1', '12048-12048: 2 to 2']);
     expect([pieces(2).size, pieces(2).bytes]).toEqual([2, 200]);
     new VoteIndex().close();
   });
@@ -62,7 +67,7 @@ describe('where votes stand in the journal', () => {
     const votes = pieces(3);
     votes.add(7, 0, 5, 1, 0);
     votes.dropBelow(9);
-    expect(shown(votes)).toEqual(['0-0: 0 to 9', '1-1: 10 to 19', '2-2: 20 to 29']);
+    expect(shown(votes)).toEqual(['0-0: 9 to 9', '1-1: 10 to 19', '2-2: 20 to 29']);
     votes.dropBelow(10);
     expect(shown(votes)).toEqual(['1-1: 10 to 19', '2-2: 20 to 29']);
     expect(votes.oldest).toBe(1);
@@ -70,22 +75,48 @@ describe('where votes stand in the journal', () => {
     expect([votes.size, votes.oldest, votes.bytes]).toEqual([0, undefined, 0]);
   });
 
-  test('a vote far from the slots of a piece begins another one', () => {
-    const votes = new VoteIndex();
-    for (const [position, slot] of [500, 510, 0, 500].entries()) votes.add(position, slot, slot + 1, 1, 0);
-    expect(shown(votes)).toEqual(['0-1: 500 to 510', '2-2: 0 to 0', '3-3: 500 to 500']);
-  });
-
   test('what was written again further on is forgotten where it stood, and nothing else', () => {
     const votes = pieces(3);
-    votes.release(0, 15, 0);
-    expect(shown(votes)).toEqual(['1-1: 15 to 19', '2-2: 20 to 29']);
+    votes.add(7, 0, 15, 1, 0);
+    expect(shown(votes)).toEqual(['1-1: 15 to 19', '2-2: 20 to 29', '7-7: 0 to 14']);
     // The votes for slots 15 and 16 are still needed, until the floor is above them.
-    votes.release(17, 20, 0);
-    expect(shown(votes)).toEqual(['1-1: 15 to 19', '2-2: 20 to 29']);
-    votes.release(17, 30, 17);
-    expect(votes.size).toBe(0);
+    votes.add(8, 17, 30, 1, 0);
+    expect([shown(votes), votes.oldestSlot]).toEqual([['1-1: 15 to 16', '7-8: 0 to 29'], 15]);
+    votes.dropBelow(17);
+    expect([shown(votes), votes.bytes, votes.records]).toEqual([['7-8: 17 to 29'], 2, 2]);
   });
+
+  test('votes in the same few slots, again and again, leave no pieces behind', () => {
+    const votes = new VoteIndex();
+    for (let position = 0; position < 30_000; position++) {
+      const slot = [0, 60, 190][position % 3]!;
+      votes.add(position, slot, slot + 1, 4, 4 * position);
+    }
+    expect([votes.size, votes.find(1, 60)]).toEqual([1, []]);
+  });
+
+  test.each([1, 2, 3])(
+    'after any votes and floors, exactly the pieces with the latest votes are kept (seed %i)',
+    (seed) => {
+      const [votes, random] = [new VoteIndex(), new Prng(seed)];
+      const below = (count: number): number => Math.floor(random.next() * count);
+      /** Positions by slot. */
+      const latest = new Map<number, number>();
+      for (let [position, floor] = [0, 0]; position < 1_000; position++) {
+        const from = Math.max(0, floor - 3 + below(40));
+        const to = from + 1 + below(6);
+        votes.add(position, from, to, 1, 0);
+        for (let slot = from; slot < to; slot++) latest.set(slot, position);
+        if (below(4) === 0) votes.close();
+        if (below(20) === 0) votes.dropBelow((floor += below(10)));
+        const kept = [...latest].filter(([slot]) => slot >= floor);
+        const found = kept.map(([slot, at]) => votes.find(slot, slot + 1).find((p) => p.first <= at && at <= p.last));
+        const all = votes.below(Infinity);
+        expect(new Set(found)).toEqual(new Set(all));
+        expect(votes.bytes).toBe(all.reduce((sum, { bytes }) => sum + bytes, 0));
+      }
+    },
+  );
 });
 
 test.each([
