@@ -628,29 +628,20 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const written = { bytes: this.#written, records: this.#position };
     const room = this.#left - FLOORS_BYTES;
     const journal = { below, written, room, atOnce: bytes, isCrowded: isCrowded(this.#kept, this.#options) };
-    for (const { log, from, to } of movesOf([...this.#logs.values()], journal)) {
-      log.rewriting = true;
-      this.#handle({ kind: 'rewrite', log: log.name, from, to }, undefined);
+    for (const move of movesOf([...this.#logs.values()], journal)) {
+      // The pieces to be moved must not change while they are read.
+      move.log.index.close();
+      this.#onRewrite({ kind: 'rewrite', log: move.log.name, below: move.below }, undefined);
     }
   }
 
   #onRewrite(event: AcceptorEvent & { kind: 'rewrite' }, loaded: Loaded | undefined): void {
     const log = this.#logs.get(event.log);
     if (log === undefined) return;
-    const votes = this.#oldVotes.votesFor(
-      this.#out,
-      event,
-      log,
-      Math.max(event.from, log.floor),
-      event.to,
-      loaded,
-      true,
-    );
+    const votes = this.#oldVotes.oldest(this.#out, event, log, loaded);
+    log.rewriting = votes === undefined;
     if (votes === undefined) return;
-    log.rewriting = false;
-    if (votes.end < event.to) return;
     if (!this.#takes(votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0))) return;
-    log.index.close();
     for (const { from, to, value } of votes.ranges) {
       // The same vote, not a new one: the state of the log does not change, and nothing is sent.
       const position = this.#persist({
@@ -664,10 +655,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       log.index.add(position, from, to, value.batch.bytes.length, this.#written);
       this.#written += value.batch.bytes.length;
     }
-    // New votes go into another piece: this one could not be freed until they were moved too.
-    log.index.close();
     // R10: a load that began before may find nothing where these votes were, because the journal can be trimmed now.
     log.oldVotesVersion++;
+    const oldest = log.index.oldest ?? Infinity;
+    // If the pieces that were read are still needed, the load was given up, and the journal asks again.
+    if (oldest >= votes.below && oldest < event.below) this.#onRewrite(event, undefined);
   }
 
   #onForget(to: string, disk: string, force: boolean): void {

@@ -14,11 +14,10 @@ const MOVED_BYTES = 32 * 1024 * 1024;
 /** What a record takes beside its values, among many that are written together. */
 const PACKED_BYTES = 128;
 
-/** The votes of a log for the slots [from, to). */
+/** The votes of a log whose pieces begin below a position. Not a range of slots: a proposer can spread those of one piece among all others. */
 export interface Move {
   readonly log: LogRecord;
-  readonly from: number;
-  readonly to: number;
+  readonly below: number;
 }
 
 export interface JournalState {
@@ -42,7 +41,7 @@ export function movesOf(logs: readonly LogRecord[], { below, written, room, atOn
     if (log.rewriting || !isSmall(log)) continue;
     if (bytesToMove(log) + RECORD_BYTES > room) return moves;
     if (moves.length >= MOVED_LOGS || (bytes += log.index.bytes) > MOVED_BYTES) return moves;
-    moves.push({ log, from: log.floor, to: log.highest + 1 });
+    moves.push({ log, below: written.records });
   }
   const large = pinning.filter((log) => !isSmall(log));
   if (!isWorthMoving(large, logs, written, isCrowded ? 1 / 4 : 1 / 2)) return moves;
@@ -78,20 +77,13 @@ function isWorthMoving(
 /** The oldest votes of all these logs first: then a segment is free after a segment's worth was written, however large the logs are. */
 function oldestParts(logs: readonly LogRecord[], below: number, bytesMax: number): Move[] {
   const pieces = logs.flatMap((log) => log.index.below(below).map((piece) => ({ log, piece })));
-  const shares = new Map<LogRecord, number>();
+  const moves = new Map<LogRecord, Move>();
   let bytes = 0;
   for (const { log, piece } of pieces.sort((a, b) => a.piece.first - b.piece.first)) {
     if ((bytes += costOf(piece)) > bytesMax) break;
-    if (!log.rewriting) shares.set(log, (shares.get(log) ?? 0) + costOf(piece));
+    if (!log.rewriting) moves.set(log, { log, below: piece.first + 1 });
   }
-  return [...shares].map(([log, share]) => partOf(log, share));
-}
-
-/** The slots from those of the oldest piece on, as far as their pieces fit into so many bytes; one piece at least. */
-function partOf(log: LogRecord, bytesMax: number): Move {
-  const from = log.index.oldestSlot ?? log.floor;
-  let bytes = 0;
-  return { log, from, to: log.index.endBefore(from, log.highest + 1, (piece) => (bytes += costOf(piece)) > bytesMax) };
+  return [...moves.values()];
 }
 
 /** The most that these votes take when they are written again. */

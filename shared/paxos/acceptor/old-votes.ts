@@ -1,11 +1,14 @@
 /** Votes below a log's `kept`, usually its watermark, are only in the journal. An event that needs them waits here until they are read. */
-import type { RangeMap } from '../../base/range-map.ts';
+import type { Range, RangeMap } from '../../base/range-map.ts';
 import type { VoteRange } from '../messages.ts';
 import { newVotes, type LogRecord, type Vote } from './log.ts';
 import type { AcceptorEffect, AcceptorEvent } from './types.ts';
+import type { Piece, Weight } from './vote-index.ts';
 
-/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. */
+/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. For a rewrite, only those in the oldest pieces. */
 export interface Loaded {
+  /** For a rewrite: the pieces that begin below this position were read. */
+  readonly below?: number | undefined;
   readonly from: number;
   readonly to: number;
   readonly votes: RangeMap<Vote>;
@@ -18,14 +21,12 @@ const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
 const VOTE_BYTES = 256;
 
 /** Work that waits for old votes. */
-interface PendingLoad {
+interface PendingLoad extends Omit<Loaded, 'votes'> {
   readonly log: string;
-  readonly from: number;
-  readonly to: number;
   readonly version: number;
   readonly event: AcceptorEvent;
   /** What has been read for the same event so far, up to `from`. */
-  readonly before: Loaded | undefined;
+  readonly before?: Loaded | undefined;
 }
 
 export class OldVotes {
@@ -63,6 +64,28 @@ export class OldVotes {
     return end < old ? { ranges, end } : { ranges: [...ranges, ...log.votes.within(old, to)], end: to };
   }
 
+  /**
+   * The votes that the oldest pieces of a rewrite are still needed for, and the position below which these pieces begin. Returns undefined if
+   * they must first be read, as `votesFor` does. The pieces must be closed.
+   */
+  oldest(
+    out: AcceptorEffect[],
+    event: AcceptorEvent & { kind: 'rewrite' },
+    log: LogRecord,
+    loaded: Loaded | undefined,
+  ): { ranges: readonly Range<Vote>[]; below: number } | undefined {
+    if (loaded === undefined && log.floor < log.kept) {
+      const pieces = log.index.oldestLoad(event.below);
+      const slots = { from: log.floor, to: log.highest + 1, below: (pieces.at(-1)?.first ?? -1) + 1 };
+      this.#ask(out, { log: log.name, ...slots, version: log.oldVotesVersion, event }, pieces);
+      return undefined;
+    }
+    const [votes, below] = [loaded?.votes ?? log.votes, loaded?.below ?? event.below];
+    // R10: a slot that has a later vote, also one given during the load, is in another piece by now.
+    const runs = [...votes].flatMap(({ from, to }) => log.index.runsBelow(below, from, to));
+    return { ranges: runs.flatMap(({ from, to }) => votes.within(from, to)), below };
+  }
+
   #load(
     out: AcceptorEffect[],
     event: AcceptorEvent,
@@ -72,12 +95,17 @@ export class OldVotes {
     before: Loaded | undefined,
   ): void {
     const end = log.index.loadEnd(from, to, event.kind === 'hand-over');
+    const load = { log: log.name, from, to: end, version: log.oldVotesVersion, event, before };
+    this.#ask(out, load, log.index.find(from, end));
+  }
+
+  #ask(out: AcceptorEffect[], load: PendingLoad, pieces: readonly (Piece & Weight)[]): void {
+    const { log, from, to, event } = load;
     const id = this.#loadId++;
-    this.#loads.set(id, { log: log.name, from, to: end, version: log.oldVotesVersion, event, before });
-    const pieces = log.index.find(from, end);
+    this.#loads.set(id, load);
     const bytes = pieces.reduce((sum, piece) => sum + piece.bytes + piece.records * VOTE_BYTES, 0);
     const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
-    out.push({ kind: 'load', id, log: log.name, from, to: end, pieces, bytes, sender });
+    out.push({ kind: 'load', id, log, from, to, pieces, bytes, sender });
   }
 
   /** The event that waited for these votes, and what has been read for it; undefined if none waits. */
@@ -89,15 +117,17 @@ export class OldVotes {
     const load = this.#loads.get(id);
     if (load === undefined) return undefined;
     this.#loads.delete(id);
-    const { event, before, to } = load;
+    const { event, before, to, below } = load;
     // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
     if (votes === undefined)
       return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
-    // The log was ended, or some of its old votes are others now, or are elsewhere in the journal.
-    if (logs.get(load.log)?.oldVotesVersion !== load.version) return { event, loaded: undefined };
+    // The log was ended, or some of its old votes are others now, or are elsewhere in the journal. A rewrite skips such votes instead:
+    // if it began again, a proposer could keep it from ever ending.
+    if (event.kind !== 'rewrite' && logs.get(load.log)?.oldVotesVersion !== load.version)
+      return { event, loaded: undefined };
     const found = before?.votes ?? newVotes();
     for (const vote of votes)
       found.set(vote.first, vote.first + vote.batch.count, { ballot: vote.ballot, batch: vote.batch });
-    return { event, loaded: { from: before?.from ?? load.from, to, votes: found } };
+    return { event, loaded: { from: before?.from ?? load.from, to, below, votes: found } };
   }
 }

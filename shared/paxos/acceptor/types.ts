@@ -73,8 +73,8 @@ export type AcceptorEvent =
   | { readonly kind: 'room'; readonly hasRoom: boolean; readonly bytes: number }
   /** The journal wants to drop everything below this position: the votes that are still needed there are written again; of large logs, up to `bytes`. */
   | { readonly kind: 'compact'; readonly below: number; readonly bytes?: number }
-  /** Sent by the acceptor to itself: write the votes of a log for the slots [from, to) again. */
-  | { readonly kind: 'rewrite'; readonly log: string; readonly from: number; readonly to: number }
+  /** Sent by the acceptor to itself: write those votes of a log again whose pieces begin below this position. */
+  | { readonly kind: 'rewrite'; readonly log: string; readonly below: number }
   /** R17: the configuration has a successor. From now on nothing is promised, voted for, trimmed or read. */
   | { readonly kind: 'close' }
   /** R17: reports the votes of a log from a slot on, for a member of the next configuration. */

@@ -96,26 +96,26 @@ export class VoteIndex {
 
   /** The end of one load of [from, to): enough pieces, but at least one slot. */
   loadEnd(from: number, to: number, isShared: boolean): number {
-    let bytes = 0;
-    return this.endBefore(from, to, (piece, at) => {
-      if (bytes >= LOAD_BYTES) return true;
-      bytes += piece.bytes;
-      return at >= LOAD_PIECES && (!isShared || at >= SHARED_LOAD_PIECES || bytes > LOAD_PIECES * PIECE_BYTES);
-    });
-  }
-
-  /**
-   * Goes through the pieces of [from, to) in the order of their slots, and returns the slot at which one is too many, or else `to`. The first
-   * piece is never too many.
-   */
-  endBefore(from: number, to: number, isTooMany: (piece: Weight, at: number) => boolean): number {
     const seen = new Set<OpenPiece>();
+    const isTooMany = loadLimit(isShared);
     for (const { from: slot, value: piece } of this.#runs.from(from)) {
       if (slot >= to) break;
-      if (!seen.has(piece) && isTooMany(piece, seen.size) && seen.size > 0) return slot;
+      if (!seen.has(piece) && isTooMany(piece, seen.size)) return slot;
       seen.add(piece);
     }
     return to;
+  }
+
+  /** The oldest pieces that begin below the position, as many as one load reads. */
+  oldestLoad(position: number): (Piece & Weight)[] {
+    const isTooMany = loadLimit(false);
+    const end = this.#pieces.findIndex((piece, at) => piece.first >= position || isTooMany(piece, at));
+    return this.#pieces.slice(0, end < 0 ? undefined : end);
+  }
+
+  /** The parts of [from, to) whose latest votes are in pieces that begin below the position. */
+  runsBelow(position: number, from: number, to: number): { readonly from: number; readonly to: number }[] {
+    return this.#runs.within(from, to).filter(({ value }) => value.first < position);
   }
 
   /** Forgets the slots below the floor, and the pieces that have no others. */
@@ -128,12 +128,6 @@ export class VoteIndex {
   /** The oldest journal position that is still needed, undefined if there is none. */
   get oldest(): number | undefined {
     return this.#pieces[0]?.first;
-  }
-
-  /** The lowest slot for which the oldest piece is needed, undefined if there is none. */
-  get oldestSlot(): number | undefined {
-    for (const { from, value } of this.#runs) if (value === this.#pieces[0]) return from;
-    return undefined;
   }
 
   /** One above the highest slot with a vote, 0 if there is none. */
@@ -170,4 +164,14 @@ export class VoteIndex {
   get records(): number {
     return this.#records;
   }
+}
+
+/** Is asked for one piece after the other, and says whether the load ends before it. The first one is always taken. */
+function loadLimit(isShared: boolean): (piece: Weight, at: number) => boolean {
+  let bytes = 0;
+  return (piece, at) => {
+    if (bytes >= LOAD_BYTES) return true;
+    bytes += piece.bytes;
+    return at >= LOAD_PIECES && (!isShared || at >= SHARED_LOAD_PIECES || bytes > LOAD_PIECES * PIECE_BYTES);
+  };
 }

@@ -6,6 +6,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
 import { oldestKept } from '../../../services/acceptor/status.ts';
+import { Prng } from '../../support/prng.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
 
 /** An acceptor that knows only what stands at the head of a segment of this one's journal. */
@@ -373,6 +374,61 @@ describe('votes that are written again', () => {
     const [reply] = a.machine.step({ kind: 'loaded', id: again.id, votes }, moment);
     expect(reply).toMatchObject({ message: { kind: 'promised', votes: [{ first: 0, ballot: classic(1) }] } });
   });
+
+  test('leave out a slot that got another vote while they were read, and are not read again for that (R10)', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(1), 0, 'a b c', 3));
+    const moment = { now: a.now, random: 0 };
+    const [load] = a.machine.step({ kind: 'compact', below: 1 }, moment);
+    if (load?.kind !== 'load') throw new Error('no load');
+    a.ask(accept(classic(2), 1, 'B'));
+    const votes = [{ first: 0, ballot: classic(1), batch: batch('a b c') }];
+    expect(a.machine.step({ kind: 'loaded', id: load.id, votes }, moment)).toMatchObject([
+      { record: { first: 0, batch: batch('a') } },
+      { record: { first: 2, batch: batch('c') } },
+    ]);
+  });
+
+  test('are only those of the oldest pieces, also if a proposer has spread their slots among all others', () => {
+    const a = new AcceptorRig();
+    // Each piece has three slots, 500 apart, and ends with a large value.
+    const large = 'x'.repeat(300_000);
+    for (let slot = 0; slot < 40; slot++)
+      for (const [part, value] of ['a', 'b', large].entries())
+        a.ask(accept(classic(1), 500 * part + slot, value, 1_100));
+    for (let round = 1; round < 40; round++) a.ask({ ...accept(classic(round), 0, large), log: 'freed' });
+    a.step({ kind: 'compact', below: 30 });
+    const slots = a.persisted.map((record) => (record.kind === 'vote' ? record.first % 500 : NaN));
+    expect([slots.length, Math.max(...slots)]).toEqual([30, 9]);
+    expect(trim(a)).toEqual([{ kind: 'trim', below: 30 }]);
+  });
+
+  test.each([1, 2, 3])(
+    'are the latest ones after any votes, also for a start from the trimmed journal (seed %i)',
+    (seed) => {
+      const [a, random] = [new AcceptorRig(), new Prng(seed)];
+      const below = (count: number): number => Math.floor(random.next() * count);
+      const latest: Record<number, string> = {};
+      let trimmed = 0;
+      for (let round = 1; round < 300; round++) {
+        const [first, value] = [below(60), String(round)];
+        const values = Array.from({ length: 1 + below(5) }, (_, at) => (latest[first + at] = value));
+        a.ask(accept(classic(round), first, values.join(' '), round < 100 ? 0 : first));
+        // A megabyte of another log ends the piece.
+        if (below(2) === 0) a.ask({ ...accept(classic(round), 0, 'x'.repeat(1024 * 1024)), log: 'other' });
+        if (below(30) === 0) a.step({ kind: 'compact', below: a.records.length });
+        for (const effect of trim(a)) if (effect.kind === 'trim') trimmed = effect.below;
+      }
+      const [again, found] = [new AcceptorRig({}, a.records.slice(trimmed)), {} as typeof latest];
+      for (let from: number | undefined = 0; from !== undefined;) {
+        const page = again.promise(prepare(classic(300), { from, purpose: 'finish' }));
+        for (const vote of page.votes)
+          for (const [at, word] of words(vote.batch)!.split(' ').entries()) found[vote.first + at] = word;
+        from = page.until;
+      }
+      expect([found, trimmed > 300]).toEqual([latest, true]);
+    },
+  );
 
   test('are read back from the journal once, although they are asked for again meanwhile', () => {
     const a = new AcceptorRig();

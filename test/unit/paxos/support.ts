@@ -160,8 +160,10 @@ export class AcceptorRig {
   }
 
   #step(event: AcceptorEvent): void {
-    for (const effect of this.machine.step(event, { now: this.now, random: 0.5 })) {
-      if (effect.kind === 'persist') this.records.push(effect.record);
+    const effects = this.machine.step(event, { now: this.now, random: 0.5 });
+    // These have their positions already, so they come before whatever a load leads to.
+    for (const effect of effects) if (effect.kind === 'persist') this.records.push(effect.record);
+    for (const effect of effects) {
       this.effects.push(effect);
       if (effect.kind !== 'load') continue;
       this.loads++;

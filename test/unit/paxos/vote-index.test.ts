@@ -81,7 +81,8 @@ describe('where votes stand in the journal', () => {
     expect(shown(votes)).toEqual(['1-1: 15 to 19', '2-2: 20 to 29', '7-7: 0 to 14']);
     // The votes for slots 15 and 16 are still needed, until the floor is above them.
     votes.add(8, 17, 30, 1, 0);
-    expect([shown(votes), votes.oldestSlot]).toEqual([['1-1: 15 to 16', '7-8: 0 to 29'], 15]);
+    expect(shown(votes)).toEqual(['1-1: 15 to 16', '7-8: 0 to 29']);
+    expect(votes.runsBelow(2, 0, 30)).toMatchObject([{ from: 15, to: 17 }]);
     votes.dropBelow(17);
     expect([shown(votes), votes.bytes, votes.records]).toEqual([['7-8: 17 to 29'], 2, 2]);
   });
