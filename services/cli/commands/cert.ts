@@ -119,7 +119,11 @@ export function revokeCertificates(names: readonly string[], options: CertOption
         `synodctl: ${dir} has no certificate for ${name}: check the name, and delete its line from ca.crt if it is wrong. This does not revoke a certificate that a whole role shares`,
       ),
     );
-  io.out(showLine(`Copy ${caFile} to all members, clients and operators. Each uses it within 5 seconds.`));
+  io.out(
+    showLine(
+      `Copy ${caFile} to all members, clients and operators that read another file. Each uses it within 5 seconds.`,
+    ),
+  );
   return EXIT.ok;
 }
 

@@ -95,9 +95,13 @@ async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Pro
         'FAILED_PRECONDITION',
         `what answers at ${place.address} is no acceptor, or one of an earlier version of Synod, which cannot follow a change of configuration: check the address of acceptor ${String(place.acceptor)}, or upgrade it`,
       );
+    const why = messageOf(error);
+    const advice = why.includes(' is revoked')
+      ? 'If its id is revoked, give the new acceptor another number; otherwise issue it a new certificate'
+      : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl)';
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `acceptor ${String(place.acceptor)} does not answer (${messageOf(error)}). Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl)`,
+      `acceptor ${String(place.acceptor)} does not answer (${why}). ${advice}`,
     );
   }
 }

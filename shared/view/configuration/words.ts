@@ -203,12 +203,13 @@ export function progressLines(): (members: readonly MemberProgress[], nowMs: num
   };
 }
 
-/** `complete: 1, 2; acceptor 3 has copied 10 of 200 logs` */
+/** `acceptors 1, 2 are complete; acceptor 3 has copied 10 of 200 logs` */
 export function membersText(members: readonly MemberProgress[]): string {
   const complete = members.filter(({ state }) => state === 'complete').map(({ acceptor }) => acceptor);
   if (complete.length === members.length) return 'all are complete';
   const others = members.filter(({ state }) => state !== 'complete').map(memberText);
-  return [...(complete.length === 0 ? [] : [`complete: ${complete.join(', ')}`]), ...others].join('; ');
+  const who = complete.length === 1 ? `acceptor ${complete.join()} is` : `acceptors ${complete.join(', ')} are`;
+  return [...(complete.length === 0 ? [] : [`${who} complete`]), ...others].join('; ');
 }
 
 function memberText({ acceptor, state, copied, logs, trouble }: MemberProgress): string {
