@@ -60,9 +60,9 @@ export class RangeMap<T> {
   set(from: number, to: number, value: T): void {
     if (from >= to) return;
     const chunk = this.#chunks.at(-1);
-    if (chunk === undefined || chunk.length >= this.#chunkMax || from < (this.end ?? 0))
-      return this.#replace(from, to, [{ from, to, value }]);
-    chunk.push({ from, to, value });
+    if (from < (this.end ?? from)) return this.#replace(from, to, [{ from, to, value }]);
+    if (chunk === undefined || chunk.length >= this.#chunkMax) this.#chunks.push([{ from, to, value }]);
+    else chunk.push({ from, to, value });
     this.#size++;
   }
 
@@ -100,7 +100,17 @@ export class RangeMap<T> {
   }
 
   dropBelow(slot: number): void {
-    if ((this.first ?? slot) < slot) this.#replace(-Infinity, slot, []);
+    for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
+      const item = chunk[0];
+      if (item === undefined || item.from >= slot) return;
+      if (item.to > slot) {
+        chunk[0] = this.#clip(item, slot, item.to);
+        return;
+      }
+      chunk.shift();
+      this.#size--;
+      if (chunk.length === 0) this.#chunks.shift();
+    }
   }
 
   clear(): void {

@@ -49,7 +49,7 @@ export function canonical(value: unknown, now = TIME_BEGIN): string {
         .join()}}`;
     if (v instanceof Set) return `{${[...v].map(visit).sort().join()}}`;
     const fields = v as Record<string, unknown>;
-    // Queues and range maps, by what they hold: the items before the head are gone.
+    // Queues, by what they hold: the items before the head are gone.
     if (Array.isArray(fields['$items']) && typeof fields['$head'] === 'number')
       return `[${fields['$items'].slice(fields['$head']).map(visit).join()}]`;
     const names = Object.keys(fields).filter((name) => !IGNORED.has(name));

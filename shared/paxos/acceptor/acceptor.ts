@@ -429,7 +429,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #onLoaded(id: number, votes: readonly VoteRange[] | undefined): void {
-    const again = this.#oldVotes.onLoaded(id, votes, this.#logs);
+    const again = this.#oldVotes.onLoaded(id, votes, this.#logs, this.#trimmedBelow);
     if (again !== undefined) this.#handle(again.event, again.loaded);
   }
 
@@ -655,11 +655,10 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       log.index.add(position, from, to, value.batch.bytes.length, this.#written);
       this.#written += value.batch.bytes.length;
     }
-    // R10: a load that began before may find nothing where these votes were, because the journal can be trimmed now.
-    log.oldVotesVersion++;
-    const oldest = log.index.oldest ?? Infinity;
-    // If the pieces that were read are still needed, the load was given up, and the journal asks again.
-    if (oldest >= votes.below && oldest < event.below) this.#onRewrite(event, undefined);
+    // What is left after a load that was given up, or in a journal that is nearly full, waits until the journal asks again.
+    const goesOn =
+      loaded?.below !== undefined && (votes.isCut ? this.#hasRoom : (log.index.oldest ?? 0) >= loaded.below);
+    if (goesOn && (log.index.oldest ?? Infinity) < event.below) this.#onRewrite(event, undefined);
   }
 
   #onForget(to: string, disk: string, force: boolean): void {

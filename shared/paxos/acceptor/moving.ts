@@ -86,7 +86,7 @@ function oldestParts(logs: readonly LogRecord[], below: number, bytesMax: number
   return [...moves.values()];
 }
 
-/** The most that these votes take when they are written again. */
+/** The most that these votes take when they are written again, unless later votes have split them. */
 function costOf({ bytes, records }: Weight): number {
   return bytes + records * RECORD_BYTES;
 }

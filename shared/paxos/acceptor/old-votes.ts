@@ -20,6 +20,9 @@ const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
 /** What a vote that was read takes of the memory beside its values. */
 const VOTE_BYTES = 256;
 
+/** A rewrite takes as many ranges at once as its pieces have records, which is what it has room for, or else so many. */
+const RANGES_MIN = 1_024;
+
 /** Work that waits for old votes. */
 interface PendingLoad extends Omit<Loaded, 'votes'> {
   readonly log: string;
@@ -30,7 +33,7 @@ interface PendingLoad extends Omit<Loaded, 'votes'> {
 }
 
 export class OldVotes {
-  readonly #loads = new Map<number, PendingLoad>();
+  readonly #loads = new Map<number, PendingLoad & { readonly position: number }>();
   #loadId = 0;
 
   /**
@@ -65,15 +68,15 @@ export class OldVotes {
   }
 
   /**
-   * The votes that the oldest pieces of a rewrite are still needed for, and the position below which these pieces begin. Returns undefined if
-   * they must first be read, as `votesFor` does. The pieces must be closed.
+   * The votes that the oldest pieces of a rewrite are still needed for. Returns undefined if they must first be read, as `votesFor` does.
+   * The pieces must be closed. `isCut`: later votes have split their records into more ranges than are written at once.
    */
   oldest(
     out: AcceptorEffect[],
     event: AcceptorEvent & { kind: 'rewrite' },
     log: LogRecord,
     loaded: Loaded | undefined,
-  ): { ranges: readonly Range<Vote>[]; below: number } | undefined {
+  ): { ranges: readonly Range<Vote>[]; isCut: boolean } | undefined {
     if (loaded === undefined && log.floor < log.kept) {
       const pieces = log.index.oldestLoad(event.below);
       const slots = { from: log.floor, to: log.highest + 1, below: (pieces.at(-1)?.first ?? -1) + 1 };
@@ -81,9 +84,17 @@ export class OldVotes {
       return undefined;
     }
     const [votes, below] = [loaded?.votes ?? log.votes, loaded?.below ?? event.below];
-    // R10: a slot that has a later vote, also one given during the load, is in another piece by now.
-    const runs = [...votes].flatMap(({ from, to }) => log.index.runsBelow(below, from, to));
-    return { ranges: runs.flatMap(({ from, to }) => votes.within(from, to)), below };
+    const most = Math.max(
+      RANGES_MIN,
+      log.index.below(below).reduce((sum, { records }) => sum + records, 0),
+    );
+    const ranges: Range<Vote>[] = [];
+    for (const vote of votes) {
+      // R10: a slot that has a later vote, also one given during the load, is in another piece by now.
+      for (const { from, to } of log.index.runsBelow(below, vote.from, vote.to)) ranges.push(...votes.within(from, to));
+      if (ranges.length > most) return { ranges: ranges.slice(0, most), isCut: true };
+    }
+    return { ranges, isCut: false };
   }
 
   #load(
@@ -102,17 +113,18 @@ export class OldVotes {
   #ask(out: AcceptorEffect[], load: PendingLoad, pieces: readonly (Piece & Weight)[]): void {
     const { log, from, to, event } = load;
     const id = this.#loadId++;
-    this.#loads.set(id, load);
+    this.#loads.set(id, { ...load, position: pieces[0]?.first ?? Infinity });
     const bytes = pieces.reduce((sum, piece) => sum + piece.bytes + piece.records * VOTE_BYTES, 0);
     const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
     out.push({ kind: 'load', id, log, from, to, pieces, bytes, sender });
   }
 
-  /** The event that waited for these votes, and what has been read for it; undefined if none waits. */
+  /** The event that waited for these votes, and what has been read for it; undefined if none waits. `trimmedBelow`: the journal may have dropped what is below. */
   onLoaded(
     id: number,
     votes: readonly VoteRange[] | undefined,
     logs: ReadonlyMap<string, LogRecord>,
+    trimmedBelow: number,
   ): { readonly event: AcceptorEvent; readonly loaded: Loaded | undefined } | undefined {
     const load = this.#loads.get(id);
     if (load === undefined) return undefined;
@@ -121,10 +133,10 @@ export class OldVotes {
     // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
     if (votes === undefined)
       return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
-    // The log was ended, or some of its old votes are others now, or are elsewhere in the journal. A rewrite skips such votes instead:
-    // if it began again, a proposer could keep it from ever ending.
-    if (event.kind !== 'rewrite' && logs.get(load.log)?.oldVotesVersion !== load.version)
-      return { event, loaded: undefined };
+    // R10: the log was ended, or some of its old votes are others now, or were moved, and the read found nothing at their old place.
+    const isStale = logs.get(load.log)?.oldVotesVersion !== load.version || load.position < trimmedBelow;
+    // A rewrite skips such votes instead: if it began again, a proposer could keep it from ever ending.
+    if (isStale && event.kind !== 'rewrite') return { event, loaded: undefined };
     const found = before?.votes ?? newVotes();
     for (const vote of votes)
       found.set(vote.first, vote.first + vote.batch.count, { ballot: vote.ballot, batch: vote.batch });

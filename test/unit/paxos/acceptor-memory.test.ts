@@ -357,7 +357,8 @@ describe('votes that are written again', () => {
     expect(rewritten(a, 9)).toEqual([]);
   });
 
-  test('that are written again while a proposer waits for them are read once more: their old place may be gone (R10)', () => {
+  /** A proposer's load is under way, and the votes that it reads are written again. */
+  function movedDuringLoad() {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'a b', 2));
     const moment = { now: a.now, random: 0 };
@@ -367,6 +368,18 @@ describe('votes that are written again', () => {
     const [moved] = a.machine.step({ kind: 'compact', below: 1 }, moment);
     if (asked?.kind !== 'load' || moved?.kind !== 'load') throw new Error('no loads');
     a.machine.step({ kind: 'loaded', id: moved.id, votes }, moment);
+    return { a, moment, votes, asked };
+  }
+
+  test('do not make a proposer wait for another read while their old place is still there', () => {
+    const { a, moment, votes, asked } = movedDuringLoad();
+    const [reply] = a.machine.step({ kind: 'loaded', id: asked.id, votes }, moment);
+    expect(reply).toMatchObject({ message: { kind: 'promised', votes: [{ first: 0, ballot: classic(1) }] } });
+  });
+
+  test('while a proposer waits for them are read once more if their old place may be gone (R10)', () => {
+    const { a, moment, votes, asked } = movedDuringLoad();
+    expect(trim(a)).toEqual([{ kind: 'trim', below: 2 }]);
     // The segment with the old votes was trimmed, so the first load finds nothing.
     const [again, ...others] = a.machine.step({ kind: 'loaded', id: asked.id, votes: [] }, moment);
     expect(others).toEqual([]);
@@ -385,6 +398,35 @@ describe('votes that are written again', () => {
     const votes = [{ first: 0, ballot: classic(1), batch: batch('a b c') }];
     expect(a.machine.step({ kind: 'loaded', id: load.id, votes }, moment)).toMatchObject([
       { record: { first: 0, batch: batch('a') } },
+      { record: { first: 2, batch: batch('c') } },
+    ]);
+  });
+
+  test.each([
+    ['all of them, load after load', true, 3_000, 3],
+    ['one part for now, if the journal is nearly full', false, 1_024, 1],
+  ])('in parts, if later votes have split a few records into thousands: %s', (_, hasRoom, count, loads) => {
+    const [a, large] = [new AcceptorRig(), 'x'.repeat(1024 * 1024)];
+    for (let first = 0; first < 6_000; first += 1_000)
+      a.ask(accept(classic(1), first, 'a '.repeat(1_000).trim(), first + 1_000));
+    for (let round = 1; round < 3; round++) a.ask({ ...accept(classic(round), 0, large), log: 'freed' });
+    for (let slot = 1; slot < 6_000; slot += 2) a.ask(accept(classic(slot + 1), slot, 'b'));
+    a.step({ kind: 'room', hasRoom, bytes: 2 * 1024 * 1024 });
+    a.loads = 0;
+    a.step({ kind: 'compact', below: 6 });
+    expect([a.persisted.length, a.loads]).toEqual([count, loads]);
+  });
+
+  test('stay where they are if their load is given up, and go no further than the floor that rose during the next', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(1), 0, 'a b c', 3));
+    const moment = { now: a.now, random: 0 };
+    const loadId = (): number => (a.machine.step({ kind: 'compact', below: 1 }, moment)[0] as { id: number }).id;
+    expect(a.machine.step({ kind: 'loaded', id: loadId(), votes: undefined }, moment)).toEqual([]);
+    const id = loadId();
+    a.hold(2);
+    const votes = [{ first: 0, ballot: classic(1), batch: batch('a b c') }];
+    expect(a.machine.step({ kind: 'loaded', id, votes }, moment)).toMatchObject([
       { record: { first: 2, batch: batch('c') } },
     ]);
   });
