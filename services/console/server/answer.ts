@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { json } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SynodError, shortened } from '../../../shared/base/errors.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
@@ -83,6 +84,7 @@ export class Answers {
     const call = { signal: gone.signal, who: user.name };
     try {
       const input = await inputOf(request, route);
+      if (route.kind !== 'act' && (await hasLeft(request))) return;
       if (route.kind === 'feed') await this.#feed(route.run(input, call), response, call);
       else {
         const run = (): Promise<unknown> => route.run(input, call);
@@ -179,6 +181,16 @@ async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unkno
   if (result.success) return result.data;
   const faults = result.error.issues.slice(0, 3).map(({ path, message }) => `${path.join('.') || 'input'}: ${message}`);
   throw new SynodError('INVALID_ARGUMENT', shortened(faults.join('; ')));
+}
+
+/**
+ * Node accepts one connection in each turn of the event loop. Work for callers who gave up in the kernel's queue would make the turns long,
+ * and so keep that queue full. The end of a connection is read one turn after its request.
+ */
+async function hasLeft({ socket }: IncomingMessage): Promise<boolean> {
+  await nextTurn();
+  await nextTurn();
+  return !socket.writable;
 }
 
 /** Whoever reads the log need not be allowed to read the store. */

@@ -23,6 +23,8 @@ import type { Routes, Setting } from './route.ts';
 /** Between two values of a feed, and between two questions for what the overview does not have. Milliseconds. */
 const FEED_MS = 1_000;
 const FACTS_MS = 2_000;
+/** How long feeds share a picture. Milliseconds. */
+const PICTURE_MS = 200;
 
 const ID = z.int().min(1).max(65_535);
 const CONFIGURATION = z.string().max(64);
@@ -50,11 +52,13 @@ const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 export function membersRoutes(setting: Setting): Routes<MembersApi> {
   const facts = shared(FACTS_MS, looker(setting));
   const look = async (): Promise<Look> => ({ ...(await facts()), overview: await setting.overview() });
+  // Every feed begins with a picture, and anybody who may look can begin hundreds in a second.
+  const picture = shared(PICTURE_MS, async () => pictureOf(await look()));
   return {
     'members.all': {
       kind: 'feed',
       input: z.strictObject({}),
-      run: (_, { signal }) => changes(FEED_MS, async () => pictureOf(await look()), signal),
+      run: (_, { signal }) => changes(FEED_MS, picture, signal),
     },
     'members.one': {
       kind: 'feed',

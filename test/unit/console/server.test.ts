@@ -1,4 +1,5 @@
 /** Goal: the console gives nobody more than they may have, and no request hurts it. Method: hostile requests to a real server without a cluster. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -302,6 +303,18 @@ describe('bounds', () => {
     expect((await send(url, 'api/put')).status).toBe(200);
     mayEnd.give();
     expect((await send(url, 'api/quick')).status).toBe(200);
+  });
+
+  test('nothing is done for a caller that has left before its connection was accepted', async () => {
+    const asked: unknown[] = [];
+    const { url } = await start({ routes: () => ({ look: query(async (given) => asked.push(given)) }) });
+    const head = 'POST /api/look HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2';
+    const caller = `const socket = require('node:net').connect(${new URL(url).port}, '127.0.0.1');
+      socket.end(${JSON.stringify(`${head}\r\n\r\n{}`)}, () => socket.destroy());`;
+    // The console runs in this process, and so accepts nothing meanwhile.
+    execFileSync(process.execPath, ['-e', caller]);
+    await send(url, 'api/look', { body: JSON.stringify({ key: 'stays' }) });
+    expect(asked).toEqual([{ key: 'stays' }]);
   });
 
   test('a stop breaks feeds off, and waits until the views have undone their faults', async () => {
