@@ -302,9 +302,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const votes =
       compareBallots(ballot, log.voted) > 0
         ? { ranges: [], end }
-        : this.#oldVotes.votesFor(this.#out, event, log, first, end, loaded, true);
+        : this.#oldVotes.votesFor(this.#out, event, log, first, end, loaded);
     if (votes === undefined) return;
-    if (votes.end < end) return refuse('busy', log);
     let again = 0;
     for (const { from, to, value } of votes.ranges) {
       const order = compareBallots(ballot, value.ballot);
@@ -318,6 +317,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       }
       again += to - from;
     }
+    // Only the votes at this ballot matter from here on, and they are no larger than the Accept, which they equal.
+    if (votes.end < end) return this.#oldVotes.readOn(this.#out, event, log, end, loaded, ballot);
     if (again < batch.count && !this.#takesFor(log, batch.bytes.length, first)) return refuse('space', log);
     climb(log, ballot, this.#now);
     this.#logs.set(log.name, log);

@@ -1,11 +1,13 @@
 /** Votes below a log's `kept`, usually its watermark, are only in the journal. An event that needs them waits here until they are read. */
+import { assert } from '../../base/assert.ts';
 import type { Range, RangeMap } from '../../base/range-map.ts';
+import { sameBallot, type Ballot } from '../ballot.ts';
 import type { VoteRange } from '../messages.ts';
 import { newVotes, type LogRecord, type Vote } from './log.ts';
 import type { AcceptorEffect, AcceptorEvent } from './types.ts';
 import type { Piece, Weight } from './vote-index.ts';
 
-/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. For a rewrite, only those in the oldest pieces. */
+/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. For a rewrite, only those in the oldest pieces; after `readOn`, only those at one ballot. */
 export interface Loaded {
   /** For a rewrite: the pieces that begin below this position were read. */
   readonly below?: number | undefined;
@@ -37,7 +39,7 @@ export class OldVotes {
   #loadId = 0;
 
   /**
-   * The votes of [from, to), up to the end of what was read so far; with `whole`, reading continues until nothing is missing. Returns
+   * The votes of [from, to), up to the end of what was read so far. Returns
    * undefined if votes must first be read from the journal: then the event is handled again when they are there, and `out` gets the request.
    */
   votesFor(
@@ -47,7 +49,6 @@ export class OldVotes {
     from: number,
     to: number,
     loaded: Loaded | undefined,
-    whole = false,
   ): { ranges: readonly { from: number; to: number; value: Vote }[]; end: number } | undefined {
     const old = Math.min(to, log.kept);
     if (from >= old) return { ranges: from < to ? log.votes.within(from, to) : [], end: to };
@@ -59,12 +60,27 @@ export class OldVotes {
     // The loaded votes end where the load was asked to end, even if the watermark and the floor have moved since. Slots above are neither
     // here nor in memory, so the reply ends there and says so.
     const end = Math.min(loaded.to, old);
-    if (end < old && whole) {
-      this.#load(out, event, log, loaded.to, old, loaded);
-      return undefined;
-    }
     const ranges = loaded.votes.within(from, end);
     return end < old ? { ranges, end } : { ranges: [...ranges, ...log.votes.within(old, to)], end: to };
+  }
+
+  /**
+   * Reads on, up to `to`, where `votesFor` has ended earlier. Of what was read so far, the event gets only the votes at this ballot:
+   * a short Accept can span hundreds of megabytes (R14).
+   */
+  readOn(
+    out: AcceptorEffect[],
+    event: AcceptorEvent,
+    log: LogRecord,
+    to: number,
+    loaded: Loaded | undefined,
+    ballot: Ballot,
+  ): void {
+    assert(loaded !== undefined, 'R10', () => `${log.name}: votes end early although none were read`);
+    const votes = newVotes();
+    for (const range of loaded.votes)
+      if (sameBallot(range.value.ballot, ballot)) votes.set(range.from, range.to, range.value);
+    this.#load(out, event, log, loaded.to, Math.min(to, log.kept), { ...loaded, votes });
   }
 
   /**

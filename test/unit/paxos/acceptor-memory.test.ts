@@ -1,5 +1,8 @@
 // Goal: what an acceptor keeps, says to learners and people, and may forget (R10), to the slot and the record: the head of a
 // segment, the end of pages, the trim floor, what is written again. Method: one acceptor, messages by hand.
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
 import type { AcceptorEffect } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -486,6 +489,43 @@ describe('votes that are written again', () => {
     expect(done.map((e) => (e.kind === 'persist' ? e.record.kind : e.kind))).toEqual(['vote']);
     // An answer that comes twice, or that nobody asked for, is nothing.
     expect(a.machine.step({ kind: 'loaded', id: load.id, votes }, moment)).toEqual([]);
+  });
+});
+
+describe('an Accept for slots whose large votes are only in the journal', () => {
+  const LARGE = 'x'.repeat(1024 * 1024);
+  const SMALL = 'a '.repeat(20).trim();
+  /** Slot 30 has a vote at ballot 3, so an Accept at 2 must look at the old votes. */
+  function withOldVotes(ballotOf: (slot: number) => number): AcceptorRig {
+    const a = new AcceptorRig();
+    for (let slot = 0; slot < 20; slot++) a.ask(accept(classic(ballotOf(slot)), slot, LARGE, slot + 1));
+    a.ask(accept(classic(3), 30, 'z'));
+    return a;
+  }
+
+  test.each([
+    ['is refused after the first read that shows a conflict', () => 2, 'conflict', 1],
+    ['is refused for a conflict in the last slot (R2)', (slot: number) => (slot < 19 ? 1 : 2), 'conflict', 10],
+    ['is refused for a higher ballot in the last slot (R2)', (slot: number) => (slot < 19 ? 1 : 3), 'ballot', 10],
+    ['gets its vote if all are of lower ballots', () => 1, 'accepted', 10],
+  ])('%s', (_, ballotOf, answer, loads) => {
+    const a = withOldVotes(ballotOf);
+    expect([reason(a.answer(accept(classic(2), 0, SMALL))), a.loads]).toEqual([answer, loads]);
+  });
+
+  test('keeps none of them while it waits for the next read (R14)', async () => {
+    const [a, moment] = [withOldVotes(() => 1), { now: 1_000, random: 0 }];
+    const message = accept(classic(2), 0, SMALL);
+    const [load] = a.machine.step({ kind: 'proposer', from: 'p', owner: classic(2), message }, moment);
+    const read = new WeakRef(batch('x y'));
+    const { id } = load as { id: number };
+    const kinds = a.machine
+      .step({ kind: 'loaded', id, votes: [{ first: 0, ballot: classic(1), batch: read.deref()! }] }, moment)
+      .map(({ kind }) => kind);
+    await nextTurn();
+    setFlagsFromString('--expose-gc');
+    (runInNewContext('gc') as () => void)();
+    expect([kinds, read.deref(), a.machine.has(LOG)]).toEqual([['load'], undefined, true]);
   });
 });
 
