@@ -12,6 +12,8 @@ type Asked = Extract<AcceptorEffect, { kind: 'load' }>;
 const READS_MAX = 8;
 /** One read takes no further load once its loads have so many bytes. */
 const READ_BYTES = 4 * 1024 * 1024;
+/** Nor once it has so many: each load looks at all votes of its log that the read finds. */
+const READ_LOADS = 1_024;
 /** How long a load waits for its read. Proposers and learners ask again soon, an heir only when its call has ended. Milliseconds. */
 const WAIT_MS = { usual: 2_000, handOver: 10_000 };
 
@@ -48,7 +50,7 @@ export class LoadQueue {
 
   #next(): Load[] {
     const loads: Load[] = [];
-    for (let bytes = 0; bytes < READ_BYTES;) {
+    for (let bytes = 0; bytes < READ_BYTES && loads.length < READ_LOADS;) {
       const load = this.#waiting.shift()?.load;
       if (load === undefined) break;
       loads.push(load);

@@ -65,7 +65,7 @@ export async function readLoads(
   const all = loads.map((load) => new Reading(load, ports));
   const byLog = new Map<string | undefined, Reading[]>();
   for (const each of all) if (byLog.get(each.load.log)?.push(each) === undefined) byLog.set(each.load.log, [each]);
-  const logOf = byLog.size > 1 ? ports.logOfVote : undefined;
+  const logOf = all.length > 1 ? ports.logOfVote : undefined;
   for (const { first, last } of joined(loads.flatMap(({ pieces }) => pieces)))
     await journal.read(first, last, (position, entry) => {
       for (const each of logOf === undefined ? all : (byLog.get(logOf(entry)) ?? [])) each.visit(position, entry);

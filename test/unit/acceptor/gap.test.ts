@@ -7,6 +7,7 @@ import { describe, expect, test } from '@jest/globals';
 import { receiveFrames } from '../../../services/acceptor/frames.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { LoadQueue } from '../../../shared/node/acceptor/load-queue.ts';
 import { ClosedLoads, readLoads } from '../../../shared/node/acceptor/loads.ts';
 import type { Load } from '../../../shared/node/acceptor/loads.ts';
 import { Journals } from '../../../shared/node/configurations/journals.ts';
@@ -28,27 +29,45 @@ describe('old votes', () => {
   const LOGS = 100;
   const entries = Array.from({ length: 5 * LOGS }, (_, at) => vote(`l${at % LOGS}`, Math.floor(at / LOGS), `v${at}`));
   const loadOf = (id: number, last: number): Load => {
-    return { kind: 'load', id, log: `l${id}`, from: 0, to: 5, pieces: [{ first: id, last, from: 0, to: 5 }] };
+    return { kind: 'load', id, log: `l${id}`, from: 0, to: 5, pieces: [{ first: id, last }] };
   };
-  async function read(loads: readonly Load[]): Promise<{ visited: number; values: string[][] }> {
-    let visited = 0;
+  async function read(loads: readonly Load[]): Promise<{ visited: number; decoded: number; values: string[][] }> {
+    let [visited, decoded] = [0, 0];
+    const counting: typeof voteReader =
+      (...wanted) =>
+      (entry) => (decoded++, voteReader(...wanted)(entry));
     const journal = {
       read(from: number, to: number, visit: (position: number, entry: Uint8Array) => boolean): Promise<void> {
         for (let at = from; at <= to; at++, visited++) visit(at, entries[at]!);
         return Promise.resolve();
       },
     };
-    const found = await readLoads(journal, loads, { voteReader, logOfVote });
+    const found = await readLoads(journal, loads, { voteReader: counting, logOfVote });
     const values = [...found.values()].map((votes) =>
       votes.map(({ batch }) => Buffer.from(batch.values()[0]!).toString()),
     );
-    return { visited, values };
+    return { visited, decoded, values };
   }
 
   test('of logs that were written at the same time are found in one pass over the journal', async () => {
     const { visited, values } = await read(Array.from({ length: LOGS }, (_, id) => loadOf(id, 4 * LOGS + id)));
     expect(visited).toBe(entries.length);
     expect(values[7]).toEqual(['v7', 'v107', 'v207', 'v307', 'v407']);
+  });
+
+  test('of one log that many ask for cost each of them only the votes of that log (R14)', async () => {
+    const { decoded, values } = await read(Array.from({ length: 10 }, (_, id) => ({ ...loadOf(7, 407), id })));
+    expect([decoded, values[9]]).toEqual([50, ['v7', 'v107', 'v207', 'v307', 'v407']]);
+  });
+
+  test('are read for at most 1,024 loads at once, however small these are (R14)', () => {
+    const sizes: number[] = [];
+    const ignore = (): void => undefined;
+    const read = (loads: readonly Load[]): Promise<never> => (sizes.push(loads.length), new Promise(ignore));
+    const queue = new LoadQueue({ now: () => 0, read, onLoaded: ignore, onFatal: ignore });
+    for (let id = 0; id < 2_100; id++) queue.push({ ...loadOf(id, id), bytes: 260, sender: 'p' });
+    queue.goOn();
+    expect(sizes).toEqual([1_024, 1_024, 52]);
   });
 
   test('outside the pieces of a load do not count, although another load reads them', async () => {
@@ -70,9 +89,10 @@ describe('old votes', () => {
       };
       const loads = new ClosedLoads(journal, { voteReader, logOfVote });
       const slots = async (id: number, to: number): Promise<number[] | undefined> => {
-        const pieces = Array.from({ length: to }, (_, from) => 1_000 * from + id).map((first, from) => {
-          return { first, last: first, from, to: from + 1 };
-        });
+        const pieces = Array.from({ length: to }, (_, from) => 1_000 * from + id).map((first) => ({
+          first,
+          last: first,
+        }));
         const found = await loads.read([{ kind: 'load', id, log: `l${id}`, from: 0, to, pieces }]);
         return found.get(id)?.map(({ first }) => first);
       };
