@@ -45,11 +45,11 @@ export class RangeMap<T> {
     return item !== undefined && item.from <= slot ? item : undefined;
   }
 
-  /** The ranges that overlap [from, to), cut to it. */
-  within(from: number, to: number): Range<T>[] {
+  /** The ranges that overlap [from, to), cut to it; only the first `most` of them. */
+  within(from: number, to: number, most = Infinity): Range<T>[] {
     const out: Range<T>[] = [];
     let item = this.#above(from);
-    while (item !== undefined && item.from < to) {
+    while (item !== undefined && item.from < to && out.length < most) {
       out.push(this.#clip(item, from, to));
       item = item.to < to ? this.#above(item.to) : undefined;
     }

@@ -57,6 +57,8 @@ export class AcceptorNode {
   #closed: ClosedLoads | undefined;
   #synced: number;
   #told = { hasRoom: true, room: Infinity };
+  /** The proposers that wait for loads, by the ids of these. The work after a load counts as theirs. */
+  readonly #waitingFor = new Map<number, number>();
   #compactAt = -Infinity;
 
   constructor(machine: Acceptor, journal: Journal, ports: AcceptorPorts) {
@@ -125,7 +127,10 @@ export class AcceptorNode {
 
   /** The machine always knows what the journal takes, so that it refuses what `append` would. */
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
-    if (!this.#time.admits(askerOf(event), moment.now)) {
+    const asker = event.kind === 'loaded' ? this.#waitingFor.get(event.id) : askerOf(event);
+    if (event.kind === 'loaded') this.#waitingFor.delete(event.id);
+    if (!this.#time.admits(asker, moment.now)) {
+      if (event.kind === 'loaded') return this.#machine.step({ ...event, votes: undefined }, moment);
       this.#ports.onBusy?.(event.kind === 'proposer' && event.message.kind === 'prepare' ? 'prepare' : 'accept');
       return [];
     }
@@ -148,6 +153,7 @@ export class AcceptorNode {
         if (this.#trace?.isOn === true) this.#trace.note(effect.note);
         return this.#ports.note(effect.note);
       case 'load':
+        if (effect.proposer !== undefined) this.#waitingFor.set(effect.id, effect.proposer);
         this.#loads.push(effect);
         return;
       default:

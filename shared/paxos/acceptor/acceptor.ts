@@ -36,6 +36,7 @@ import {
   pageOf,
   raise,
   RECORD_BYTES,
+  RELIEF_BYTES,
   isRelief,
   reliefBytes,
   restoreHead,
@@ -302,9 +303,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const votes =
       compareBallots(ballot, log.voted) > 0
         ? { ranges: [], end }
-        : this.#oldVotes.votesFor(this.#out, event, log, first, end, loaded);
+        : this.#oldVotes.votesFor(this.#out, event, log, Math.max(first, loaded?.from ?? 0), end, loaded);
     if (votes === undefined) return;
-    let again = 0;
+    let again = loaded?.again ?? 0;
     for (const { from, to, value } of votes.ranges) {
       const order = compareBallots(ballot, value.ballot);
       // … and the promise of the slot is also the ballot of its vote.
@@ -317,8 +318,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       }
       again += to - from;
     }
-    // Only the votes at this ballot matter from here on, and they are no larger than the Accept, which they equal.
-    if (votes.end < end) return this.#oldVotes.readOn(this.#out, event, log, end, loaded, ballot);
+    // R14: a short Accept can span hundreds of megabytes, so no votes are kept. If one of them changes, the check begins again.
+    if (votes.end < end)
+      return this.#oldVotes.load(this.#out, event, log, { ...loaded, from: votes.end, to: end, again });
     if (again < batch.count && !this.#takesFor(log, batch.bytes.length, first)) return refuse('space', log);
     climb(log, ballot, this.#now);
     this.#logs.set(log.name, log);
@@ -642,8 +644,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const votes = this.#oldVotes.oldest(this.#out, event, log, loaded);
     log.rewriting = votes === undefined;
     if (votes === undefined) return;
-    if (!this.#takes(votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0))) return;
+    const allFit = this.#takes(
+      votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0),
+    );
     for (const { from, to, value } of votes.ranges) {
+      if (!allFit && !this.#takes(value.batch.bytes.length + RELIEF_BYTES)) return;
       // The same vote, not a new one: the state of the log does not change, and nothing is sent.
       const position = this.#persist({
         kind: 'vote',
@@ -656,7 +661,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       log.index.add(position, from, to, value.batch.bytes.length, this.#written);
       this.#written += value.batch.bytes.length;
     }
-    // What is left after a load that was given up, or in a journal that is nearly full, waits until the journal asks again.
+    // Only a load leads to the next one. The rest waits until the journal asks again, as it does if that is nearly full.
     const goesOn =
       loaded?.below !== undefined && (votes.isCut ? this.#hasRoom : (log.index.oldest ?? 0) >= loaded.below);
     if (goesOn && (log.index.oldest ?? Infinity) < event.below) this.#onRewrite(event, undefined);

@@ -95,7 +95,8 @@ export interface LogRecord {
 }
 
 export function newVotes(): RangeMap<Vote> {
-  return new RangeMap<Vote>((vote, from, to) => ({ ballot: vote.ballot, batch: vote.batch.slice(from, to) }));
+  // A view of what is left would keep the values that were replaced, which nothing counts.
+  return new RangeMap<Vote>((vote, from, to) => ({ ballot: vote.ballot, batch: vote.batch.slice(from, to).kept() }));
 }
 
 /** A log without any record: open for fast voting at ballot zero, like every log before its first Prepare. */
@@ -130,7 +131,7 @@ interface Range {
 }
 
 /** Each vote for a learner repeats the name of its log, and takes up to 400 bytes beside its values. A page must fit into one message. */
-const PAGE_VOTES_MAX = 5_000;
+export const PAGE_VOTES_MAX = 5_000;
 
 /** The first ranges whose values fit into so many bytes, one at least and `PAGE_VOTES_MAX` at most, and where the next one begins if there are more. */
 export function pageOf(

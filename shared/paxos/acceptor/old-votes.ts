@@ -1,14 +1,16 @@
 /** Votes below a log's `kept`, usually its watermark, are only in the journal. An event that needs them waits here until they are read. */
-import { assert } from '../../base/assert.ts';
 import type { Range, RangeMap } from '../../base/range-map.ts';
-import { sameBallot, type Ballot } from '../ballot.ts';
 import type { VoteRange } from '../messages.ts';
-import { newVotes, type LogRecord, type Vote } from './log.ts';
+import { newVotes, PAGE_VOTES_MAX, type LogRecord, type Vote } from './log.ts';
 import type { AcceptorEffect, AcceptorEvent } from './types.ts';
 import type { Piece, Weight } from './vote-index.ts';
 
-/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. For a rewrite, only those in the oldest pieces; after `readOn`, only those at one ballot. */
+/** Votes that were read from the journal: all votes of [from, to), and nothing beyond. For a rewrite, only those in the oldest pieces. */
 export interface Loaded {
+  /** For an Accept: so many of its slots below `from` have its vote already. None of these slots stands in its way. */
+  readonly again?: number | undefined;
+  /** How often the reading has begun again for this event. */
+  readonly restarts?: number | undefined;
   /** For a rewrite: the pieces that begin below this position were read. */
   readonly below?: number | undefined;
   readonly from: number;
@@ -25,21 +27,27 @@ const VOTE_BYTES = 256;
 /** A rewrite takes as many ranges at once as its pieces have records, which is what it has room for, or else so many. */
 const RANGES_MIN = 1_024;
 
+/** What the requests that wait for old votes may hold, and what each takes beside its values. Further ones are lost, and sent again (R14). */
+const WAITING_BYTES = { all: 64 * 1024 * 1024, proposer: 16 * 1024 * 1024, each: 1024 };
+/** After so many, a load is given up: a proposer that keeps voting in old slots would keep all requests for that log waiting. */
+const RESTARTS_MAX = 8;
+
 /** Work that waits for old votes. */
 interface PendingLoad extends Omit<Loaded, 'votes'> {
   readonly log: string;
   readonly version: number;
   readonly event: AcceptorEvent;
-  /** What has been read for the same event so far, up to `from`. */
-  readonly before?: Loaded | undefined;
 }
 
 export class OldVotes {
   readonly #loads = new Map<number, PendingLoad & { readonly position: number }>();
+  /** Bytes of the requests that wait, by the number of their proposer. */
+  readonly #waiting = new Map<number, number>();
+  #waitingBytes = 0;
   #loadId = 0;
 
   /**
-   * The votes of [from, to), up to the end of what was read so far. Returns
+   * The votes of [from, to), up to the end of what was read so far. Beyond one more than a page takes, some may be left out. Returns
    * undefined if votes must first be read from the journal: then the event is handled again when they are there, and `out` gets the request.
    */
   votesFor(
@@ -50,37 +58,32 @@ export class OldVotes {
     to: number,
     loaded: Loaded | undefined,
   ): { ranges: readonly { from: number; to: number; value: Vote }[]; end: number } | undefined {
-    const old = Math.min(to, log.kept);
-    if (from >= old) return { ranges: from < to ? log.votes.within(from, to) : [], end: to };
+    const [old, most] = [Math.min(to, log.kept), PAGE_VOTES_MAX + 1];
+    if (from >= old) return { ranges: from < to ? log.votes.within(from, to, most) : [], end: to };
     if (loaded === UNREAD) return { ranges: [], end: from };
     if (loaded === undefined || from < loaded.from || from >= loaded.to) {
-      this.#load(out, event, log, from, old, undefined);
+      this.load(out, event, log, { from, to, restarts: loaded?.restarts });
       return undefined;
     }
     // The loaded votes end where the load was asked to end, even if the watermark and the floor have moved since. Slots above are neither
     // here nor in memory, so the reply ends there and says so.
     const end = Math.min(loaded.to, old);
-    const ranges = loaded.votes.within(from, end);
-    return end < old ? { ranges, end } : { ranges: [...ranges, ...log.votes.within(old, to)], end: to };
+    const ranges = loaded.votes.within(from, end, most);
+    return end < old ? { ranges, end } : { ranges: [...ranges, ...log.votes.within(old, to, most)], end: to };
   }
 
-  /**
-   * Reads on, up to `to`, where `votesFor` has ended earlier. Of what was read so far, the event gets only the votes at this ballot:
-   * a short Accept can span hundreds of megabytes (R14).
-   */
-  readOn(
+  /** Asks for the first votes of [from, to) in the journal. The event is handled again when they are there, unless too many wait. */
+  load(
     out: AcceptorEffect[],
     event: AcceptorEvent,
     log: LogRecord,
-    to: number,
-    loaded: Loaded | undefined,
-    ballot: Ballot,
+    { from, to, again, restarts }: Omit<Loaded, 'votes' | 'below'>,
   ): void {
-    assert(loaded !== undefined, 'R10', () => `${log.name}: votes end early although none were read`);
-    const votes = newVotes();
-    for (const range of loaded.votes)
-      if (sameBallot(range.value.ballot, ballot)) votes.set(range.from, range.to, range.value);
-    this.#load(out, event, log, loaded.to, Math.min(to, log.kept), { ...loaded, votes });
+    const own = event.kind === 'proposer' ? (this.#waiting.get(event.owner.proposer) ?? 0) : undefined;
+    if (own !== undefined && (own >= WAITING_BYTES.proposer || this.#waitingBytes >= WAITING_BYTES.all)) return;
+    const end = log.index.loadEnd(from, Math.min(to, log.kept), event.kind === 'hand-over');
+    const load = { log: log.name, from, to: end, again, restarts, version: log.oldVotesVersion, event };
+    this.#ask(out, load, log.index.find(from, end));
   }
 
   /**
@@ -113,26 +116,25 @@ export class OldVotes {
     return { ranges, isCut: false };
   }
 
-  #load(
-    out: AcceptorEffect[],
-    event: AcceptorEvent,
-    log: LogRecord,
-    from: number,
-    to: number,
-    before: Loaded | undefined,
-  ): void {
-    const end = log.index.loadEnd(from, to, event.kind === 'hand-over');
-    const load = { log: log.name, from, to: end, version: log.oldVotesVersion, event, before };
-    this.#ask(out, load, log.index.find(from, end));
-  }
-
   #ask(out: AcceptorEffect[], load: PendingLoad, pieces: readonly (Piece & Weight)[]): void {
     const { log, from, to, event } = load;
     const id = this.#loadId++;
+    this.#count(event, 1);
     this.#loads.set(id, { ...load, position: pieces[0]?.first ?? Infinity });
     const bytes = pieces.reduce((sum, piece) => sum + piece.bytes + piece.records * VOTE_BYTES, 0);
     const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
-    out.push({ kind: 'load', id, log, from, to, pieces, bytes, sender });
+    const proposer = event.kind === 'proposer' ? { proposer: event.owner.proposer } : {};
+    out.push({ kind: 'load', id, log, from, to, pieces, bytes, sender, ...proposer });
+  }
+
+  #count(event: AcceptorEvent, sign: 1 | -1): void {
+    if (event.kind !== 'proposer') return;
+    const { owner, message } = event;
+    const bytes = sign * (WAITING_BYTES.each + (message.kind === 'accept' ? message.batch.bytes.length : 0));
+    const own = (this.#waiting.get(owner.proposer) ?? 0) + bytes;
+    if (own > 0) this.#waiting.set(owner.proposer, own);
+    else this.#waiting.delete(owner.proposer);
+    this.#waitingBytes += bytes;
   }
 
   /** The event that waited for these votes, and what has been read for it; undefined if none waits. `trimmedBelow`: the journal may have dropped what is below. */
@@ -145,17 +147,19 @@ export class OldVotes {
     const load = this.#loads.get(id);
     if (load === undefined) return undefined;
     this.#loads.delete(id);
-    const { event, before, to, below } = load;
-    // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
-    if (votes === undefined)
-      return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
+    const { event, from, to, below, again, restarts = 0 } = load;
+    this.#count(event, -1);
     // R10: the log was ended, or some of its old votes are others now, or were moved, and the read found nothing at their old place.
-    const isStale = logs.get(load.log)?.oldVotesVersion !== load.version || load.position < trimmedBelow;
     // A rewrite skips such votes instead: if it began again, a proposer could keep it from ever ending.
-    if (isStale && event.kind !== 'rewrite') return { event, loaded: undefined };
-    const found = before?.votes ?? newVotes();
+    const hasChanged = logs.get(load.log)?.oldVotesVersion !== load.version || load.position < trimmedBelow;
+    const isStale = hasChanged && event.kind !== 'rewrite';
+    // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
+    if (votes === undefined || (isStale && restarts >= RESTARTS_MAX))
+      return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
+    if (isStale) return { event, loaded: { from: 0, to: 0, votes: newVotes(), restarts: restarts + 1 } };
+    const found = newVotes();
     for (const vote of votes)
       found.set(vote.first, vote.first + vote.batch.count, { ballot: vote.ballot, batch: vote.batch });
-    return { event, loaded: { from: before?.from ?? load.from, to, below, votes: found } };
+    return { event, loaded: { from, to, below, again, restarts, votes: found } };
   }
 }

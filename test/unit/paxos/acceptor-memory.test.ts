@@ -406,15 +406,16 @@ describe('votes that are written again', () => {
   });
 
   test.each([
-    ['all of them, load after load', true, 3_000, 3],
-    ['one part for now, if the journal is nearly full', false, 1_024, 1],
-  ])('in parts, if later votes have split a few records into thousands: %s', (_, hasRoom, count, loads) => {
+    ['all of them, load after load', true, 2_048, 3_000, 3],
+    ['one part for now, if the journal is nearly full', false, 2_048, 1_024, 1],
+    ['as many as leave room for the command that ends a log', false, 900, 634, 1],
+  ])('in parts, if later votes have split a few records into thousands: %s', (_, hasRoom, kib, count, loads) => {
     const [a, large] = [new AcceptorRig(), 'x'.repeat(1024 * 1024)];
     for (let first = 0; first < 6_000; first += 1_000)
       a.ask(accept(classic(1), first, 'a '.repeat(1_000).trim(), first + 1_000));
     for (let round = 1; round < 3; round++) a.ask({ ...accept(classic(round), 0, large), log: 'freed' });
     for (let slot = 1; slot < 6_000; slot += 2) a.ask(accept(classic(slot + 1), slot, 'b'));
-    a.step({ kind: 'room', hasRoom, bytes: 2 * 1024 * 1024 });
+    a.step({ kind: 'room', hasRoom, bytes: kib * 1024 });
     a.loads = 0;
     a.step({ kind: 'compact', below: 6 });
     expect([a.persisted.length, a.loads]).toEqual([count, loads]);
@@ -513,6 +514,45 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
     expect([reason(a.answer(accept(classic(2), 0, SMALL))), a.loads]).toEqual([answer, loads]);
   });
 
+  test.each([
+    ['is no new vote if every read shows that it has been given', 0, 0],
+    ['is a new vote if the first read shows a slot without it (control)', 1, 1],
+  ])('%s', (_, lowest, written) => {
+    const a = new AcceptorRig();
+    for (let slot = lowest; slot < 20; slot++) {
+      a.ask(accept(classic(2), slot, 'a', slot + 1));
+      a.ask({ ...accept(classic(2), slot, LARGE), log: 'between' });
+    }
+    expect([reason(a.answer(accept(classic(2), 0, SMALL))), a.loads, a.persisted.length]).toEqual([
+      'accepted',
+      4,
+      written,
+    ]);
+  });
+
+  test('is lost while 16 MiB of its proposer, or 64 MiB of all, wait for old votes (R14)', () => {
+    const a = withOldVotes(() => 1);
+    const message = accept(classic(2), 0, LARGE);
+    const ask = (proposer: number): AcceptorEffect[] =>
+      a.machine.step({ kind: 'proposer', from: 'p', owner: owner(proposer), message }, { now: a.now, random: 0 });
+    const loads = [1, 2, 3, 4, 5].map((proposer) => Array.from({ length: 20 }, () => ask(proposer)).flat());
+    expect(loads.map(({ length }) => length)).toEqual([16, 16, 16, 16, 0]);
+    a.step({ kind: 'loaded', id: (loads[0]![0] as { id: number }).id, votes: undefined });
+    expect([ask(2).length, ask(1).length]).toEqual([0, 1]);
+  });
+
+  test('is lost if other votes have made its reading begin again eight times', () => {
+    const [a, moment] = [withOldVotes(() => 1), { now: 1_000, random: 0 }];
+    const message = accept(classic(2), 0, SMALL);
+    let [load] = a.machine.step({ kind: 'proposer', from: 'p', owner: classic(2), message }, moment);
+    let reads = 0;
+    for (; load?.kind === 'load' && reads < 20; reads++) {
+      a.ask(accept(classic(4 + reads), 19, 'b'));
+      [load] = a.machine.step({ kind: 'loaded', id: load.id, votes: [] }, moment);
+    }
+    expect([reads, load]).toEqual([9, undefined]);
+  });
+
   test('keeps none of them while it waits for the next read (R14)', async () => {
     const [a, moment] = [withOldVotes(() => 1), { now: 1_000, random: 0 }];
     const message = accept(classic(2), 0, SMALL);
@@ -530,6 +570,15 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
 });
 
 describe('votes for some of the slots of a batch', () => {
+  test('do not keep the values that they replace in memory (R14)', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(1), 0, `a ${'x'.repeat(1024 * 1024)}`));
+    a.ask(accept(classic(2), 1, 'b'));
+    const [left] = a.promise(prepare(classic(3))).votes;
+    expect(words(left!.batch)).toBe('a');
+    expect(left!.batch.bytes.buffer.byteLength).toBeLessThan(100_000);
+  });
+
   test('that came before do not stand for the rest: a batch that goes further is written, and answered after that (R3)', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 2, 'x y'));

@@ -337,6 +337,18 @@ describe('R14: old votes are read a few at a time', () => {
     expect(count('promised')).toBe(100);
   });
 
+  test.each([
+    ['loses the rest of its answers if they take long', 50, 10],
+    ['gets them all if they take no time (control)', 0, 30],
+  ])('a proposer whose reads end together %s, and a learner is served', async (_, ms, answered) => {
+    const { rig, ask, endReads, count } = await slowToRead();
+    await ask(30, asked);
+    await ask(1, fetch);
+    rig.msPerLook = ms;
+    for (let i = 0; i < 2; i++) await endReads();
+    expect([count('promised'), count('fetched')]).toEqual([answered, 1]);
+  });
+
   test('nothing is read for a sender that has given up, and no answer claims that there are no votes (R10)', async () => {
     const { rig, ask, endReads, pass, count } = await slowToRead();
     await ask(100, asked);
