@@ -120,7 +120,7 @@ export class OldVotes {
     const { log, from, to, event } = load;
     const id = this.#loadId++;
     this.#count(event, 1);
-    this.#loads.set(id, { ...load, position: pieces[0]?.first ?? Infinity });
+    this.#loads.set(id, { ...load, event: withoutFrame(event), position: pieces[0]?.first ?? Infinity });
     const bytes = pieces.reduce((sum, piece) => sum + piece.bytes + piece.records * VOTE_BYTES, 0);
     const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
     const proposer = event.kind === 'proposer' ? { proposer: event.owner.proposer } : {};
@@ -162,4 +162,10 @@ export class OldVotes {
       found.set(vote.first, vote.first + vote.batch.count, { ballot: vote.ballot, batch: vote.batch });
     return { event, loaded: { from, to, below, again, restarts, votes: found } };
   }
+}
+
+/** The values of an Accept are a view of its frame, which can be far larger than they are. */
+function withoutFrame(event: AcceptorEvent): AcceptorEvent {
+  if (event.kind !== 'proposer' || event.message.kind !== 'accept') return event;
+  return { ...event, message: { ...event.message, batch: event.message.batch.kept() } };
 }

@@ -553,10 +553,19 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
     expect([reads, load]).toEqual([9, undefined]);
   });
 
-  test('keeps none of them while it waits for the next read (R14)', async () => {
+  test('keeps neither them nor its frame while it waits for the next read (R14)', async () => {
     const [a, moment] = [withOldVotes(() => 1), { now: 1_000, random: 0 }];
-    const message = accept(classic(2), 0, SMALL);
-    const [load] = a.machine.step({ kind: 'proposer', from: 'p', owner: classic(2), message }, moment);
+    const values = new WeakRef(batch(`${SMALL} ${LARGE}`).slice(0, 20));
+    const frame = new WeakRef(values.deref()!.bytes.buffer);
+    const [load] = a.machine.step(
+      {
+        kind: 'proposer',
+        from: 'p',
+        owner: classic(2),
+        message: { ...accept(classic(2), 0, ''), batch: values.deref()! },
+      },
+      moment,
+    );
     const read = new WeakRef(batch('x y'));
     const { id } = load as { id: number };
     const kinds = a.machine
@@ -565,7 +574,12 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
     await nextTurn();
     setFlagsFromString('--expose-gc');
     (runInNewContext('gc') as () => void)();
-    expect([kinds, read.deref(), a.machine.has(LOG)]).toEqual([['load'], undefined, true]);
+    expect([kinds, read.deref(), frame.deref()?.byteLength, a.machine.has(LOG)]).toEqual([
+      ['load'],
+      undefined,
+      undefined,
+      true,
+    ]);
   });
 });
 
