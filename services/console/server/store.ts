@@ -2,13 +2,14 @@ import { z } from 'zod';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';
+import { shared } from './polled.ts';
 import type { Call, Routes, Setting } from './route.ts';
 import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
 import { followChanges } from './store/changes.ts';
 import { followKey } from './store/key.ts';
 import { LeaseIds } from './store/lease-ids.ts';
 import { followLeases, followLines } from './store/leases.ts';
-import { SharedClients, joined } from './store/sharing.ts';
+import { SharedClients } from './store/sharing.ts';
 import { Stores, explained } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
 
@@ -22,7 +23,7 @@ const fromLease = z.strictObject({ store, from: z.string().regex(/^[0-9a-f]{0,16
 const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
-  const [forActs, forReads] = [new Stores(setting), new Stores(setting, joined)];
+  const [forActs, forReads] = [new Stores(setting), new Stores(setting, (lookUp) => shared(0, lookUp))];
   const clients = new SharedClients((name) => forReads.open(name));
   const ids = new LeaseIds();
 

@@ -24,7 +24,7 @@ const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
 /** What a vote that was read takes of the memory beside its values. */
 const VOTE_BYTES = 256;
 
-/** A rewrite takes as many ranges at once as its pieces have records, which is what it has room for, or else so many. */
+/** A rewrite writes at most one range for each record of its pieces at once, but may always write this many. */
 const RANGES_MIN = 1_024;
 
 /** What the requests that wait for old votes may hold, and what each takes beside its values. Further ones are lost, and sent again (R14). */
@@ -47,7 +47,7 @@ export class OldVotes {
   #loadId = 0;
 
   /**
-   * The votes of [from, to), up to the end of what was read so far. Beyond one more than a page takes, some may be left out. Returns
+   * The votes of [from, to), up to the end of what was read so far. Ranges after the first `PAGE_VOTES_MAX` + 1 may be missing. Returns
    * undefined if votes must first be read from the journal: then the event is handled again when they are there, and `out` gets the request.
    */
   votesFor(

@@ -166,7 +166,7 @@ export class VoteIndex {
   }
 }
 
-/** Is asked for one piece after the other, and says whether the load ends before it. The first one is always taken. */
+/** Call the result for each piece in turn: true means that the load ends before it. It is never true for the first. */
 function loadLimit(isShared: boolean): (piece: Weight, at: number) => boolean {
   let bytes = 0;
   return (piece, at) => {

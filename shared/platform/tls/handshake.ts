@@ -5,7 +5,7 @@ import type { ConnectionOptions, DetailedPeerCertificate, SecureContext, SecureC
 import { NO_COMPRESSION } from '../../grpc-server/flight.ts';
 import { boundHandshakeWithServer } from '../../grpc-server/handshakes.ts';
 
-/** For `shakeHands`. Making one costs about as much as a handshake, so keep it for all connections with the same certificates. */
+/** For `shakeHands`. Making one parses all certificates, so keep it for all connections with the same certificates. */
 export function callerContext(options: SecureContextOptions): SecureContext {
   return createSecureContext({ ...options, minVersion: 'TLSv1.3', secureOptions: NO_COMPRESSION });
 }

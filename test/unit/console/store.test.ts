@@ -6,11 +6,12 @@ import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
 import type { Form, Search, Version } from '../../../services/console/api/store.ts';
+import { shared } from '../../../services/console/server/polled.ts';
 import type { Call, Setting } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
 import { LeaseIds } from '../../../services/console/server/store/lease-ids.ts';
-import { FEEDS_MAX, OFFERED_MS, SharedClients, joined } from '../../../services/console/server/store/sharing.ts';
+import { FEEDS_MAX, OFFERED_MS, SharedClients } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { versionOf } from '../../../services/console/server/store/value.ts';
@@ -188,7 +189,7 @@ test('a store that cannot be opened fails the feeds that wait, and the next one 
 
 test('requests share a search for stores that is under way, and none that has ended', async () => {
   let searches = 0;
-  const search = joined(async () => ++searches);
+  const search = shared(0, async () => ++searches);
   expect([...(await Promise.all([search(), search()])), await search()]).toEqual([1, 1, 2]);
 });
 

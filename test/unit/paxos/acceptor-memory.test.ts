@@ -530,6 +530,17 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
     ]);
   });
 
+  test('is refused if a slot that it has checked gets a higher vote before its next read ends (R2)', () => {
+    const [a, moment] = [withOldVotes(() => 1), { now: 1_000, random: 0 }];
+    const idOf = (effects: AcceptorEffect[]): number => (effects[0] as { id: number }).id;
+    const message = accept(classic(2), 0, SMALL);
+    const first = idOf(a.machine.step({ kind: 'proposer', from: 'p', owner: classic(2), message }, moment));
+    const second = idOf(a.machine.step({ kind: 'loaded', id: first, votes: [] }, moment));
+    a.ask(accept(classic(4), 0, 'b'));
+    a.step({ kind: 'loaded', id: second, votes: [] });
+    expect(reason(a.reply!)).toBe('ballot');
+  });
+
   test('is lost while 16 MiB of its proposer, or 64 MiB of all, wait for old votes (R14)', () => {
     const a = withOldVotes(() => 1);
     const message = accept(classic(2), 0, LARGE);

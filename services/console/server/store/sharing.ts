@@ -47,9 +47,3 @@ export class SharedClients<Client extends { close: () => void }> {
 async function release(shared: Shared<{ close: () => void }>): Promise<void> {
   if (--shared.holders === 0) (await shared.client.catch(() => undefined))?.close();
 }
-
-/** Whoever calls while the work is under way gets its result. */
-export function joined<T>(work: () => Promise<T>): () => Promise<T> {
-  let underWay: Promise<T> | undefined;
-  return () => (underWay ??= work().finally(() => (underWay = undefined)));
-}

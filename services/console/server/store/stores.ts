@@ -12,7 +12,6 @@ import { askLearners, listedBy, placesOf } from '../../../../shared/view/store/s
 import type { Learner, Listed } from '../../../../shared/view/store/served.ts';
 import { UsageError } from '../../../../shared/view/usage.ts';
 import type { Setting } from '../route.ts';
-import type { joined } from './sharing.ts';
 
 const LOGIN = 'start the console with SYNOD_USER=NAME and SYNOD_PASSWORD';
 
@@ -21,8 +20,8 @@ export class Stores {
   readonly #created: () => Promise<Listed>;
   readonly #served: () => Promise<Pick<Listed, 'stores'> & { readonly learners: Learner[] }>;
 
-  /** `share` lets requests share their lookups. Not for actions: a lookup that is older than one may lead it to another store. */
-  constructor(setting: Setting, share: typeof joined = (lookUp) => lookUp) {
+  /** `share` lets requests share their lookups. Actions must not: a lookup that began before an action may lead it to another store. */
+  constructor(setting: Setting, share = <T>(lookUp: () => Promise<T>): (() => Promise<T>) => lookUp) {
     this.#setting = setting;
     this.#created = share(() => this.#list());
     this.#served = share(async () => {
