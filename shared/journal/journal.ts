@@ -6,7 +6,7 @@ import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Journal } from '../ports/journal.ts';
-import { readEntries } from './read.ts';
+import { fetchedWith, readEntries } from './read.ts';
 import type { JournalOptions } from './options.ts';
 import { HEADER, recordBytes, SECTOR, writeRecord } from './record.ts';
 import { roomIn, spareBytes } from './room.ts';
@@ -188,6 +188,10 @@ export class SegmentedJournal implements Journal {
     );
   }
 
+  fetchedWith(position: number): number {
+    return fetchedWith(this.#segments, position);
+  }
+
   idle(): void {
     if (this.#life !== 'open' || !this.#unmarked || this.#pumping !== undefined) return;
     // The last sectors of a segment are reserved for the marks of trims.
@@ -222,9 +226,8 @@ export class SegmentedJournal implements Journal {
       this.#kick();
       await this.#quiet();
     }
-    const waiters = this.#waiters.splice(0);
     this.#life = 'closed';
-    for (const waiter of waiters) waiter.failed(closedError());
+    for (const waiter of this.#waiters.splice(0)) waiter.failed(closedError());
     await this.prepared;
     const spare = this.#spare;
     this.#spare = { kind: 'none' };

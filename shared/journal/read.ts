@@ -39,6 +39,14 @@ export async function readEntries(readable: Readable, from: number, to: number, 
   }
 }
 
+/** The last position before the next note of the sparse index or the next segment; Infinity if there is neither. */
+export function fetchedWith(segments: readonly Segment[], position: number): number {
+  const segment = segmentOf(segments, position);
+  const next =
+    segment?.positions[indexAfter(segment, position)] ?? segments.find(({ first }) => first > position)?.first;
+  return (next ?? Infinity) - 1;
+}
+
 function readMemory(readable: Readable, from: number, to: number, visit: Visit): void {
   let position = readable.onDisk() + 1;
   for (const entries of readable.inMemory())

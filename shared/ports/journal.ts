@@ -22,6 +22,8 @@ export interface Journal {
    * synced yet. The bytes stay valid, but are views of a larger buffer: copy what you keep for long.
    */
   read(from: number, to: number, visit: (position: number, entry: Uint8Array) => boolean): Promise<void>;
+  /** The last position that a read of this one fetches from the disk anyway. A reader that wants both should ask for them in one read. */
+  fetchedWith(position: number): number;
   /** Entries below this position may be deleted, one segment at a time. */
   trim(below: number): Promise<void>;
   /** The first position that still exists. */

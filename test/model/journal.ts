@@ -57,6 +57,10 @@ export class ModelJournal implements Journal {
     return Promise.resolve();
   }
 
+  fetchedWith(): number {
+    return Infinity;
+  }
+
   /** How many reads began since this was last asked. */
   takeReads(): number {
     const reads = this.#reads;

@@ -92,7 +92,7 @@ export interface CorePorts {
   readonly note: (note: Note) => void;
   /** So many journal entries became durable together. */
   readonly recorded: (count: number) => void;
-  /** An Accept was refused because too many bytes wait for the journal, or a request because its proposer has used up its time. */
+  /** An Accept was refused because too many bytes wait for the journal, or a request because its proposer has used up its share. */
   readonly busy: (phase: Phase) => void;
   /** While this is true, messages of proposers and questions of readers are lost. */
   readonly isPaused?: () => boolean;

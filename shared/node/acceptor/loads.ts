@@ -22,8 +22,7 @@ export interface LoadPorts {
   readonly logOfVote?: (entry: Uint8Array) => string | undefined;
 }
 
-/** Pieces that are no further apart are read as one: every read fetches and checks whole records anyway. */
-const NEAR_ENTRIES = 16;
+type Readable = Pick<Journal, 'read' | 'fetchedWith' | 'first' | 'newest'>;
 
 class Reading {
   readonly load: Load;
@@ -58,7 +57,7 @@ class Reading {
 
 /** The votes that each load asks for, by its id. */
 export async function readLoads(
-  journal: Pick<Journal, 'read'>,
+  journal: Pick<Journal, 'read' | 'fetchedWith'>,
   loads: readonly Load[],
   ports: LoadPorts,
 ): Promise<Map<number, VoteRange[]>> {
@@ -66,8 +65,16 @@ export async function readLoads(
   const byLog = new Map<string | undefined, Reading[]>();
   for (const each of all) if (byLog.get(each.load.log)?.push(each) === undefined) byLog.set(each.load.log, [each]);
   const logOf = all.length > 1 ? ports.logOfVote : undefined;
-  for (const { first, last } of joined(loads.flatMap(({ pieces }) => pieces)))
+  const wanted = joined(
+    loads.flatMap(({ pieces }) => pieces),
+    (last) => last,
+  );
+  let at = 0;
+  // R14: a record can hold pieces of thousands of logs, and must not be fetched for each of them.
+  for (const { first, last } of joined(wanted, (position) => journal.fetchedWith(position)))
     await journal.read(first, last, (position, entry) => {
+      while (position > (wanted[at]?.last ?? Infinity)) at++;
+      if (position < (wanted[at]?.first ?? Infinity)) return true;
       for (const each of logOf === undefined ? all : (byLog.get(logOf(entry)) ?? [])) each.visit(position, entry);
       return true;
     });
@@ -89,13 +96,13 @@ const ENTRY_BYTES = 200;
  * part of the journal would be read. So it is read once, and kept.
  */
 export class ClosedLoads {
-  readonly #journal: Pick<Journal, 'read' | 'first' | 'newest'>;
+  readonly #journal: Readable;
   readonly #ports: LoadPorts;
   /** By their last position: a closed journal still grows while it inherits. Undefined: too large to keep. */
   readonly #blocks = new Map<number, Promise<Block | undefined>>();
   #bytes = 0;
 
-  constructor(journal: Pick<Journal, 'read' | 'first' | 'newest'>, ports: LoadPorts) {
+  constructor(journal: Readable, ports: LoadPorts) {
     this.#journal = journal;
     this.#ports = ports;
   }
@@ -114,7 +121,7 @@ export class ClosedLoads {
   async #fromBlocks(load: Load): Promise<VoteRange[] | undefined> {
     const reading = new Reading(load, this.#ports);
     let number = 0;
-    for (const { first, last } of joined(load.pieces))
+    for (const { first, last } of load.pieces)
       for (number = Math.max(number, Math.floor(first / BLOCK.entries)); number * BLOCK.entries <= last; number++) {
         const block = await this.#block(number);
         if (block === undefined) return undefined;
@@ -147,12 +154,12 @@ export class ClosedLoads {
   }
 }
 
-/** In the order of the journal, and no position twice. */
-function joined(pieces: Load['pieces']): { first: number; last: number }[] {
+/** In the order of the journal, and no position twice. A range takes in all that begin at or right after the `reach` of its last position. */
+function joined(pieces: Load['pieces'], reach: (last: number) => number): { first: number; last: number }[] {
   const ranges: { first: number; last: number }[] = [];
   for (const { first, last } of [...pieces].sort((a, b) => a.first - b.first)) {
     const before = ranges.at(-1);
-    if (before === undefined || first > before.last + NEAR_ENTRIES) ranges.push({ first, last });
+    if (before === undefined || first > reach(before.last) + 1) ranges.push({ first, last });
     else before.last = Math.max(before.last, last);
   }
   return ranges;

@@ -17,6 +17,7 @@ import { ClosedLoads, readLoads } from './loads.ts';
 import type { LoadPorts } from './loads.ts';
 import type { Outgoing } from './outgoing.ts';
 import { TurnTime } from './turn-time.ts';
+import { UnsentPages } from './unsent-pages.ts';
 import type { AcceptorTrace } from '../trace/acceptor-trace.ts';
 
 export type { Outgoing } from './outgoing.ts';
@@ -28,7 +29,7 @@ export interface AcceptorPorts extends InboxPorts, LoadPorts {
   /** All that was held for one sync has been sent: frames can be closed. */
   readonly flush: () => void;
   readonly note: (note: Note) => void;
-  /** A request was dropped, because its proposer has used up its time in this turn. */
+  /** A request was dropped, because its proposer has used up its time in this turn, or has too many pages waiting. */
   readonly onBusy?: (phase: Phase) => void;
   /** Told of all that comes in, happens and leaves, while somebody follows it. */
   readonly trace?: AcceptorTrace;
@@ -39,6 +40,12 @@ interface Held {
   readonly effect: Outgoing | (AcceptorEffect & { kind: 'trim' });
   /** For the trace: what it follows from. */
   readonly cause: number;
+}
+
+/** A Prepare or an Accept. */
+interface Request {
+  readonly proposer: number;
+  readonly phase: 'prepare' | 'accept';
 }
 
 /** How often what pins a journal that fills is moved on. Milliseconds. */
@@ -53,12 +60,15 @@ export class AcceptorNode {
   readonly #trace: AcceptorTrace | undefined;
   readonly #loads: LoadQueue;
   readonly #time = new TurnTime();
+  readonly #pages = new UnsentPages();
   /** From when the configuration closes. */
   #closed: ClosedLoads | undefined;
   #synced: number;
   #told = { hasRoom: true, room: Infinity };
-  /** The proposers that wait for loads, by the ids of these. The work after a load counts as theirs. */
-  readonly #waitingFor = new Map<number, number>();
+  /** The requests that wait for loads, by the ids of these. The work after a load counts as theirs. */
+  readonly #waitingFor = new Map<number, Request>();
+  /** The request whose effects are being carried out. */
+  #request: Request | undefined;
   #compactAt = -Infinity;
 
   constructor(machine: Acceptor, journal: Journal, ports: AcceptorPorts) {
@@ -85,6 +95,7 @@ export class AcceptorNode {
       },
       () => {
         this.#time.endTurn();
+        this.#pages.release(this.#journal.synced);
         this.#loads.goOn();
         this.#ports.flush();
       },
@@ -92,6 +103,7 @@ export class AcceptorNode {
     journal.onSynced = (synced) => {
       if (this.#trace?.isOn === true) this.#trace.synced(synced, synced - this.#synced);
       this.#synced = synced;
+      this.#pages.release(synced);
       this.#release(synced);
     };
   }
@@ -127,11 +139,13 @@ export class AcceptorNode {
 
   /** The machine always knows what the journal takes, so that it refuses what `append` would. */
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
-    const asker = event.kind === 'loaded' ? this.#waitingFor.get(event.id) : askerOf(event);
+    const request = event.kind === 'loaded' ? this.#waitingFor.get(event.id) : requestOf(event);
     if (event.kind === 'loaded') this.#waitingFor.delete(event.id);
-    if (!this.#time.admits(asker, moment.now)) {
+    this.#request = request;
+    const hasTime = this.#time.admits(request?.proposer, moment.now);
+    if (request !== undefined && (!hasTime || (request.phase === 'prepare' && this.#pages.isFull(request.proposer)))) {
       if (event.kind === 'loaded') return this.#machine.step({ ...event, votes: undefined }, moment);
-      this.#ports.onBusy?.(event.kind === 'proposer' && event.message.kind === 'prepare' ? 'prepare' : 'accept');
+      this.#ports.onBusy?.(request.phase);
       return [];
     }
     const { hasRoom, room } = this.#journal;
@@ -153,10 +167,12 @@ export class AcceptorNode {
         if (this.#trace?.isOn === true) this.#trace.note(effect.note);
         return this.#ports.note(effect.note);
       case 'load':
-        if (effect.proposer !== undefined) this.#waitingFor.set(effect.id, effect.proposer);
+        if (this.#request !== undefined) this.#waitingFor.set(effect.id, this.#request);
         this.#loads.push(effect);
         return;
       default:
+        if (this.#request !== undefined && effect.kind === 'reply' && effect.message.kind === 'promised')
+          this.#pages.add(this.#request.proposer, effect.message, this.#journal.newest);
         this.#held.push({ position: this.#journal.newest, effect, cause: this.#trace?.cause ?? 0 });
         this.#release(this.#journal.synced, false);
     }
@@ -183,10 +199,11 @@ export class AcceptorNode {
   }
 }
 
-/** The proposer of a Prepare or an Accept. Its other messages cost little, and some are sent only once. */
-function askerOf(event: AcceptorEvent): number | undefined {
+/** The other messages of a proposer cost little, and some are sent only once. */
+function requestOf(event: AcceptorEvent): Request | undefined {
   if (event.kind !== 'proposer') return undefined;
-  return event.message.kind === 'prepare' || event.message.kind === 'accept' ? event.owner.proposer : undefined;
+  const phase = event.message.kind;
+  return phase === 'prepare' || phase === 'accept' ? { proposer: event.owner.proposer, phase } : undefined;
 }
 
 /** Rebuilds an acceptor from its journal. `heads` are the entries at the head of the oldest segment. */

@@ -123,8 +123,7 @@ export class OldVotes {
     this.#loads.set(id, { ...load, event: withoutFrame(event), position: pieces[0]?.first ?? Infinity });
     const bytes = pieces.reduce((sum, piece) => sum + piece.bytes + piece.records * VOTE_BYTES, 0);
     const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
-    const proposer = event.kind === 'proposer' ? { proposer: event.owner.proposer } : {};
-    out.push({ kind: 'load', id, log, from, to, pieces, bytes, sender, ...proposer });
+    out.push({ kind: 'load', id, log, from, to, pieces, bytes, sender });
   }
 
   #count(event: AcceptorEvent, sign: 1 | -1): void {

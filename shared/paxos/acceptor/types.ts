@@ -112,8 +112,6 @@ export type AcceptorEffect =
       readonly bytes: number;
       /** The stream or call that asked; `hand-over` for all heirs, `rewrite` for the acceptor itself. */
       readonly sender: string;
-      /** Who asked, if that is a proposer. */
-      readonly proposer?: number;
     }
   /** Journal entries below the position are no longer needed. */
   | { readonly kind: 'trim'; readonly below: number }

@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { describe, expect, test } from '@jest/globals';
 import { receiveFrames } from '../../../services/acceptor/frames.ts';
+import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LoadQueue } from '../../../shared/node/acceptor/load-queue.ts';
@@ -20,6 +21,7 @@ import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
 import type { ConfigurationState } from '../../../shared/paxos/membership/successor.ts';
 import type { Clock } from '../../../shared/ports/clock.ts';
 import { encodeRecord, logOfVote, voteReader } from '../../../shared/wire/codec/record.ts';
+import { open, settled } from '../journal/support.ts';
 
 const ballot = { ...BALLOT_ZERO, round: 1, proposer: 1, incarnation: '1'.repeat(16), kind: CLASSIC } as const;
 const vote = (log: string, first: number, value: string): Buffer =>
@@ -37,6 +39,7 @@ describe('old votes', () => {
       (...wanted) =>
       (entry) => (decoded++, voteReader(...wanted)(entry));
     const journal = {
+      fetchedWith: (position: number) => position,
       read(from: number, to: number, visit: (position: number, entry: Uint8Array) => boolean): Promise<void> {
         for (let at = from; at <= to; at++, visited++) visit(at, entries[at]!);
         return Promise.resolve();
@@ -74,6 +77,24 @@ describe('old votes', () => {
     expect((await read([loadOf(1, 101), loadOf(2, 402)])).values[0]).toEqual(['v1', 'v101']);
   });
 
+  test('that lie apart in one record cost one read of that record, and other records are not read (R14)', async () => {
+    const disk = new MemoryDisk();
+    const { journal } = await open(disk, { segmentBytes: 2 ** 20, bytesMax: 2 ** 23, reserveBytes: 2 ** 20 });
+    for (let slot = 0; slot < 3; slot++) {
+      for (let id = 0; id < 1_000; id++) journal.append(vote(`l${id}`, slot, 'v'.repeat(50)));
+      await settled();
+    }
+    let reads = 0;
+    disk.gate = ({ kind }) => void (reads += Number(kind === 'read'));
+    const loads = Array.from({ length: 20 }, (_, at) => 50 * at).map((id) => ({
+      ...loadOf(id, id),
+      pieces: [id, 2_000 + id].map((first) => ({ first, last: first })),
+    }));
+    const found = await readLoads(journal, loads, { voteReader, logOfVote });
+    expect([...found.values()].map((votes) => votes.map(({ first }) => first))).toEqual(loads.map(() => [0, 2]));
+    expect(reads).toBe(2);
+  });
+
   describe('in a closed journal', () => {
     /** 1,000 logs are written in turn, so each vote is a piece. */
     function closed(value: string) {
@@ -81,6 +102,7 @@ describe('old votes', () => {
         first: 0,
         newest: 9_999,
         visited: 0,
+        fetchedWith: (position: number) => position,
         read(from: number, to: number, visit: (position: number, entry: Uint8Array) => boolean): Promise<void> {
           for (let at = from; at <= to; at++, journal.visited++)
             if (!visit(at, vote(`l${at % 1_000}`, Math.floor(at / 1_000), value))) break;

@@ -372,6 +372,39 @@ describe('R14: old votes are read a few at a time', () => {
   });
 });
 
+describe('R14: pages of promises that have not left', () => {
+  /** Proposer 1 has a promise, and each of its pages has 1 MiB. */
+  async function withPages() {
+    const rig = await NodeRig.start();
+    await rig.handle(from(1, { ...accept(classic(1), 0, 'x'), batch: Batch.of([new Uint8Array(2 ** 20)]) }));
+    await rig.handle(from(1, prepare(classic(2))));
+    rig.journal.sync();
+    rig.sent.length = 0;
+    return { rig, asked: from(1, prepare(classic(2))) };
+  }
+
+  test('are limited within one turn, and the next turn has room again', async () => {
+    const { rig, asked } = await withPages();
+    for (let i = 0; i < 100; i++) rig.node.post(asked);
+    await rig.settle();
+    expect(rig.sent).toHaveLength(32);
+    await rig.handle(asked);
+    expect(rig.sent).toHaveLength(33);
+  });
+
+  test('are limited while they wait for a sync; Accepts and other proposers are still served', async () => {
+    const { rig, asked } = await withPages();
+    await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
+    for (let i = 0; i < 100; i++) await rig.handle(asked);
+    await rig.handle(from(1, accept(classic(2), 1, 'y')));
+    await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
+    rig.journal.sync();
+    expect(rig.kinds()).toEqual([...Array<string>(33).fill('promised'), 'publish', 'accepted', 'promised']);
+    await rig.handle(asked);
+    expect(rig.sent).toHaveLength(37);
+  });
+});
+
 test.each([
   ['loses the rest of those that came with them if they take long', 10, 50],
   ['gets all answers if they take no time', 0, 1_000],

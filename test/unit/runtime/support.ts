@@ -48,6 +48,9 @@ export class HeldJournal implements Journal {
     }
     return Promise.resolve();
   }
+  fetchedWith(): number {
+    return Infinity;
+  }
   trim(below: number): Promise<void> {
     this.trims.push(below);
     return Promise.resolve();
