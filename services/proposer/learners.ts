@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ServiceError } from '@grpc/grpc-js';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { SynodError, messageOf, shortened } from '../../shared/base/errors.ts';
 import { Turns } from '../../shared/base/shares.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
@@ -341,7 +341,7 @@ export class LearnerLinks {
             at: this.#ports.clock.now(),
             stopped: new Map([
               ...lost.map((log) => [log, LOST] as const),
-              ...stopped.map(({ log, reason }) => [log, reason] as const),
+              ...stopped.map(({ log, reason }) => [log, shortened(reason)] as const),
             ]),
           };
         },

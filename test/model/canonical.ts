@@ -22,7 +22,7 @@ const IGNORED = new Set([
   // Limits that these worlds never reach.
   ...['$voteMemory', 'promiseRoom', 'openSlotBytes', '$measuredBytes', 'ledAnswers', 'progressCount'],
   // What a proposal carries for people.
-  ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', '$preparedAt'],
+  ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', 'watched', '$preparedAt'],
   ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', '$trimmedBelow'],
 ]);
 

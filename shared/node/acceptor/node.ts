@@ -16,7 +16,7 @@ import { LoadQueue } from './load-queue.ts';
 import { ClosedLoads, readLoads } from './loads.ts';
 import type { LoadPorts } from './loads.ts';
 import type { Outgoing } from './outgoing.ts';
-import { TurnTime } from './turn-time.ts';
+import { TurnTime } from '../turn-time.ts';
 import { UnsentPages } from './unsent-pages.ts';
 import type { AcceptorTrace } from '../trace/acceptor-trace.ts';
 

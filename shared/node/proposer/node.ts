@@ -23,6 +23,7 @@ import { everyMs } from '../every.ts';
 import { Inbox } from '../inbox.ts';
 import type { ProposerTrace } from '../trace/proposer-trace.ts';
 import { traced } from '../trace/role-trace.ts';
+import { TurnTime } from '../turn-time.ts';
 import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
@@ -165,14 +166,22 @@ export class ProposerNode {
 
   #makeInbox(): Inbox<ProposerEvent, ProposerEffect> {
     const { clock, random, soon, trace, onTurnEnd, onFatal } = this.#ports;
+    const machine = trace === undefined ? this.machine : traced(this.machine, trace);
+    const time = new TurnTime();
     return new Inbox<ProposerEvent, ProposerEffect>(
-      trace === undefined ? this.machine : traced(this.machine, trace),
+      {
+        step: (event, moment) =>
+          time.admits(event.kind === 'acceptor' ? event.from : undefined, moment.now)
+            ? machine.step(event, moment)
+            : [],
+      },
       { now: () => clock.now(), random: () => random.next(), soon, onFatal },
       (effect) => {
         this.#perform(effect);
       },
       () => {
         this.#inbox.handleNow({ kind: 'turn' });
+        time.endTurn();
         onTurnEnd();
       },
     );

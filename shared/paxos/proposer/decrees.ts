@@ -6,14 +6,15 @@ import type { Ballot } from '../ballot.ts';
 import { FastDecree } from '../fast/decree.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Answer } from '../peers.ts';
-import { tellRound } from './progress.ts';
-import { answer, refuse } from './proposals.ts';
+import { WatchedDecree } from './progress.ts';
+import { answer, dropDone, refuse } from './proposals.ts';
 import type { Context, Proposal } from './types.ts';
 import { Round } from './round.ts';
 
 interface Decree {
   readonly attempt: Attempt;
   readonly waiting: Proposal[];
+  readonly watched: WatchedDecree;
 }
 
 /** What an answer says about a decree besides its value. */
@@ -57,7 +58,7 @@ export class Decrees {
       protocol === 'fast'
         ? new FastDecree(this.#ctx, log, entry, current)
         : new Round(this.#ctx, log, { kind: 'decree', entry: current }, 0);
-    const decree = { attempt, waiting };
+    const decree = { attempt, waiting, watched: new WatchedDecree(this.#ctx, waiting) };
     this.#decrees.set(log, decree);
     this.#settle(log, decree);
   }
@@ -66,7 +67,7 @@ export class Decrees {
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     const decree = this.#decrees.get(message.log);
     if (decree === undefined || !deliver(decree.attempt, acceptor, message)) return false;
-    tellRound(this.#ctx, decree.attempt.ballot, decree.waiting, acceptor, message);
+    decree.watched.hear(decree.attempt.ballot, acceptor, message);
     this.#settle(message.log, decree);
     return true;
   }
@@ -111,11 +112,7 @@ export class Decrees {
       if (waiting.length === 0) this.#decrees.delete(log);
     }
     // A read for which nobody waits may never be answered.
-    for (const [log, waiting] of this.#awaitingSlot) {
-      const left = waiting.filter((proposal) => !proposal.done);
-      if (left.length > 0) this.#awaitingSlot.set(log, left);
-      else this.#awaitingSlot.delete(log);
-    }
+    dropDone(this.#awaitingSlot);
   }
 
   #end(log: string, result: AttemptResult, waiting: readonly Proposal[]): void {

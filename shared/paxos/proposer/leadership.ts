@@ -16,7 +16,7 @@ import { countVote, feed, LeaderFlights, portions, type Flight, type LeaderFligh
 import { FullAcceptors } from './full-acceptors.ts';
 import { Finished, LeaderFinishing } from './leader-finishing.ts';
 import type { Watched } from './progress.ts';
-import { answer, judged } from './proposals.ts';
+import { answer, dropDone, judged } from './proposals.ts';
 import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './types.ts';
 
 /** Slots below the watermark that are finished at once. */
@@ -272,10 +272,11 @@ export class Leadership {
   // ── answers of acceptors ─────────────────────────────────────────────────────────────────────────────────────────────
 
   onPromised(acceptor: number, page: Promised): void {
-    if ((this.#promised & (1 << acceptor)) === 0)
+    if ((this.#promised & (1 << acceptor)) === 0) {
       note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.#preparedAt });
+      this.#watched.promised(this.ballot, acceptor);
+    }
     this.#promised |= 1 << acceptor;
-    this.#watched.promised(this.ballot, acceptor);
     this.#fillUpTo(page.highest + 1);
     if (this.#finishing === undefined) return;
     const step = this.#finishing.onPromised(acceptor, page, this.#start, this.#finished);
@@ -402,6 +403,7 @@ export class Leadership {
 
   onTick(): void {
     const { now, options } = this.#ctx;
+    dropDone(this.#waiting);
     if (this.#admission === undefined && !this.#isResting && now - this.#askedSessionsAt >= options.resendMs)
       this.#askSessions();
     const slackMs = transferMs(this.#flights.all);
@@ -465,8 +467,7 @@ export class Leadership {
 
   /** What it was given and did not answer. It goes on as retries: its outcome is open, and its id decides (R12). */
   unanswered(): Proposal[] {
-    const all = this.#flights.all.flatMap((flight) => flight.proposals ?? []);
-    for (const proposals of this.#waiting.values()) all.push(...proposals);
+    const all = [...this.#flights.all.map((flight) => flight.proposals ?? []), ...this.#waiting.values()].flat();
     for (const proposal of all) {
       proposal.retry = true;
       proposal.sent = true;

@@ -1,14 +1,18 @@
-/** Reports progress to callers that asked for it: which acceptors promised and voted for their proposal. It decides nothing. */
+/**
+ * Reports progress to callers that asked for it: which acceptors promised and voted for their proposal. It decides nothing. An answer that
+ * an acceptor repeats is not reported again, because each report is a message to up to a thousand callers (R14).
+ */
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
+import type { Progress } from '../peers.ts';
 import { tell } from './proposals.ts';
 import type { Context, Proposal } from './types.ts';
 
 /** The proposals at one leader whose progress is reported. Mostly there are none, and then it costs next to nothing. */
 export class Watched {
   readonly #ctx: Context;
-  /** The slot in which each of them is in flight at the present ballot; −1 while it waits. */
-  readonly #slots = new Map<Proposal, number>();
+  /** Where each of them is in flight at the present ballot, and whose votes were reported; undefined while it waits. */
+  readonly #slots = new Map<Proposal, { readonly slot: number; voters: number } | undefined>();
 
   constructor(ctx: Context) {
     this.#ctx = ctx;
@@ -16,33 +20,35 @@ export class Watched {
 
   /** Adds a proposal, and reports the promises that came so far. */
   add(proposal: Proposal, ballot: Ballot | undefined, promised: number): void {
-    this.#slots.set(proposal, -1);
+    this.#slots.set(proposal, undefined);
     if (ballot === undefined) return;
     for (let acceptor = 0; acceptor < this.#ctx.quorum.size; acceptor++)
       if ((promised & (1 << acceptor)) !== 0) tell(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
   }
 
   sent(proposal: Proposal, slot: number): void {
-    this.#slots.set(proposal, slot);
+    this.#slots.set(proposal, { slot, voters: 0 });
   }
 
   promised(ballot: Ballot, acceptor: number): void {
-    if (this.#slots.size === 0) return;
-    for (const proposal of this.#open()) tell(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
+    for (const proposal of this.#slots.keys()) tell(this.#ctx, proposal, { kind: 'promised', acceptor, ballot });
   }
 
   /** The acceptor voted for the slots [first, end). */
   accepted(ballot: Ballot, acceptor: number, first: number, end: number): void {
     if (this.#slots.size === 0) return;
-    for (const proposal of this.#open()) {
-      const slot = this.#slots.get(proposal) ?? -1;
-      if (slot >= first && slot < end) tell(this.#ctx, proposal, { kind: 'accepted', acceptor, ballot, slot });
+    for (const [proposal, sent] of this.#slots) {
+      if (proposal.done) this.#slots.delete(proposal);
+      if (sent === undefined || sent.slot < first || sent.slot >= end || (sent.voters & (1 << acceptor)) !== 0)
+        continue;
+      sent.voters |= 1 << acceptor;
+      tell(this.#ctx, proposal, { kind: 'accepted', acceptor, ballot, slot: sent.slot });
     }
   }
 
   /** The leader was deposed: the proposals in flight wait again. */
   unsent(): void {
-    for (const proposal of this.#slots.keys()) this.#slots.set(proposal, -1);
+    for (const proposal of this.#slots.keys()) this.#slots.set(proposal, undefined);
   }
 
   clear(): void {
@@ -52,25 +58,32 @@ export class Watched {
   dropDone(): void {
     for (const proposal of this.#slots.keys()) if (proposal.done) this.#slots.delete(proposal);
   }
-
-  #open(): Proposal[] {
-    this.dropDone();
-    return [...this.#slots.keys()];
-  }
 }
 
-/** Reports an acceptor's answer to all callers that wait for a decree, which is proposed at `ballot`. */
-export function tellRound(
-  ctx: Context,
-  ballot: Ballot | undefined,
-  waiting: readonly Proposal[],
-  acceptor: number,
-  message: FromAcceptor,
-): void {
-  if (ballot === undefined || !sameBallot(message.ballot, ballot)) return;
-  for (const proposal of waiting) {
-    if (message.kind === 'promised') tell(ctx, proposal, { kind: 'promised', acceptor, ballot });
-    else if (message.kind === 'accepted')
-      tell(ctx, proposal, { kind: 'accepted', acceptor, ballot, slot: message.first });
+/** The proposals that wait for a decree. */
+export class WatchedDecree {
+  readonly #ctx: Context;
+  readonly #waiting: readonly Proposal[];
+  /** The acceptors whose answers at this ballot were reported, as sets of positions. */
+  #told: { readonly ballot: Ballot; promised: number; accepted: number } | undefined;
+
+  constructor(ctx: Context, waiting: readonly Proposal[]) {
+    this.#ctx = ctx;
+    this.#waiting = waiting;
+  }
+
+  /** Reports an acceptor's answer. The decree is proposed at `ballot`. */
+  hear(ballot: Ballot | undefined, acceptor: number, message: FromAcceptor): void {
+    if (ballot === undefined || !sameBallot(message.ballot, ballot)) return;
+    if (message.kind !== 'promised' && message.kind !== 'accepted') return;
+    if (this.#told === undefined || !sameBallot(this.#told.ballot, ballot))
+      this.#told = { ballot, promised: 0, accepted: 0 };
+    if ((this.#told[message.kind] & (1 << acceptor)) !== 0) return;
+    this.#told[message.kind] |= 1 << acceptor;
+    const progress: Progress =
+      message.kind === 'promised'
+        ? { kind: 'promised', acceptor, ballot }
+        : { kind: 'accepted', acceptor, ballot, slot: message.first };
+    for (const proposal of this.#waiting) tell(this.#ctx, proposal, progress);
   }
 }

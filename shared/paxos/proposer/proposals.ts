@@ -54,6 +54,15 @@ function forget(ctx: Context, proposal: Proposal): void {
   if (proposal.progress) ctx.watched--;
 }
 
+/** R14: answered proposals count against no limit, so they must not stay in a list of those that wait. */
+export function dropDone<Key>(lists: Map<Key, Proposal[]>): void {
+  for (const [key, proposals] of lists) {
+    const left = proposals.filter(({ done }) => !done);
+    if (left.length > 0) lists.set(key, left);
+    else lists.delete(key);
+  }
+}
+
 /** Gives a proposal its answer, once: to the client, or to the peer that forwarded it. */
 export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
   if (proposal.done) return;

@@ -2,6 +2,7 @@
 // (R10, R14). Method: single machines, messages by hand.
 import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
+import { Fifo } from '../../../shared/base/fifo.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Opener } from '../../../shared/paxos/fast/opener.ts';
 import { FastVotes } from '../../../shared/paxos/fast/votes.ts';
@@ -12,13 +13,16 @@ import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
 import { LeaderFlights } from '../../../shared/paxos/proposer/flights.ts';
 import { Finished } from '../../../shared/paxos/proposer/leader-finishing.ts';
+import { Leadership } from '../../../shared/paxos/proposer/leadership.ts';
+import { Watched } from '../../../shared/paxos/proposer/progress.ts';
+import { admit, refuse } from '../../../shared/paxos/proposer/proposals.ts';
 import { PromiseRoom } from '../../../shared/paxos/proposer/promise-room.ts';
 import { Leaders } from '../../../shared/paxos/proposer/leaders.ts';
 import { Routing, TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
-import { createContext, type Context } from '../../../shared/paxos/proposer/types.ts';
+import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/types.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { ProposerRig } from './hearts.ts';
-import { accept, AcceptorRig, batch, classic, LOG, owner, prepare, promised, vote, votes } from './support.ts';
+import { ProposerRig, table } from './hearts.ts';
+import { accept, AcceptorRig, batch, bytes, classic, LOG, owner, prepare, promised, vote, votes } from './support.ts';
 
 const MIB = 2 ** 20;
 const context = (): Context => createContext(owner(1), majority(3), new Uint8Array());
@@ -389,4 +393,21 @@ test.each([
   const values = Batch.of([new Uint8Array(bytes)]);
   while (flights.hasRoom) flights.add(values, undefined);
   expect(flights.all.length).toBe(count);
+});
+
+test('a leader forgets retries that wait for a slot once their time is up, and hands back any number of the others', () => {
+  const ctx = context();
+  const phase1 = new Phase1(classic(1), ctx.quorum, 0, true);
+  for (const a of [0, 1]) phase1.onPromised(a, promised(classic(1)));
+  const leadership = new Leadership(ctx, LOG, phase1, 0, new Watched(ctx));
+  leadership.onSessions(0, table());
+  const first = admit(ctx, 1, { log: LOG, entry: bytes('x'), retry: true, timeoutMs: 1 }, undefined);
+  const retries = Array.from({ length: 200_000 }, () => ({ ...first }));
+  const queue = new Fifo<Proposal>();
+  for (const proposal of [first, ...retries]) queue.push(proposal);
+  leadership.pump(queue);
+  expect(leadership.unanswered()).toHaveLength(200_001);
+  for (const retry of retries.slice(1)) refuse(ctx, retry, 'DEADLINE_EXCEEDED', 'late');
+  leadership.onTick();
+  expect(leadership.unanswered()).toHaveLength(2);
 });

@@ -6,8 +6,8 @@ import { describe, expect, test } from '@jest/globals';
 import type { PeerMessage, Progress } from '../../../shared/paxos/peers.ts';
 import { WATCHED_MAX } from '../../../shared/paxos/proposer/proposals.ts';
 import type { ProposerEffect } from '../../../shared/paxos/proposer/types.ts';
-import { Acceptors, converse, ProposerRig } from './hearts.ts';
-import { bytes, LOG, owner } from './support.ts';
+import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
+import { accepted, bytes, LOG, owner, promised } from './support.ts';
 
 const SELF = owner(1);
 
@@ -68,6 +68,17 @@ describe('a watched proposal', () => {
 });
 
 describe('what is told', () => {
+  test.each(['multi', 'basic'] as const)('does not grow with what an acceptor repeats (%s, R14)', (protocol) => {
+    const rig = new ProposerRig();
+    const token = rig.propose('x', { progress: true, protocol });
+    const { ballot } = rig.take('prepare')[0]!;
+    for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log: LOG, ballot, highest: -1, watermark: 0 });
+    for (const a of [0, 0, 1, 0]) rig.from(a, promised(ballot));
+    rig.step({ kind: 'sessions', log: LOG, next: 0, admission: table() });
+    for (let i = 0; i < 3; i++) rig.from(0, accepted(ballot, 0, 1));
+    expect(texts(progressOf(rig, token))).toEqual(['promised 0 1', 'promised 1 1', 'accepted 0 1 slot 0']);
+  });
+
   test('changes nothing that is sent, answered or decided (negative control: it is told)', () => {
     const run = (progress: boolean): ProposerEffect[] => {
       const rig = new ProposerRig();

@@ -1,5 +1,5 @@
 /** Large values that are on their way are not sent twice, and never fill a stream. They and late answers give every round more time. */
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { LargeAccepts } from '../../../services/proposer/large-accepts.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -150,7 +150,7 @@ function overloaded() {
       for (const from of [0, 1, 2]) node.post({ kind: 'acceptor', from, message: answerTo(request) });
     }
   };
-  return { seen, propose, pass };
+  return { node, clock, seen, propose, pass };
 }
 
 test('200 new logs whose acceptors need two seconds for one phase of all are each led after one campaign', () => {
@@ -158,6 +158,24 @@ test('200 new logs whose acceptors need two seconds for one phase of all are eac
   for (let i = 0; i < 200; i++) propose(`log-${String(i)}`, encodeEntry({ kind: 'open-session', client: CLIENT }));
   pass(10_000);
   expect(seen).toEqual({ campaigns: 200, chosen: 200 });
+});
+
+test.each([
+  ['loses the rest of those that came with them if they take long', 10, 50],
+  ['has all of them handled if they take no time', 0, 1_000],
+])('an acceptor that sends very many answers %s, and others are heard (R14)', (_, ms, handled) => {
+  const { node, clock, pass } = overloaded();
+  const senders: number[] = [];
+  jest.spyOn(clock, 'now').mockImplementation(() => senders.length * ms);
+  jest.spyOn(node.machine, 'step').mockImplementation((event) => {
+    if (event.kind === 'acceptor') senders.push(event.from);
+    return [];
+  });
+  for (const from of [...Array<number>(1_000).fill(0), 1]) node.post({ kind: 'acceptor', from, message: VOTE });
+  pass(REQUEST_MS);
+  node.post({ kind: 'acceptor', from: 0, message: VOTE });
+  pass(REQUEST_MS);
+  expect(senders).toEqual([...Array<number>(handled).fill(0), 1, 0]);
 });
 
 describe('the time that late answers add', () => {

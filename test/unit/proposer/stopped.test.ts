@@ -73,7 +73,11 @@ async function learnerWith(
         else if (learner.id !== undefined)
           answer(null, { ...empty, header: { ...Header.decode(Buffer.alloc(0)), id: learner.id } });
         else
-          answer(null, { ...empty, lost, stopped: stopped.map((log) => ({ log, slot: 0, reason: `${log} is bad` })) });
+          answer(null, {
+            ...empty,
+            lost,
+            stopped: stopped.map((log) => ({ log, slot: 0, reason: `${log} is bad`.repeat(1_000) })),
+          });
       },
     },
   );
@@ -135,6 +139,8 @@ test('a log takes no values once every learner has stopped or lost it; one that 
     return ['x', 'y'].map((log) => links.stoppedBecause(log) !== undefined);
   };
   expect(await stoppedAfter(1_000, [1, 2])).toEqual([false, true]);
+  // Every refused proposal gets a copy of the reason (R14).
+  expect(links.stoppedBecause('y')).toHaveLength(1_024);
   expect(links.stoppedBecause('z')).toContain('no learner has');
   two.isAway = true;
   // Its new address is known before anything is heard from there.
