@@ -274,7 +274,7 @@ export class Peers {
           });
         }
         from.member.heard();
-        writer.write(comparison.answer(request));
+        writer.write(comparison.answer(from.id, request));
       } catch (error) {
         call.fail(error);
       }

@@ -70,6 +70,16 @@ export class Batch {
     return new Batch(to - from, this.bytes.subarray(start, at));
   }
 
+  /** Returns a function that gives the next `count` values at each call, from position `from` on. Each `slice` would begin at the first value. */
+  cutter(from: number): (count: number) => Batch {
+    let rest = this.slice(from, this.count);
+    return (count) => {
+      const part = rest.slice(0, count);
+      if (part !== rest) rest = new Batch(rest.count - count, rest.bytes.subarray(part.bytes.length));
+      return part;
+    };
+  }
+
   /** The same values, for keeping: copied if they are a small part of a frame, all of which a view would keep. */
   kept(): Batch {
     const { bytes } = this;

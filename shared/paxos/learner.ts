@@ -220,10 +220,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     to: number,
   ): void {
     const bit = 1 << acceptor;
-    const values = votes.batch === undefined ? undefined : this.#voteMemory.keep(votes.batch);
+    const cut = votes.batch === undefined ? undefined : this.#voteMemory.keep(votes.batch).cutter(from - votes.first);
     log.tallies.update(from, to, (old, a, b) => {
       this.#voteMemory.onTally();
-      const batch = values?.slice(a - votes.first, b - votes.first);
+      const batch = cut?.(b - a);
       const tallies = old ?? [];
       const mine = tallies.find((t) => sameBallot(t.ballot, votes.ballot) && t.identity === identity);
       if (mine?.batch === undefined && batch !== undefined) this.#hold(log, batch.bytes.length);
@@ -273,9 +273,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #takeChosen(log: LearnerLog, from: number, batch: Batch, ballot: Ballot): void {
+    const cut = batch.cutter(0);
     log.tallies.update(from, from + batch.count, (old, a, b) => {
       this.#voteMemory.onTally();
-      const part = this.#voteMemory.keep(batch.slice(a - from, b - from));
+      const part = this.#voteMemory.keep(cut(b - a));
       const identity = isFast(ballot) ? identityOfOne(part) : undefined;
       // A chosen value stays chosen, so it needs no more votes.
       const taken: Tally = { ballot, identity, voters: everybody(this.#quorum), batch: part };

@@ -212,7 +212,7 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly connection?: Connection;
   /** Decodes a message. One that cannot be decoded is logged and dropped. */
   readonly read: (message: Res) => Frame;
-  /** The member that a welcome names. Only the first frame of a stream is a welcome. */
+  /** The member that a welcome names. A frame with a second welcome is dropped. */
   readonly welcome: (frame: Frame) => Pick<Header, 'role' | 'id'> | undefined;
   /** Why the member that sent this welcome must not count, although its role and id are right. */
   readonly objection?: (frame: Frame) => SynodError | undefined;
@@ -306,6 +306,8 @@ export class MemberStream<Message, Req, Res, Frame> {
     if (pulse !== undefined && pulse.value > 0) this.#member.answered(pulse.value / 1_000);
     if (pulse !== undefined) this.#options.onPulse?.(pulse.value);
     if (pulse?.isAlone === true) return;
+    // R14: a welcome costs work for every log, so a faulty member must not repeat it.
+    if (from !== undefined && this.#isWelcome) return;
     if (from !== undefined && this.#isRight(from, frame)) {
       this.#isWelcome = true;
       this.#member.works();

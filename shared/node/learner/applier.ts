@@ -9,7 +9,7 @@ import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../machine/machines.ts';
 import type { Learner } from '../../paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../paxos/learner-events.ts';
-import type { Fetch, ToLearner } from '../../paxos/messages.ts';
+import type { Fetch, ToLearner, Votes } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
@@ -17,6 +17,7 @@ import type { ChosenBatch } from '../../replica/types.ts';
 import { Inbox } from '../inbox.ts';
 import { traced } from '../trace/role-trace.ts';
 import type { LearnerTrace } from '../trace/learner-trace.ts';
+import { TurnTime } from '../turn-time.ts';
 import { PausedCommands } from './paused.ts';
 import { PutBackCommands } from './put-back.ts';
 
@@ -85,6 +86,7 @@ export class Applier {
   /** Logs with something to apply, the one whose turn is next first. */
   readonly #work = new Map<string, Work>();
   readonly #paused: PausedCommands;
+  readonly #time = new TurnTime();
   readonly #putBack = new PutBackCommands();
   #queuedBytes = 0;
   #dropped = 0;
@@ -104,8 +106,9 @@ export class Applier {
     this.#store = store;
     this.#options = options;
     this.#paused = new PausedCommands(options.queueBytesMax, store.commandBytesMax);
-    this.#inbox = new Inbox(
-      options.trace === undefined ? machine : traced(machine, options.trace),
+    const stepped = options.trace === undefined ? machine : traced(machine, options.trace);
+    this.#inbox = new Inbox<LearnerEvent, LearnerEffect>(
+      { step: (event, moment) => stepped.step(this.#inTime(event, moment.now), moment) },
       {
         now: () => options.clock.now(),
         random: () => options.random.next(),
@@ -116,6 +119,7 @@ export class Applier {
         this.#perform(effect);
       },
       () => {
+        this.#time.endTurn();
         if (!this.#isScheduled) this.#turn();
       },
     );
@@ -243,16 +247,15 @@ export class Applier {
       this.#inbox.post({ kind: 'acceptor', from, message });
       return;
     }
-    // R14: the values stay at the acceptors. The machine only learns that they exist.
     this.#dropped++;
-    const highest = message.first + message.count - 1;
-    const { log, watermark } = message;
-    this.#inbox.post({
-      kind: 'acceptor',
-      from,
-      message: { kind: 'head', log, highest, watermark, floor: 0 },
-      isDropped: true,
-    });
+    this.#inbox.post(withoutVotes(from, message));
+  }
+
+  /** The event, or what is left of it once its acceptor has used up its time in this turn. */
+  #inTime(event: LearnerEvent, now: number): LearnerEvent {
+    const hasTime = this.#time.admits(event.kind === 'acceptor' ? event.from : undefined, now);
+    if (hasTime || event.kind !== 'acceptor' || event.message.kind !== 'votes') return event;
+    return withoutVotes(event.from, event.message);
   }
 
   /** Resolves when the queue has room for this log. */
@@ -461,4 +464,10 @@ export class Applier {
       this.#schedule();
     });
   }
+}
+
+/** R14: the votes stay at the acceptor, and are fetched later. The machine only learns that their slots exist. */
+function withoutVotes(from: number, { log, first, count, watermark }: Votes): LearnerEvent {
+  const message = { kind: 'head', log, highest: first + count - 1, watermark, floor: 0 } as const;
+  return { kind: 'acceptor', from, message, isDropped: true };
 }

@@ -8,6 +8,7 @@ import type { LogProgress } from '../../replica/types.ts';
 import { logName, refuse, whole } from '../../wire/codec/fields.ts';
 import type { Digest, Learned } from '../../wire/gen/synod/v1/learner.ts';
 import type { Agreement, Dispute, Forgotten } from './agreement.ts';
+import { PeerTime } from './peer-time.ts';
 import type { StoppedLogs } from './stopped.ts';
 
 /** What one learner tells another. */
@@ -20,6 +21,8 @@ export interface ComparisonPorts {
   readonly store: LearnerStore;
   readonly agreement: Agreement;
   readonly stopped: StoppedLogs;
+  /** Monotonic milliseconds. */
+  readonly now: () => number;
   /** Runs the callback once, after what is being handled. */
   readonly soon: (callback: () => void) => void;
   /** Whether a log waits for space on this learner's disk. */
@@ -71,9 +74,12 @@ export class Comparison {
   #isLoading = false;
   /** Logs that were loaded with pauses. If one does not stay in memory, it is loaded at once the next time, or it might never be compared. */
   readonly #loaded = new Set<string>();
+  /** Apart, so that a learner's questions do not take the time for its answers. */
+  readonly #time: Readonly<Record<'questions' | 'answers', PeerTime>>;
 
   constructor(ports: ComparisonPorts) {
     this.#ports = ports;
+    this.#time = { questions: new PeerTime(ports.now), answers: new PeerTime(ports.now) };
   }
 
   /** A stream to another learner is open: it is told of all logs. */
@@ -158,22 +164,32 @@ export class Comparison {
   }
 
   /** Takes in what another learner tells, and returns this learner's digests at the same slots. Throws INVALID_ARGUMENT. */
-  answer(told: Comparisons): Comparisons {
+  answer(learner: number, told: Comparisons): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
-    for (const { log, slot, digest: theirs } of told.digests) {
-      const here = this.#digestAt(log, slot);
-      // Only answers count, and this learner may have asked before the other one got there. So it asks again.
-      if (here !== undefined && slot === this.#openEnd(log) && bytesEqual(here, theirs) && !this.#moving.has(log))
-        this.#rested.add(log);
-      const digest = here === undefined ? this.#newest(log) : { log, slot, digest: here };
-      if (digest !== undefined) out.digests.push(digest);
-    }
+    this.#time.questions.spend(learner, (hasTime) => {
+      for (const digest of told.digests) if (hasTime()) this.#answerDigest(out, digest);
+    });
     for (const { log } of told.learned) this.#addLearned(out, log);
     return out;
   }
 
+  #answerDigest(out: Gathered, { log, slot, digest: theirs }: Digest): void {
+    const here = this.#digestAt(log, slot);
+    // Only answers count, and this learner may have asked before the other one got there. So it asks again.
+    if (here !== undefined && slot === this.#openEnd(log) && bytesEqual(here, theirs) && !this.#moving.has(log))
+      this.#rested.add(log);
+    const digest = here === undefined ? this.#newest(log) : { log, slot, digest: here };
+    if (digest !== undefined) out.digests.push(digest);
+  }
+
   /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
-  hear(learner: number, { digests, learned }: Comparisons): void {
+  hear(learner: number, told: Comparisons): void {
+    this.#time.answers.spend(learner, (hasTime) => {
+      this.#hear(learner, told, hasTime);
+    });
+  }
+
+  #hear(learner: number, { digests, learned }: Comparisons, hasTime: () => boolean): void {
     const { store, agreement, stopped, onKnown, onAgreed, onDispute } = this.#ports;
     const wasDisputed = agreement.isDisputed();
     for (const { log, watermark, held } of learned) {
@@ -187,6 +203,7 @@ export class Comparison {
         agreement.holds(learner, log, whole(held, 'learned.held'));
     }
     for (const { log, slot, digest } of digests) {
+      if (!hasTime()) break;
       if (digest.length !== DIGEST_BYTES)
         refuse(`a digest has ${String(digest.length)} bytes: ${String(DIGEST_BYTES)} are needed`);
       const mine = this.#digestAt(log, slot);

@@ -623,6 +623,7 @@ export class LearnerNode {
       stopped: this.stopped,
       send: this.#ports.toLearner,
       lacksSpace: (log) => this.applier.lacksSpace(log),
+      now: () => this.#ports.clock.now(),
       soon: this.#ports.soon,
       onKnown: (log, next) => {
         this.applier.post({ kind: 'known', log, next });

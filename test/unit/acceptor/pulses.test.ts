@@ -94,6 +94,8 @@ test('a frame that has a pulse keeps its welcome, its messages and its configura
     onFrame: (frame) => passed.push(frame),
   }).start();
   for (const at of frames.keys()) call.emit('data', Buffer.of(at));
+  // A second welcome goes no further either (R14).
+  call.emit('data', Buffer.of(0));
   expect(passed).toEqual(shared);
   expect(answered).toEqual([5, 6]);
 });

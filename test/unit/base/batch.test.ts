@@ -48,6 +48,9 @@ describe('a batch', () => {
         const batch = Batch.of(of);
         const part = batch.slice(from, to);
         expect([part.count, lists(part.values())]).toEqual([Math.max(0, to - from), lists(of.slice(from, to))]);
+        const cut = batch.cutter(from);
+        if (from < to && to < of.length)
+          expect([cut(to - from), cut(of.length - to)]).toEqual([part, batch.slice(to, of.length)]);
         const again = Batch.concat([batch.slice(0, from), batch.slice(from, of.length)]);
         expect(again.equals(batch)).toBe(true);
         expect(again.equals(Batch.of([...of, new Uint8Array()]))).toBe(false);

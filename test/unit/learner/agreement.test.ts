@@ -319,7 +319,7 @@ describe('logs that are stopped', () => {
 });
 
 /** A learner that has one digest for everything, and whether a log was disputed after each message. */
-function comparing(): { readonly comparison: Comparison; readonly disputes: boolean[] } {
+function comparing(now = (): number => 0): { readonly comparison: Comparison; readonly disputes: boolean[] } {
   const agreement = new Agreement(2);
   const disputes: boolean[] = [];
   const comparison = new Comparison({
@@ -330,6 +330,7 @@ function comparing(): { readonly comparison: Comparison; readonly disputes: bool
       progress: () => undefined,
     },
     agreement,
+    now,
     stopped: { isHalted: () => false },
     onKnown: () => undefined,
     onDispute: () => disputes.push(agreement.isDisputed()),
@@ -340,10 +341,37 @@ function comparing(): { readonly comparison: Comparison; readonly disputes: bool
 test('digests count in answers to this learner, and not in questions, which anybody may ask in the name of a learner', () => {
   const { comparison, disputes } = comparing();
   const other = { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: [] };
-  comparison.answer(other);
+  comparison.answer(2, other);
   expect(disputes).toEqual([]);
   comparison.hear(2, other);
   expect(disputes).toEqual([true]);
+});
+
+describe('the time for the messages of one learner (R14)', () => {
+  const digest = { log: 'x', slot: 3, digest: Buffer.alloc(32, 2) };
+
+  test.each([
+    [0, 1_000],
+    [10, 49],
+  ])('at %d ms a digest, %d of its 1,000 questions are answered, and another learner has its own time', (ms, count) => {
+    let now = 0;
+    const { comparison } = comparing(() => (now += ms));
+    const asked = (learner: number, length: number): number =>
+      comparison.answer(learner, { digests: Array.from({ length }, () => digest), learned: [] }).digests.length;
+    expect([asked(2, 1_000), asked(3, 1)]).toEqual([count, 1]);
+  });
+
+  test('empty answers have disputes judged for half a second, and then not for as long', () => {
+    let pausedMs = 0;
+    const { comparison, disputes } = comparing((): number => pausedMs + 100 * disputes.length);
+    comparison.hear(2, { digests: [digest], learned: [] });
+    for (let i = 0; i < 100; i++) comparison.hear(2, { digests: [], learned: [] });
+    expect(disputes).toHaveLength(5);
+    comparison.hear(3, { digests: [], learned: [] });
+    pausedMs = 400;
+    comparison.hear(2, { digests: [], learned: [] });
+    expect(disputes).toHaveLength(7);
+  });
 });
 
 test('a learner that says it has nothing of a log ends the dispute about it', () => {
@@ -379,6 +407,7 @@ test('what a learner says of a log that is not here is no answer to any question
   const agreement = new Agreement(3);
   const known: string[] = [];
   const comparison = new Comparison({
+    now: () => 0,
     store: { hasMachine: () => true, progress: (log: string) => (log === 'here' ? { next: 1 } : undefined) },
     agreement,
     stopped: { isHalted: () => false },
@@ -396,6 +425,7 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   for (const { log } of logs.slice(0, -1)) agreement.compare(2, log, 5, mine, mine);
   const told: string[] = [];
   const comparison = new Comparison({
+    now: () => 0,
     store: {
       checkpointSlots: 256,
       logs: () => logs,
@@ -423,6 +453,7 @@ test('of very many disputes, each is asked about in its turn', () => {
   for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${String(i)}`, 5, A, B);
   const told = new Set<string>();
   const comparison = new Comparison({
+    now: () => 0,
     store: { logs: () => [], names: () => [] },
     agreement,
     send: (_learner: number, { digests }: Comparisons) => digests.map(({ log }) => told.add(log)),
@@ -437,6 +468,7 @@ test('a large idle log does not wait behind many small ones, since it keeps more
   logs.push({ log: 'large', next: 5, held: 5, bytes: 500_000 });
   const told: string[] = [];
   const comparison = new Comparison({
+    now: () => 0,
     store: {
       checkpointSlots: 256,
       logs: () => logs,
@@ -463,6 +495,7 @@ describe('a log that has come to rest', () => {
     const agreement = new Agreement(2);
     const asked: string[] = [];
     const comparison = new Comparison({
+      now: () => 0,
       store: {
         checkpointSlots: 256,
         logs: () => [],
@@ -497,7 +530,7 @@ describe('a log that has come to rest', () => {
     const learner = resting();
     learner.agreement.compare(2, 'agreed', 5, digest, digest);
     const digests = ['equal', 'agreed'].map((log) => ({ log, slot: 5, digest }));
-    learner.comparison.answer({
+    learner.comparison.answer(2, {
       digests: [...digests, { log: 'differs', slot: 5, digest: Buffer.alloc(32) }],
       learned: [],
     });
@@ -509,6 +542,7 @@ test('idle logs on which learners agree are all told of again, in turn', () => {
   const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, first: 0 }));
   const told = new Set<string>();
   const comparison = new Comparison({
+    now: () => 0,
     store: { checkpointSlots: 256, logs: () => logs, names: () => logs.map(({ log }) => log), progress: () => logs[0] },
     stopped: { of: () => undefined },
     agreement: { agreed: () => 5, disputes: () => [] },
@@ -526,6 +560,7 @@ test('idle logs on which learners agree are all told of again, in turn', () => {
 test('the digest at the end of a log is told once its session table is loaded, which takes turns with other work', () => {
   const turns: (() => void)[] = [];
   const comparison = new Comparison({
+    now: () => 0,
     store: {
       checkpointSlots: 256,
       progress: () => ({ next: 300 }),
@@ -537,7 +572,7 @@ test('the digest at the end of a log is told once its session table is loaded, w
     soon: (callback: () => void) => turns.push(callback),
   } as unknown as ComparisonPorts);
   const toldFor = (slot: number): number | undefined =>
-    comparison.answer({ digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
+    comparison.answer(2, { digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
   // The control: that of a checkpoint needs no table.
   expect([toldFor(256), turns.length]).toEqual([256, 0]);
   expect([toldFor(300), toldFor(300), turns.length]).toEqual([256, 256, 1]);

@@ -713,3 +713,25 @@ describe('votes that wait for a quorum', () => {
     expect(isHeld(rig, 'log 5')).toBe(true);
   });
 });
+
+test.each([
+  ['are fetched later if they take long', 10, 50],
+  ['all count if they take no time', 0, 1_000],
+])('very many votes of one acceptor in a turn %s, and those of others count (R14)', async (_, ms, count) => {
+  const { applier, run } = await rigOf(ms);
+  const step = jest.spyOn(Learner.prototype, 'step');
+  for (let slot = 0; slot < 1_000; slot++) applier.heard(0, votes(BALLOT, slot, 'x'));
+  applier.heard(1, votes(BALLOT, 999, 'x'));
+  run();
+  applier.heard(0, votes(BALLOT, 1_000, 'x'));
+  run();
+  const heard = step.mock.calls.flatMap(([event]) => (event.kind === 'acceptor' ? [event.message] : []));
+  step.mockRestore();
+  const named = Array.from({ length: 1_000 - count }, (_, i) => ({ kind: 'head', highest: count + i }));
+  expect(heard).toMatchObject([
+    ...Array<object>(count).fill({ kind: 'votes' }),
+    ...named,
+    { first: 999 },
+    { first: 1_000 },
+  ]);
+});
