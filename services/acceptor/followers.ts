@@ -27,8 +27,10 @@ import {
   encodeToLearner,
 } from '../../shared/wire/codec/learner.ts';
 import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
+import { DirtyLogs } from './dirty-logs.ts';
 import { Echo } from './echo.ts';
 import { inTurns, isLater, receiveFrames } from './frames.ts';
+import { Joins } from './joins.ts';
 import { claimOf, type Claim, type ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
@@ -75,7 +77,7 @@ interface Follower {
   heardAt: number;
   values: boolean;
   /** Logs with votes that did not fit into the queue. */
-  readonly dirty: Set<string>;
+  readonly dirty: DirtyLogs;
   /** The votes of an answer to Fetch, until the answer is complete. */
   answer: Votes[];
   fetches: number;
@@ -94,8 +96,6 @@ export interface FollowerStatus extends Greeted {
 /** Prefixes of tokens: for requests of a learner, and for the heads that it gets after it was too slow. */
 export const FOLLOW = 'f';
 export const HEAD = 'h';
-/** How many heads are requested at once when the queue of a slow learner is empty. */
-const HEADS_A_PAGE = 1_000;
 /** Bytes of votes in one frame; a single batch of any size fits. */
 const FRAME_BYTES = 1024 * 1024;
 /** Live votes go to learners at most this often, unless a frame is full. Milliseconds. */
@@ -119,6 +119,7 @@ export class Followers {
   readonly #learners: ListedLearners;
   readonly #byToken = new Map<string, Follower>();
   readonly #diskOf = new Map<number, string>();
+  readonly #joins = new Joins();
   #next = 0;
   #doubtedReports = 0;
   /** Durable votes that are not sent yet, and the journal position that they depend on. */
@@ -194,7 +195,7 @@ export class Followers {
       }),
       heardAt: -Infinity,
       values: false,
-      dirty: new Set<string>(),
+      dirty: new DirtyLogs(),
       answer: [],
       fetches: 0,
       closed: false,
@@ -301,11 +302,11 @@ export class Followers {
         return;
       case 'fetched':
         return to.startsWith(HEAD)
-          ? this.#write(follower, message.log, { ...message, kind: 'head' }, position)
+          ? this.#write(follower, { ...message, kind: 'head' }, position)
           : this.#endFetch(follower, message, position);
       case 'head':
       case 'ended':
-        return this.#write(follower, message.log, message, position);
+        return this.#write(follower, message, position);
       case 'tip':
         // The answer to a probe tells the learner that it has heard of all logs. If it is not sent, or does not fit, the learner asks again.
         if (message.id !== PROBE.id || follower.dirty.size === 0)
@@ -322,13 +323,13 @@ export class Followers {
     follower.answer = [];
     follower.fetches--;
     if (follower.writer.write(frameFor(follower, [...votes, fetched], position))) return;
-    follower.dirty.add(fetched.log);
+    follower.dirty.onLost(fetched);
     this.#ports.metrics.dropped(votes.length + 1);
   }
 
-  #write(follower: Follower, log: string, head: Head | Ended, position: number): void {
+  #write(follower: Follower, head: Head | Ended, position: number): void {
     if (follower.writer.write(frameFor(follower, [head], position))) return;
-    follower.dirty.add(log);
+    follower.dirty.onLost(head);
     this.#ports.metrics.dropped(1);
   }
 
@@ -375,6 +376,7 @@ export class Followers {
     else this.#admitDoubted(id);
     this.#requireOneDisk(greeted);
     this.#endOtherStarts(id, incarnation);
+    this.#joins.admit(isConfirmed ? id : undefined, core.machine.logs, this.#ports.clock.now());
     follower.greeted = greeted;
     follower.membership = core.membership;
     follower.configuration = header.configuration;
@@ -523,10 +525,7 @@ export class Followers {
   #askHeads(follower: Follower): void {
     const { dirty, greeted, token } = follower;
     if (dirty.size === 0 || greeted === undefined || follower.closed) return;
-    let left = HEADS_A_PAGE;
-    for (const log of dirty) {
-      if (left-- === 0) break;
-      dirty.delete(log);
+    for (const log of dirty.takePage()) {
       const message = { kind: 'fetch', log, from: 0, to: 0, values: false } as const;
       this.#post(follower, { kind: 'learner', from: HEAD + token, disk: greeted.disk, message });
     }

@@ -7,6 +7,7 @@ import type { Comparisons } from '../../shared/node/learner/comparison.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
+import { PeerTime } from '../../shared/node/learner/peer-time.ts';
 import type { Asked } from '../../shared/platform/discovery/arrival.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
@@ -16,11 +17,12 @@ import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
 import { STORE_MACHINE } from '../../shared/store/machine.ts';
-import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../shared/wire/codec/fields.ts';
+import { bytesOf, hexOf, ID_BYTES, need, NOTHING, parse, refuse } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { PARTS_MAX } from '../../shared/wire/parts.ts';
 import type { KeptVersions } from './versions.ts';
 
 export interface PeerLink {
@@ -32,11 +34,13 @@ export interface PeerLink {
   saidDisk: string | undefined;
   /** The versions of its state machines, once it was heard. */
   machines: ReadonlyMap<string, number>;
-  /** Number of streams that it has open here. */
-  inbound: number;
+  /** The streams that it has open here, the oldest first: a function that ends each. */
+  readonly inbound: Set<(error: SynodError) => void>;
 }
 
 const QUEUE_BYTES = 4 * 1024 * 1024;
+/** R14: each stream has a queue. A learner needs one stream, and may open the next before the last is seen to have ended. */
+const STREAMS_MAX = 2;
 /** A learner whose last message is this recent is alive. Milliseconds. */
 const HEARD_MS = 2_000;
 /** For this long after it first calls the others, a learner assumes that those which it has never heard have version 1 of the store. Milliseconds. */
@@ -51,6 +55,8 @@ export class Peers {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #kept: KeptVersions;
   readonly #origin: () => string | undefined;
+  /** For the questions of other learners. Their answers have a share of their own. */
+  readonly #time = new PeerTime(() => this.#host.clock.now());
   #isComparing = false;
   #isClosed = false;
   /** When the streams were first opened. */
@@ -241,15 +247,11 @@ export class Peers {
   }
 
   /** The answering side of another learner's stream. `requireWelcome` throws while this learner must tell nothing of its logs. */
-  serve(
-    stream: ServerDuplexStream<CompareRequest, CompareResponse>,
-    call: StreamContext,
-    requireWelcome: () => void,
-  ): void {
+  serve(stream: ServerDuplexStream<Buffer, Buffer>, call: StreamContext, requireWelcome: () => void): void {
     const { log } = this.#host;
-    const { comparison } = this.#node;
-    const writer = new StreamWriter<Comparisons, CompareResponse>(stream, {
-      frame: (said) => ({ welcome: undefined, disk: NOTHING, machines: [], ...join(said) }),
+    const { requestDeserialize: decode, responseSerialize: encode } = LearnerServiceService.compare;
+    const writer = new StreamWriter<Comparisons, Buffer>(stream, {
+      frame: (said) => encode({ welcome: undefined, disk: NOTHING, machines: [], ...join(said) }),
       bytesOf: sizeOf,
       queueBytesMax: QUEUE_BYTES,
       // It asks again for what was dropped.
@@ -258,25 +260,33 @@ export class Peers {
       },
     });
     let from: PeerLink | undefined;
-    stream.on('data', (request: CompareRequest | SynodError) => {
+    let isEnded = false;
+    const end = (error: unknown): void => {
+      isEnded = true;
+      from?.inbound.delete(end);
+      writer.close();
+      call.fail(error);
+    };
+    const onFrame = (frame: Buffer): void => {
+      let first: CompareRequest | undefined;
+      if (from === undefined) {
+        // R14: until it is known whose time a frame takes, it must be cheap.
+        first = parse('CompareRequest', decode, frame, PARTS_MAX.request);
+        const link = this.#introduced(first, call);
+        requireWelcome();
+        from = admit(link, end);
+        stream.write(encode({ welcome: writeHeader(this.header), ...this.#introduction(), digests: [], learned: [] }));
+      }
+      from.member.heard();
+      this.#time.spend(from.id, (hasTime) => {
+        writer.write(this.#node.comparison.answer(first ?? parse('CompareRequest', decode, frame), hasTime));
+      });
+    };
+    stream.on('data', (frame: Buffer) => {
       try {
-        if (request instanceof SynodError) throw request;
-        if (from === undefined) {
-          const link = this.#introduced(request, call);
-          requireWelcome();
-          from = link;
-          from.inbound++;
-          stream.write({
-            welcome: writeHeader(this.header),
-            ...this.#introduction(),
-            digests: [],
-            learned: [],
-          });
-        }
-        from.member.heard();
-        writer.write(comparison.answer(from.id, request));
+        if (!isEnded) onFrame(frame);
       } catch (error) {
-        call.fail(error);
+        end(error);
       }
     });
     stream.on('end', () => {
@@ -284,7 +294,7 @@ export class Peers {
     });
     stream.once('close', () => {
       writer.close();
-      if (from !== undefined) from.inbound--;
+      from?.inbound.delete(end);
     });
   }
 
@@ -304,7 +314,7 @@ export class Peers {
       );
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
     // R11: two learners with the same number would be counted as one. A learner that was cut off does not count as running.
-    const isHeard = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
+    const isHeard = link.inbound.size > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
     // Of two that run, the one at the listed address is meant, whichever came first.
     if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
       throw new SynodError(
@@ -371,7 +381,7 @@ export class Peers {
       disk: undefined,
       saidDisk: undefined,
       machines: new Map(),
-      inbound: 0,
+      inbound: new Set(),
     };
     return link;
   }
@@ -380,6 +390,13 @@ export class Peers {
 function end({ member, stream }: PeerLink): void {
   stream.close();
   member.close();
+}
+
+/** Counts a new stream of this learner, and ends its oldest if it has too many. */
+function admit(link: PeerLink, end: (error: SynodError) => void): PeerLink {
+  for (const endOld of [...link.inbound.add(end)].slice(0, -STREAMS_MAX))
+    endOld(new SynodError('ABORTED', `learner ${String(link.id)} has opened newer streams`));
+  return link;
 }
 
 function join(said: readonly Comparisons[]): Pick<CompareRequest, 'digests' | 'learned'> {

@@ -15,7 +15,7 @@ import { withSharedAnswers } from '../../shared/wire/encoded.ts';
 import type { Header as WireHeader } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { SessionsRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { served } from '../../shared/wire/raw.ts';
+import { raw, served } from '../../shared/wire/raw.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { CopyStreams } from './copies.ts';
 import type { Forgetting } from './forgetting.ts';
@@ -27,6 +27,12 @@ import type { Reads } from './reads.ts';
 import type { SessionTables } from './session-tables.ts';
 import type { StatusPages } from './status.ts';
 import type { Subscriptions } from './subscriptions.ts';
+
+const DEFINITION = {
+  ...served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) }),
+  // Its handler decodes a frame only if the sender has time left.
+  compare: { ...raw(LearnerServiceService.compare), requestStream: true, responseStream: true } as const,
+};
 
 export interface ServiceParts {
   readonly expected: Expected;
@@ -64,7 +70,7 @@ export function learnerService(parts: ServiceParts): ServedService {
     return request;
   };
   const copyStreams = new CopyStreams(copies);
-  return service(served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) }), {
+  return service(DEFINITION, {
     read: (request, call) => {
       guardStore(request.log, call);
       const kind = request.linearizable ? 'linearizable' : 'local';

@@ -70,12 +70,12 @@ export class Batch {
     return new Batch(to - from, this.bytes.subarray(start, at));
   }
 
-  /** Returns a function that gives the next `count` values at each call, from position `from` on. Each `slice` would begin at the first value. */
+  /** Returns a function that gives the next `count` values at each call, from position `from` on. Unlike repeated `slice`, it scans each value once. */
   cutter(from: number): (count: number) => Batch {
     let rest = this.slice(from, this.count);
     return (count) => {
       const part = rest.slice(0, count);
-      if (part !== rest) rest = new Batch(rest.count - count, rest.bytes.subarray(part.bytes.length));
+      rest = part === rest ? NONE : new Batch(rest.count - count, rest.bytes.subarray(part.bytes.length));
       return part;
     };
   }
@@ -106,6 +106,8 @@ export class Batch {
     return this.count === other.count && bytesEqual(this.bytes, other.bytes);
   }
 }
+
+const NONE = Batch.of([]);
 
 /** True when two byte strings are the same. */
 export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {

@@ -5,7 +5,7 @@ import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import { whoGivesWay } from './giving-way.ts';
 import type { Held, RequestHub } from './requests.ts';
-import { Turns } from './turns.ts';
+import { TRUSTED_SLICE_MS, Turns } from './turns.ts';
 
 /** What callers hold of the memory at all servers that share this: their limits count for all ports together. */
 export class Room implements Held, Iterable<Connection> {
@@ -15,6 +15,7 @@ export class Room implements Held, Iterable<Connection> {
   readonly backlog = new Backlog();
   readonly trustedBacklog = new Backlog();
   readonly turns = new Turns();
+  readonly trustedTurns = new Turns(TRUSTED_SLICE_MS);
   /** Answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
   readonly http1Answers = new Answers();
   http1Refusals = 0;

@@ -7,6 +7,8 @@ import { FairQueue } from '../base/shares.ts';
 /** How long reading may take in one turn of the event loop, and how long for one caller while others wait. Milliseconds. */
 const SLICE_MS = 20;
 const SHARE_MS = 0.5;
+/** The part of a turn for trusted callers. Sound members rarely need so much, and a faulty one must not hold up the process. */
+export const TRUSTED_SLICE_MS = 200;
 
 /** Works until this moment of `performance.now()`, or a little longer. Returns whether it is done. */
 export type Work = (until: number) => boolean;
@@ -15,10 +17,15 @@ export class Turns {
   readonly #line = new FairQueue<{ readonly caller: string; readonly work: Work }>();
   #spentMs = 0;
   #isPlanned = false;
+  readonly #sliceMs: number;
+
+  constructor(sliceMs = SLICE_MS) {
+    this.#sliceMs = sliceMs;
+  }
 
   /** Calls `work` until it is done: at once if there is time, and else in later turns. */
   do(caller: string, work: Work): void {
-    const leftMs = SLICE_MS - this.#spentMs;
+    const leftMs = this.#sliceMs - this.#spentMs;
     if (this.#line.length === 0 && leftMs > 0) this.#run(caller, work, leftMs);
     else this.#line.push(caller, { caller, work });
   }
@@ -35,7 +42,7 @@ export class Turns {
   readonly #goOn = (): void => {
     this.#isPlanned = false;
     this.#spentMs = 0;
-    while (this.#spentMs < SLICE_MS) {
+    while (this.#spentMs < this.#sliceMs) {
       const next = this.#line.shift();
       if (next === undefined) return;
       this.#run(next.caller, next.work, SHARE_MS);

@@ -15,6 +15,9 @@ const LARGE = { bytes: 64 * 1024, bytesEach: SMALL_VALUE_BYTES, ms: 2_000 };
 /** How many logs may wait for an answer then. */
 const UNANSWERED_MAX = 4;
 
+/** R14: a tick looks at so many logs that are behind. If there are more, these go to the end of the line. */
+const IN_LINE_MAX = 2_000;
+
 export class Fetches {
   readonly places: Places;
   /** By log, the oldest first. `acceptors`: the positions of those that were asked for values, as bits. */
@@ -41,16 +44,19 @@ export class Fetches {
   }
 
   /** The logs that are `behind`, in the order in which they may ask. Those that are added meanwhile wait for the next time. */
-  *inLine<Log>(behind: ReadonlySet<Log>, byName: ReadonlyMap<string, Log>): IterableIterator<Log> {
+  *inLine<Log>(behind: Set<Log>, byName: ReadonlyMap<string, Log>): IterableIterator<Log> {
     for (const name of this.#wanted) {
       const log = byName.get(name);
       if (log !== undefined && behind.has(log)) yield log;
       else this.#wanted.delete(name);
     }
-    let left = behind.size;
+    const isLong = behind.size > IN_LINE_MAX;
+    let left = Math.min(behind.size, IN_LINE_MAX);
     for (const log of behind) {
       if (left-- === 0) return;
       yield log;
+      // Only for a log that the caller has passed: one at which it stops keeps its place.
+      if (isLong && behind.delete(log)) behind.add(log);
     }
   }
 

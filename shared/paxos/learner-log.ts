@@ -1,7 +1,8 @@
 /** The state of each log at a learner, and whether one more has a place (R14). */
 import { RangeMap } from '../base/range-map.ts';
 import type { LearnerOptions } from './learner-options.ts';
-import type { Fetched, Head } from './messages.ts';
+import { LoneLogs } from './lone-logs.ts';
+import type { Fetched, Head, ToLearner } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import { isChosen, Named, standingOf, type Tally } from './tally.ts';
 
@@ -36,38 +37,65 @@ export interface LearnerLogStatus {
   readonly floor: number;
 }
 
+type OnHead = (acceptor: number, head: Head, hasFloor: true) => void;
+
 export class LearnerLogs extends Map<string, LearnerLog> {
-  /** The logs that each acceptor was the first to name while there was no place, by its position. */
-  readonly #surplus = new Map<number, Set<string>>();
+  readonly #options: LearnerOptions;
+  readonly #onHead: OnHead;
+  #lone: LoneLogs;
+
+  /** `onHead` gets the heads that have waited for a place, and must `open` their log. */
+  constructor(options: LearnerOptions, onHead: OnHead) {
+    super();
+    this.#options = options;
+    this.#onHead = onHead;
+    this.#lone = new LoneLogs(options);
+  }
 
   /** The log, which begins now if it is new. */
   open(name: string, now: number): LearnerLog {
-    let log = this.get(name);
-    if (log === undefined) this.set(name, (log = newLog(name, now)));
+    const known = this.get(name);
+    if (known !== undefined) return known;
+    const log = newLog(name, now);
+    this.set(name, log);
+    this.#passHeads(name);
     return log;
   }
 
-  override delete(name: string): boolean {
-    for (const names of this.#surplus.values()) names.delete(name);
-    return super.delete(name);
+  /** Forgets a log that was ended, and returns it. */
+  end(name: string): LearnerLog | undefined {
+    const log = this.get(name);
+    this.delete(name);
+    this.#lone.takeHeads(name);
+    this.#passHeads(this.#lone.release(name));
+    return log;
   }
 
-  hasPlace(name: string, logsMax: number): boolean {
-    return this.size < logsMax || this.has(name);
+  /** For a log that a reader wants. */
+  hasPlace(name: string): boolean {
+    return this.size < this.#options.logsMax || this.has(name);
   }
 
-  /** Beyond `logsMax`, each acceptor has as many places of its own. So one that makes up logs keeps out none that another one names. */
-  takesPlace(acceptor: number, name: string, logsMax: number): boolean {
-    if (this.hasPlace(name, logsMax)) return true;
-    const names = this.#surplus.get(acceptor) ?? new Set<string>();
-    if (names.size >= logsMax) return false;
-    this.#surplus.set(acceptor, names.add(name));
-    return true;
+  /** Whether an acceptor's message is handled now. */
+  admits(acceptor: number, message: ToLearner, hasFloor: boolean): boolean {
+    return this.has(message.log) || this.#lone.admits(acceptor, message, hasFloor);
+  }
+
+  /** An acceptor says that the log reaches this slot. */
+  onNamed({ name, named }: LearnerLog, acceptor: number, slot: number, quorum: QuorumSystem): void {
+    const wasLone = named.confirmed < 0;
+    named.by(acceptor, slot, quorum);
+    if (wasLone && named.confirmed >= 0) this.#passHeads(this.#lone.release(name));
   }
 
   /** R17: the positions are those of other acceptors from now on. */
   onConfigured(): void {
-    this.#surplus.clear();
+    this.#lone = new LoneLogs(this.#options);
+  }
+
+  #passHeads(name: string | undefined): void {
+    if (name !== undefined)
+      for (const [acceptor, head] of this.#lone.takeHeads(name)) this.#onHead(acceptor, head, true);
   }
 }
 

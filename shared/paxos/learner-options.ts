@@ -18,6 +18,8 @@ export interface LearnerOptions {
   readonly catchUpLogs: number;
   /** Number of logs that a cluster can have. */
   readonly logsMax: number;
+  /** Number of logs that are asked for on the word of one acceptor, for each acceptor. */
+  readonly loneLogsMax: number;
 }
 
 export const LEARNER_DEFAULTS: LearnerOptions = {
@@ -29,6 +31,7 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   fetchSlots: 10_000,
   catchUpLogs: 64,
   logsMax: LIMITS.logsMax + LIMITS.ownLogsMax,
+  loneLogsMax: 2_000,
 };
 
 /** Limit for the slots that a proposer is asked to complete at once. */

@@ -22,7 +22,7 @@ import { VoteMemory } from './vote-memory.ts';
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
   readonly #options: LearnerOptions;
-  readonly #logs = new LearnerLogs();
+  readonly #logs: LearnerLogs;
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
   /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
@@ -43,6 +43,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#fetches = new Fetches(quorum);
     this.#source = source % quorum.size;
     this.#options = { ...LEARNER_DEFAULTS, ...options };
+    this.#logs = new LearnerLogs(this.#options, this.#onHead.bind(this));
   }
 
   /** Continues a log whose slots below `next` are applied. Only before the first step. */
@@ -77,13 +78,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #forget(name: string): void {
-    const log = this.#logs.get(name);
+    const log = this.#logs.end(name);
     if (log === undefined) return;
     this.#hold(log, -log.bytes);
     this.#behind.delete(log);
     this.#touched.delete(log);
     this.#fetches.places.onEnded(name);
-    this.#logs.delete(name);
   }
 
   /** The tallies of a log hold so many more bytes, or fewer. */
@@ -134,7 +134,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         return this.#onReplaced(event.log, event.next);
       case 'wanted': {
         // The slot may be the word of one acceptor. If the log exists, acceptors name it.
-        if (!this.#logs.hasPlace(event.log, this.#options.logsMax)) return;
+        if (!this.#logs.hasPlace(event.log)) return;
         const log = this.#log(event.log);
         this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
@@ -178,7 +178,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
     this.#heard |= 1 << from;
-    if (!this.#logs.takesPlace(from, message.log, this.#options.logsMax)) return;
+    if (!this.#logs.admits(from, message, hasFloor)) return;
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
@@ -318,7 +318,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #onNamed(log: LearnerLog, acceptor: number, slot: number): void {
     // Requests for what only others claimed do not count: the acceptors get their turn before a learner is asked.
     if (log.named.greatest < log.next && slot >= log.next) this.#behind.delete(log);
-    log.named.by(acceptor, slot, this.#quorum);
+    this.#logs.onNamed(log, acceptor, slot, this.#quorum);
     this.#raiseHead(log, slot);
   }
 

@@ -2,6 +2,9 @@
 import type { Code, Outcome } from '../base/errors.ts';
 import type { Ballot } from './ballot.ts';
 
+/** Logs that one `led-change` adds, and that it removes. */
+export const LED_PAGE = 1_000;
+
 export interface LedLog {
   readonly log: string;
   readonly ballot: Ballot;

@@ -222,7 +222,7 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   /** The member sent its welcome. `onFrame` gets the same frame next. */
   readonly onUp?: (frame: Frame) => void;
   readonly onFrame?: (frame: Frame) => void;
-  /** Gets every frame last, also one that comes without a welcome. */
+  /** Gets every frame last that is not dropped, also one that comes before a welcome. */
   readonly afterFrame?: (frame: Frame) => void;
 }
 

@@ -9,7 +9,6 @@
  */
 import { messageOf, SynodError } from '../base/errors.ts';
 import { PARTS_MAX, decodeCounting, decodeLimited } from './parts.ts';
-import { isForMembers } from './rights.ts';
 
 /** The memory that one part of a request may come to, and how many are not worth a note. */
 const PART_BYTES = 200;
@@ -74,13 +73,11 @@ export function served<S extends object, K extends keyof S = never>(
 export type Served<S, K extends keyof S> = { readonly [N in keyof S]: N extends K ? RawMethod : S[N] };
 
 function tolerant(method: Method): Method {
-  // Learners tell one another of all their logs.
-  const isBulk = isForMembers(method.path) && method.requestStream;
   return {
     ...method,
     requestDeserialize: (bytes) => {
       try {
-        return isBulk ? decodeLimited(method.requestDeserialize, bytes, PARTS_MAX.bulk) : decodeRequest(method, bytes);
+        return decodeRequest(method, bytes);
       } catch (error) {
         return new SynodError(
           'INVALID_ARGUMENT',

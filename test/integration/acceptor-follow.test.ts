@@ -92,6 +92,18 @@ test('a learner that --learners does not name is served, but what it holds or ha
   expect([await holdersAfter(7), await holdersAfter(8)]).toEqual([0, 0]);
 });
 
+test('a learner that does not read leaves nothing behind for the logs that it makes up (R14)', async () => {
+  const { acceptor } = await start(configOf({}, { 'stream.queue.bytes': 64 * 1024 }));
+  const slow = follow(to(acceptor, { receiveWindowBytes: 65_536 }));
+  await until(() => slow.welcomes.length === 1);
+  slow.pause();
+  const nothing = { kind: 'fetched', from: 0, until: 1, highest: -1, watermark: 0, floor: 0 } as const;
+  for (let i = 0; i < 10_000; i++) acceptor.followers.reply('f0', { ...nothing, log: String(i) }, 0);
+  expect(acceptor.followers.behind).toBe(0);
+  acceptor.followers.reply('f0', { ...nothing, log: 'with votes', highest: 0 }, 0);
+  expect(acceptor.followers.behind).toBe(1);
+});
+
 test('a learner that is too slow loses live votes, is sent heads when it reads again, and gets the rest by Fetch', async () => {
   const { acceptor } = await start(
     configOf({}, { 'stream.queue.bytes': 64 * 1024, 'journal.segment.bytes': 1 << 20, 'journal.bytes.max': 1 << 26 }),

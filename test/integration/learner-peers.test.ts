@@ -224,6 +224,29 @@ test('a second process with the id of a learner that runs is refused, with both 
   await pageWhere(first, (page) => diskOf(page, 2) === again.store.identity.disk);
 });
 
+test('a learner has two streams at another one, and the first frame of each is small (R14)', async () => {
+  cluster = await TestCluster.start(3);
+  const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];
+  const { configuration } = await pageWhere(first, (page) => diskOf(page, 2) === second.store.identity.disk);
+  const hello = writeHeader({ cluster: 'test', configuration, role: 'learner', id: 3, incarnation: undefined });
+  const errors: string[] = [];
+  const greet = (name: string, logs: number) => {
+    const stream = cluster.client(first).bidi(service.compare);
+    stream.on('error', ({ message }) => errors.push(`${name}: ${message}`));
+    const learned = Array.from({ length: logs }, () => ({ log: 'x', watermark: 0, held: 0, first: 0 }));
+    stream.write({ hello, disk: Buffer.alloc(16, 3), digests: [], learned, machines: [] });
+    return stream;
+  };
+  for (const name of ['oldest', 'older', 'newest']) await once(greet(name, 1), 'data');
+  await until(() => errors.length === 1);
+  greet('large', 20_000).resume();
+  await until(() => errors.length === 2);
+  expect(errors).toEqual([
+    expect.stringMatching(/^oldest: .*learner 3 has opened newer streams/),
+    expect.stringMatching(/^large: .*too many fields/),
+  ]);
+});
+
 test('a learner takes nothing from one of another cluster with the same id, and does not count it', async () => {
   cluster = await TestCluster.start(2);
   const foreign = await cluster.startLearner(2);

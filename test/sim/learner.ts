@@ -563,7 +563,7 @@ export class SimLearner extends SimNode {
     if (other !== undefined)
       this.send(other, () => {
         this.world.stir();
-        const answer = other.#node?.comparison.answer(this.id, comparisons);
+        const answer = other.#node?.comparison.answer(comparisons);
         if (answer !== undefined)
           other.send(this, () => {
             this.world.stir();

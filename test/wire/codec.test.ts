@@ -641,3 +641,14 @@ test('an entry from a peer does not keep its frame in memory (R14)', () => {
   });
   expect(kept).toEqual([100, 100]);
 });
+
+test('a change of the led logs has one page at most (R14)', () => {
+  const removing = (count: number) => () =>
+    peers.decodePeerFrame(
+      peers.encodePeerMessages([
+        { kind: 'led-change', full: false, added: [], removed: Array<string>(count).fill('x') },
+      ]),
+    );
+  expect(removing(1_000)).not.toThrow();
+  expect(removing(1_001)).toThrow('more than 1000');
+});

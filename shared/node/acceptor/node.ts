@@ -46,6 +46,8 @@ interface Held {
 interface Request {
   readonly proposer: number;
   readonly phase: 'prepare' | 'accept';
+  /** Its answer is a page of a promise. */
+  readonly getsPage: boolean;
 }
 
 /** How often what pins a journal that fills is moved on. Milliseconds. */
@@ -143,7 +145,7 @@ export class AcceptorNode {
     if (event.kind === 'loaded') this.#waitingFor.delete(event.id);
     this.#request = request;
     const hasTime = this.#time.admits(request?.proposer, moment.now);
-    if (request !== undefined && (!hasTime || (request.phase === 'prepare' && this.#pages.isFull(request.proposer)))) {
+    if (request !== undefined && (!hasTime || (request.getsPage && this.#pages.isFull(request.proposer)))) {
       if (event.kind === 'loaded') return this.#machine.step({ ...event, votes: undefined }, moment);
       this.#ports.onBusy?.(request.phase);
       return [];
@@ -202,8 +204,9 @@ export class AcceptorNode {
 /** The other messages of a proposer cost little, and some are sent only once. */
 function requestOf(event: AcceptorEvent): Request | undefined {
   if (event.kind !== 'proposer') return undefined;
-  const phase = event.message.kind;
-  return phase === 'prepare' || phase === 'accept' ? { proposer: event.owner.proposer, phase } : undefined;
+  const { message, owner } = event;
+  if (message.kind !== 'prepare' && message.kind !== 'accept') return undefined;
+  return { proposer: owner.proposer, phase: message.kind, getsPage: message.kind === 'prepare' && !message.ask };
 }
 
 /** Rebuilds an acceptor from its journal. `heads` are the entries at the head of the oldest segment. */

@@ -74,12 +74,11 @@ export class Comparison {
   #isLoading = false;
   /** Logs that were loaded with pauses. If one does not stay in memory, it is loaded at once the next time, or it might never be compared. */
   readonly #loaded = new Set<string>();
-  /** Apart, so that a learner's questions do not take the time for its answers. */
-  readonly #time: Readonly<Record<'questions' | 'answers', PeerTime>>;
+  readonly #time: PeerTime;
 
   constructor(ports: ComparisonPorts) {
     this.#ports = ports;
-    this.#time = { questions: new PeerTime(ports.now), answers: new PeerTime(ports.now) };
+    this.#time = new PeerTime(ports.now);
   }
 
   /** A stream to another learner is open: it is told of all logs. */
@@ -148,7 +147,8 @@ export class Comparison {
     const disputed = this.#someDisputed();
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
     for (const [learner, changed] of this.#changed) {
-      const out: Gathered = { digests: [], learned: [] };
+      // Disputes come first: a learner that runs out of time skips the last digests.
+      const out: Gathered = { digests: [...disputed], learned: [] };
       const moved = new Set<string>();
       for (const log of changed) {
         if (moved.size >= LOGS_A_TICK) break;
@@ -157,18 +157,15 @@ export class Comparison {
         this.#add(out, log, this.#newest(log));
       }
       for (const log of idle) if (!moved.has(log) && !rested.has(log)) this.#add(out, log, this.#atRest(log));
-      out.digests.push(...disputed);
       for (const log of rested) this.#add(out, log, this.#atRest(log));
       if (out.learned.length + out.digests.length > 0) send(learner, out);
     }
   }
 
-  /** Takes in what another learner tells, and returns this learner's digests at the same slots. Throws INVALID_ARGUMENT. */
-  answer(learner: number, told: Comparisons): Comparisons {
+  /** Takes in what another learner tells, and returns this learner's digests at the same slots, as long as it `hasTime`. Throws INVALID_ARGUMENT. */
+  answer(told: Comparisons, hasTime = (): boolean => true): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
-    this.#time.questions.spend(learner, (hasTime) => {
-      for (const digest of told.digests) if (hasTime()) this.#answerDigest(out, digest);
-    });
+    for (const digest of told.digests) if (hasTime()) this.#answerDigest(out, digest);
     for (const { log } of told.learned) this.#addLearned(out, log);
     return out;
   }
@@ -183,15 +180,21 @@ export class Comparison {
   }
 
   /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
-  hear(learner: number, told: Comparisons): void {
-    this.#time.answers.spend(learner, (hasTime) => {
-      this.#hear(learner, told, hasTime);
+  hear(learner: number, { digests, learned }: Comparisons): void {
+    const { agreement, onDispute } = this.#ports;
+    const wasDisputed = agreement.isDisputed();
+    this.#hearLearned(learner, learned);
+    const hadTime = this.#time.spend(learner, (hasTime) => {
+      for (const digest of digests) if (hasTime()) this.#hearDigest(learner, digest);
+      // One more digest may make a majority, or end the dispute.
+      if (wasDisputed || agreement.isDisputed()) onDispute();
     });
+    // Disputes that remain are judged with the next answer, but the end of the last one would be missed.
+    if (!hadTime && wasDisputed && !agreement.isDisputed()) onDispute();
   }
 
-  #hear(learner: number, { digests, learned }: Comparisons, hasTime: () => boolean): void {
-    const { store, agreement, stopped, onKnown, onAgreed, onDispute } = this.#ports;
-    const wasDisputed = agreement.isDisputed();
+  #hearLearned(learner: number, learned: readonly Learned[]): void {
+    const { store, agreement, stopped, onKnown } = this.#ports;
     for (const { log, watermark, held } of learned) {
       agreement.reached(learner, log, watermark);
       this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
@@ -202,16 +205,14 @@ export class Comparison {
       if (store.hasMachine(log) || store.missingMachine(log) !== undefined || this.#ports.lacksSpace(log))
         agreement.holds(learner, log, whole(held, 'learned.held'));
     }
-    for (const { log, slot, digest } of digests) {
-      if (!hasTime()) break;
-      if (digest.length !== DIGEST_BYTES)
-        refuse(`a digest has ${String(digest.length)} bytes: ${String(DIGEST_BYTES)} are needed`);
-      const mine = this.#digestAt(log, slot);
-      if (mine === undefined || slot === 0) continue;
-      if (agreement.compare(learner, log, slot, mine, digest)) onAgreed(log);
-    }
-    // One more digest may make a majority, or end the dispute.
-    if (wasDisputed || agreement.isDisputed()) onDispute();
+  }
+
+  #hearDigest(learner: number, { log, slot, digest }: Digest): void {
+    if (digest.length !== DIGEST_BYTES)
+      refuse(`a digest has ${String(digest.length)} bytes: ${String(DIGEST_BYTES)} are needed`);
+    const mine = this.#digestAt(log, slot);
+    if (mine === undefined || slot === 0) return;
+    if (this.#ports.agreement.compare(learner, log, slot, mine, digest)) this.#ports.onAgreed(log);
   }
 
   #add(out: Gathered, log: string, digest: Digest | undefined): void {

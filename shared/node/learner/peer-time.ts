@@ -1,10 +1,12 @@
 /**
  * A digest of a few bytes can make a learner load a session table, and an empty answer makes it judge all disputes again. So the messages
- * of each other learner get a limited part of the time (R14). What is skipped is compared again in a later tick.
+ * of each other learner get a limited part of the time (R14). What is skipped is compared when the log's turn comes again.
  */
 
-/** A learner that has taken this long within twice that time is not heard for as long again. */
+/** A learner whose messages take this long within a second is then ignored for as long as they took. */
 const SHARE_MS = 500;
+/** The process may have stood still during a message. */
+const IGNORED_MS_MAX = 10_000;
 
 export class PeerTime {
   readonly #now: () => number;
@@ -14,20 +16,20 @@ export class PeerTime {
     this.#now = now;
   }
 
-  /** Does the work for a message of this learner, unless its time is used up. Long work asks `hasTime` between its steps. */
-  spend(learner: number, work: (hasTime: () => boolean) => void): void {
+  /** Does the work for a message of this learner, or returns false if its time is used up. Long work asks `hasTime` between its steps. */
+  spend(learner: number, work: (hasTime: () => boolean) => void): boolean {
     const began = this.#now();
     const last = this.#periods.get(learner);
     const period = last !== undefined && began < last.until ? last : { until: began + 2 * SHARE_MS, spentMs: 0 };
     this.#periods.set(learner, period);
-    if (period.spentMs >= SHARE_MS) return;
+    if (period.spentMs >= SHARE_MS) return false;
     try {
       work(() => period.spentMs + this.#now() - began < SHARE_MS);
+      return true;
     } finally {
       const ended = this.#now();
       period.spentMs += ended - began;
-      // Counted from the end, because one step can take longer than a whole period.
-      if (period.spentMs >= SHARE_MS) period.until = ended + SHARE_MS;
+      if (period.spentMs >= SHARE_MS) period.until = ended + Math.min(period.spentMs, IGNORED_MS_MAX);
     }
   }
 }

@@ -170,10 +170,7 @@ export class ProposerNode {
     const time = new TurnTime();
     return new Inbox<ProposerEvent, ProposerEffect>(
       {
-        step: (event, moment) =>
-          time.admits(event.kind === 'acceptor' ? event.from : undefined, moment.now)
-            ? machine.step(event, moment)
-            : [],
+        step: (event, moment) => (time.admits(limitedSender(event), moment.now) ? machine.step(event, moment) : []),
       },
       { now: () => clock.now(), random: () => random.next(), soon, onFatal },
       (effect) => {
@@ -281,4 +278,12 @@ export class ProposerNode {
       default:
     }
   }
+}
+
+/** Whose time in a turn an event takes: an acceptor's position, or below zero for a peer. Undefined for events that must not be lost. */
+function limitedSender(event: ProposerEvent): number | undefined {
+  if (event.kind === 'acceptor') return event.from;
+  if (event.kind !== 'peer') return undefined;
+  // The digest in heartbeats reveals a lost change, and a peer takes back what it has forwarded in vain.
+  return event.message.kind === 'led-change' || event.message.kind === 'forward' ? -event.from : undefined;
 }

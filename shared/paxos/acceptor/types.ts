@@ -107,6 +107,7 @@ export type AcceptorEffect =
       readonly log: string;
       readonly from: number;
       readonly to: number;
+      /** In the order of the journal. */
       readonly pieces: readonly Piece[];
       /** Of the values in these pieces. */
       readonly bytes: number;

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../base/limits.ts';
 import { formatBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
-import type { Heartbeat, LedChange, LedLog } from '../peers.ts';
+import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';
 import { note, type Context } from './types.ts';
 
 interface Peer {
@@ -23,8 +23,6 @@ interface Peer {
   ledAnswers: { readonly since: number; count: number };
 }
 
-/** How many logs one message lists at most. */
-const LED_PAGE = 1_000;
 /** How often in one timeout a peer gets the whole list. A sound one asks once, and again if it restarts (R14). */
 const LED_ANSWERS_MAX = 4;
 

@@ -4,6 +4,7 @@ import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
+import type { Found } from '../phase1.ts';
 import { note, type Admission, type Context, type Proposal } from './types.ts';
 
 export interface Flight {
@@ -79,6 +80,17 @@ export function* portions(batch: Batch, valuesMax: number, bytesMax: number): It
     bytes += size;
   }
   yield batch.slice(from, batch.count);
+}
+
+/** What a new leader proposes for what phase 1 found. A free slot lies below a voted one, so it takes a no-op and nothing else. */
+export function portionsOf(ctx: Context, log: string, found: readonly Found[]): Iterable<Batch> {
+  const { options, noOp } = ctx;
+  const batches = found.map(({ from: first, to, batch }) => {
+    const count = to - first;
+    note(ctx, { kind: batch === undefined ? 'no-op' : 'reproposed', log, first, count });
+    return batch ?? Batch.of(new Array<Uint8Array>(count).fill(noOp));
+  });
+  return portions(Batch.concat(batches), options.batchValuesMax, options.batchBytesMax);
 }
 
 /**

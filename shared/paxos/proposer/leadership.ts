@@ -7,14 +7,16 @@ import { assert, assertNever } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import type { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { compareBallots, formatBallot, ownedBy, sameBallot, type Ballot } from '../ballot.ts';
+import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
-import type { Found, Phase1 } from '../phase1.ts';
+import type { Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
-import { countVote, feed, LeaderFlights, portions, type Flight, type LeaderFlight, transferMs } from './flights.ts';
+import { Claims } from './claims.ts';
+import { countVote, feed, LeaderFlights, portionsOf, type Flight, type LeaderFlight, transferMs } from './flights.ts';
 import { FullAcceptors } from './full-acceptors.ts';
 import { Finished, LeaderFinishing } from './leader-finishing.ts';
+import { Objections } from './objections.ts';
 import type { Watched } from './progress.ts';
 import { answer, dropDone, judged } from './proposals.ts';
 import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './types.ts';
@@ -50,6 +52,7 @@ export class Leadership {
   #recovered: Flight[] = [];
   /** Acceptors that refused this ballot for a higher one. */
   #rejected = 0;
+  #objections: Objections | undefined;
   readonly #full = new FullAcceptors();
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
@@ -58,8 +61,7 @@ export class Leadership {
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
-  /** By peer: its last claim about which the acceptors were asked. */
-  #claims: Map<number, Ballot> | undefined;
+  #claims: Claims | undefined;
 
   /** Begins with what phase 1 found, and asks for the session table. */
   constructor(ctx: Context, log: string, phase1: Phase1, preparedAt: number, watched: Watched) {
@@ -80,7 +82,7 @@ export class Leadership {
     this.#askedSessionsAt = ctx.now;
     this.#tableFrom = start;
     note(ctx, { kind: 'leader', log, change: 'taken', ballot: this.ballot, why: 'a phase-1 quorum promised' });
-    this.#recover(found);
+    for (const portion of portionsOf(ctx, log, found)) this.#recovered.push(this.#send(portion, undefined));
     ctx.out.push({ kind: 'load-sessions', log, slot: start });
   }
 
@@ -121,6 +123,7 @@ export class Leadership {
       (this.#admission === undefined && !this.#isResting) ||
       this.#told < this.watermark ||
       this.#isResigning ||
+      this.#claims?.awaitsAnswers === true ||
       this.#finishing !== undefined
     );
   }
@@ -128,18 +131,6 @@ export class Leadership {
   /** Whether nothing is under way but proposals of this kind. */
   isOnly(which: (proposal: Proposal) => boolean): boolean {
     return this.#waiting.size === 0 && this.#flights.all.every(({ proposals }) => proposals?.every(which) === true);
-  }
-
-  /** Proposes what phase 1 found. A slot it found free lies below a voted one, so it takes a no-op and nothing else. */
-  #recover(found: readonly Found[]): void {
-    const { options, noOp } = this.#ctx;
-    const batches = found.map(({ from: first, to, batch }) => {
-      const count = to - first;
-      note(this.#ctx, { kind: batch === undefined ? 'no-op' : 'reproposed', log: this.#log, first, count });
-      return batch ?? Batch.of(new Array<Uint8Array>(count).fill(noOp));
-    });
-    for (const portion of portions(Batch.concat(batches), options.batchValuesMax, options.batchBytesMax))
-      this.#recovered.push(this.#send(portion, undefined));
   }
 
   // ── sending ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -277,6 +268,7 @@ export class Leadership {
       this.#watched.promised(this.ballot, acceptor);
     }
     this.#promised |= 1 << acceptor;
+    this.#claims?.onAnswer(acceptor);
     this.#fillUpTo(page.highest + 1);
     if (this.#finishing === undefined) return;
     const step = this.#finishing.onPromised(acceptor, page, this.#start, this.#finished);
@@ -362,18 +354,14 @@ export class Leadership {
   }
 
   onRejected(acceptor: number, message: Rejected): void {
-    checkLog(
-      message.reason !== 'conflict',
-      'R2',
-      () =>
-        `an acceptor has a vote for another value at ballot ${formatBallot(this.ballot)}, which is this proposer's, from slot ${String(message.first)} on`,
-    );
+    this.#claims?.onAnswer(acceptor);
+    const objections = (this.#objections ??= new Objections());
+    objections.checkConflict(this.#ctx, acceptor, message);
     if (message.reason === 'space' || message.reason === 'logs')
       this.#full.add(acceptor, message.reason, this.#ctx.now);
-    if (message.reason === 'floor' && message.floor > this.watermark) {
+    const isPassed = message.reason === 'floor' && message.floor > this.watermark;
+    if (isPassed && objections.isTrimmed(this.#ctx, acceptor, this.#rejected))
       this.#lostBecause = 'acceptors have trimmed beyond its watermark';
-      return;
-    }
     if (message.reason !== 'ballot' || compareBallots(message.promised, this.ballot) <= 0) return;
     // One refusal does not depose a leader that still has its quorum.
     this.#rejected |= 1 << acceptor;
@@ -384,19 +372,16 @@ export class Leadership {
   }
 
   /**
-   * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors, once. Only their
+   * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors. Only their
    * refusals depose it: the claim may be false, or from another configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
-    // A claim below the peer's last one is new, too: its ballots can fall after a restart, and in a new configuration.
-    if (
-      this.#finishing !== undefined ||
-      compareBallots(ballot, this.ballot) <= 0 ||
-      sameBallot(ballot, this.#claims?.get(peer) ?? this.ballot)
-    )
-      return;
-    (this.#claims ??= new Map()).set(peer, ballot);
-    sendTo(this.#ctx, undefined, this.#prepare({ from: this.next, to: this.next + 1 }));
+    if (this.#finishing !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
+    if ((this.#claims ??= new Claims()).add(peer, ballot, this.#ctx.now)) this.#prepareNext(undefined);
+  }
+
+  #prepareNext(to: number | undefined): void {
+    sendTo(this.#ctx, to, this.#prepare({ from: this.next, to: this.next + 1 }));
   }
 
   // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -404,6 +389,7 @@ export class Leadership {
   onTick(): void {
     const { now, options } = this.#ctx;
     dropDone(this.#waiting);
+    for (const acceptor of this.#claims?.onTick(this.#ctx) ?? []) this.#prepareNext(acceptor);
     if (this.#admission === undefined && !this.#isResting && now - this.#askedSessionsAt >= options.resendMs)
       this.#askSessions();
     const slackMs = transferMs(this.#flights.all);
@@ -436,8 +422,7 @@ export class Leadership {
     // the question may have been lost.
     if ((this.#promised & (1 << acceptor)) === 0 || this.#claims !== undefined) {
       this.#preparedAt = this.#ctx.now;
-      const range = { from: this.next, to: this.next + 1 };
-      sendTo(this.#ctx, acceptor, this.#prepare(range));
+      this.#prepareNext(acceptor);
     }
     for (const flight of this.#flights.all)
       if ((flight.voters & (1 << acceptor)) === 0) this.#sendAccept(acceptor, flight.first, flight.batch);

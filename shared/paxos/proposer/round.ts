@@ -7,11 +7,12 @@ import { Patience } from './patience.ts';
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Attempt, AttemptResult } from './attempt.ts';
-import { compareBallots, formatBallot, type Ballot } from '../ballot.ts';
-import { BrokenLog, checkLog, roundsUsedUp, slotsUsedUp } from '../broken-log.ts';
+import { compareBallots, type Ballot } from '../ballot.ts';
+import { checkLog, roundsUsedUp, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Protocol } from '../notes.ts';
 import { Phase1 } from '../phase1.ts';
+import { Objections } from './objections.ts';
 import { countVote, flightEnd, newFlights, transferMs, type Flight } from './flights.ts';
 import { backoffMs, freshBallot, isReachable, note, sendTo, type Context } from './types.ts';
 import { HeardRounds } from './rounds.ts';
@@ -59,6 +60,7 @@ export class Round implements Attempt {
   #from: number;
   #to: number;
   #tries = 0;
+  readonly #objections = new Objections();
   #watermark = 0;
   readonly since: number;
   /** Set once, when the round is over. */
@@ -269,9 +271,7 @@ export class Round implements Attempt {
         if (this.task.kind === 'probe') return this.#moveTo(Math.max(message.watermark, message.floor, this.#from + 1));
         return this.#end({ kind: 'trimmed', floor: message.floor });
       case 'conflict':
-        throw new BrokenLog(
-          `R2: an acceptor has a vote for another value at ballot ${formatBallot(phase.ballot)}, which is this proposer's`,
-        );
+        return this.#objections.checkConflict(this.#ctx, acceptor, message);
       case 'logs':
       case 'space':
         phase.full |= 1 << acceptor;

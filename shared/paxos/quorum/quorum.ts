@@ -346,7 +346,7 @@ function refuseMisses(ids: readonly number[], family: Family, tables: Tables): v
   );
 }
 
-/** Whether these acceptors are believed that a log was ended. One may be faulty: it counts alone only if it decides alone anyway. */
+/** Whether these acceptors are believed that a log was ended, or is broken. One may be faulty: it counts alone only if it decides alone anyway. */
 export function areWitnesses(system: QuorumSystem, members: number): boolean {
   return bitCount(members) > 1 || (system.isPhase1(members) && system.isPhase2(members));
 }

@@ -26,9 +26,14 @@ export function refuse(message: string, cause?: unknown): never {
 }
 
 /** Decodes bytes with a generated decoder. Its errors become refusals that name the message. */
-export function parse<T>(name: string, decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T {
+export function parse<B extends Uint8Array, T>(
+  name: string,
+  decode: (bytes: B) => T,
+  bytes: B,
+  partsMax: number = PARTS_MAX.bulk,
+): T {
   try {
-    return decodeLimited(decode, bytes, PARTS_MAX.bulk);
+    return decodeLimited(decode, bytes, partsMax);
   } catch (error) {
     if (error instanceof SynodError) throw error;
     return refuse(

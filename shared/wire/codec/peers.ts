@@ -5,6 +5,7 @@ import { copyOf } from '../../base/bytes.ts';
 import type { Outcome } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Answer, Chosen, Finish, Forward, Heartbeat, LedLog, PeerMessage, Refused } from '../../paxos/peers.ts';
+import { LED_PAGE } from '../../paxos/peers.ts';
 import type * as wire from '../gen/synod/v1/peer.ts';
 import { ForwardingRequest } from '../gen/synod/v1/peer_service.ts';
 import { codeNumber, codeOf } from '../status.ts';
@@ -104,6 +105,8 @@ function readPeerMessage(frame: wire.PeerMessage): PeerMessage {
     case 'heartbeat':
       return readHeartbeat(m.value);
     case 'ledChange':
+      if (Math.max(m.value.added.length, m.value.removed.length) > LED_PAGE)
+        refuse(`a change of the led logs adds or removes more than ${String(LED_PAGE)}`);
       return {
         kind: 'led-change',
         full: m.value.full,

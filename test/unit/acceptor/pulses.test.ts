@@ -64,7 +64,7 @@ describe('an echo', () => {
   });
 });
 
-test('a frame that has a pulse keeps its welcome, its messages and its configuration', () => {
+test('a frame that has a pulse keeps its welcome, its messages and its configuration; a second welcome is dropped (R14)', () => {
   type Frame = Parameters<typeof pulseOf>[0];
   const nothing = (): void => undefined;
   const call = Object.assign(new EventEmitter(), { write: () => true });
@@ -94,7 +94,6 @@ test('a frame that has a pulse keeps its welcome, its messages and its configura
     onFrame: (frame) => passed.push(frame),
   }).start();
   for (const at of frames.keys()) call.emit('data', Buffer.of(at));
-  // A second welcome goes no further either (R14).
   call.emit('data', Buffer.of(0));
   expect(passed).toEqual(shared);
   expect(answered).toEqual([5, 6]);

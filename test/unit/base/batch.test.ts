@@ -165,3 +165,9 @@ test('numbers are written in the order of their bytes', () => {
     }),
   );
 });
+
+test('a cutter gives no value twice, and none beyond the last', () => {
+  const cut = Batch.of([Uint8Array.of(1), Uint8Array.of(2)]).cutter(0);
+  expect([cut(1), cut(1)].map((part) => part.values()[0]?.[0])).toEqual([1, 2]);
+  expect(() => cut(1)).toThrow();
+});

@@ -87,29 +87,29 @@ test('what waits for its turn is dropped with its connection', async () => {
   expect(served).toHaveLength(20);
 });
 
-test('a trusted caller does not wait for turns', async () => {
+test('a trusted caller has a larger part of a turn, but not all of it', async () => {
   const server = new GrpcServer({
     routes,
     hasPlace: (by) => 'headers' in by && by.headers.metadata.some(({ name }) => name === 'secret'),
   });
   const port = await server.listen('127.0.0.1', 0);
   /** How many calls of one read are served before anything else happens. */
-  const atOnce = async (...fields: Buffer[]): Promise<number> => {
+  const atOnce = async (all: number, ...fields: Buffer[]): Promise<number> => {
     const client = new RawClient(port);
-    const [head, body, ...rest] = calls(101, 'x', ...fields);
+    const [head, body, ...rest] = calls(all + 1, 'x', ...fields);
     client.send(head!, body!);
     await client.next(FRAME.data);
     served = [];
     client.send(...rest);
     while (served.length === 0) await turn();
     const count = served.length;
-    await until(() => served.length === 100);
+    await until(() => served.length === all);
     client.socket.destroy();
     return count;
   };
-  const counts = [await atOnce(field('secret', 'x')), await atOnce()];
+  const counts = [await atOnce(100, field('secret', 'x')), await atOnce(100), await atOnce(300, field('secret', 'x'))];
   await server.close(0);
-  expect([counts[0], counts[1]! < 100]).toEqual([100, true]);
+  expect([counts[0], counts[1]! < 100, counts[2]! < 300]).toEqual([100, true, true]);
 });
 
 test('the requests of a trusted caller are the last to give way', () => {

@@ -341,7 +341,7 @@ function comparing(now = (): number => 0): { readonly comparison: Comparison; re
 test('digests count in answers to this learner, and not in questions, which anybody may ask in the name of a learner', () => {
   const { comparison, disputes } = comparing();
   const other = { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: [] };
-  comparison.answer(2, other);
+  comparison.answer(other);
   expect(disputes).toEqual([]);
   comparison.hear(2, other);
   expect(disputes).toEqual([true]);
@@ -350,15 +350,13 @@ test('digests count in answers to this learner, and not in questions, which anyb
 describe('the time for the messages of one learner (R14)', () => {
   const digest = { log: 'x', slot: 3, digest: Buffer.alloc(32, 2) };
 
-  test.each([
-    [0, 1_000],
-    [10, 49],
-  ])('at %d ms a digest, %d of its 1,000 questions are answered, and another learner has its own time', (ms, count) => {
-    let now = 0;
-    const { comparison } = comparing(() => (now += ms));
-    const asked = (learner: number, length: number): number =>
-      comparison.answer(learner, { digests: Array.from({ length }, () => digest), learned: [] }).digests.length;
-    expect([asked(2, 1_000), asked(3, 1)]).toEqual([count, 1]);
+  test('ends the answers to its questions', () => {
+    const { comparison } = comparing();
+    const told = { digests: [digest, digest, digest], learned: [] };
+    let left = 2;
+    expect(
+      [comparison.answer(told), comparison.answer(told, () => left-- > 0)].map(({ digests }) => digests.length),
+    ).toEqual([3, 2]);
   });
 
   test('empty answers have disputes judged for half a second, and then not for as long', () => {
@@ -371,6 +369,13 @@ describe('the time for the messages of one learner (R14)', () => {
     pausedMs = 400;
     comparison.hear(2, { digests: [], learned: [] });
     expect(disputes).toHaveLength(7);
+  });
+
+  test('is not needed to end the last dispute', () => {
+    const { comparison, disputes } = comparing((): number => 500 * disputes.length);
+    comparison.hear(2, { digests: [digest], learned: [] });
+    comparison.hear(2, { digests: [], learned: [{ log: 'x', watermark: 0, held: 0, first: 0 }] });
+    expect(disputes).toEqual([true, false]);
   });
 });
 
@@ -530,7 +535,7 @@ describe('a log that has come to rest', () => {
     const learner = resting();
     learner.agreement.compare(2, 'agreed', 5, digest, digest);
     const digests = ['equal', 'agreed'].map((log) => ({ log, slot: 5, digest }));
-    learner.comparison.answer(2, {
+    learner.comparison.answer({
       digests: [...digests, { log: 'differs', slot: 5, digest: Buffer.alloc(32) }],
       learned: [],
     });
@@ -572,7 +577,7 @@ test('the digest at the end of a log is told once its session table is loaded, w
     soon: (callback: () => void) => turns.push(callback),
   } as unknown as ComparisonPorts);
   const toldFor = (slot: number): number | undefined =>
-    comparison.answer(2, { digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
+    comparison.answer({ digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
   // The control: that of a checkpoint needs no table.
   expect([toldFor(256), turns.length]).toEqual([256, 0]);
   expect([toldFor(300), toldFor(300), turns.length]).toEqual([256, 256, 1]);

@@ -715,9 +715,9 @@ describe('votes that wait for a quorum', () => {
 });
 
 test.each([
-  ['are fetched later if they take long', 10, 50],
-  ['all count if they take no time', 0, 1_000],
-])('very many votes of one acceptor in a turn %s, and those of others count (R14)', async (_, ms, count) => {
+  ['only name their slots if they take long', 10, 50],
+  ['all reach the machine if they take no time', 0, 1_000],
+])('very many votes of one acceptor in a turn %s, and others are heard (R14)', async (_, ms, count) => {
   const { applier, run } = await rigOf(ms);
   const step = jest.spyOn(Learner.prototype, 'step');
   for (let slot = 0; slot < 1_000; slot++) applier.heard(0, votes(BALLOT, slot, 'x'));

@@ -90,7 +90,7 @@ class Learners {
           return true;
         },
         toLearner: (other, told) => {
-          node.comparison.hear(other, this.#nodes.get(other)!.comparison.answer(id, told));
+          node.comparison.hear(other, this.#nodes.get(other)!.comparison.answer(told));
         },
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, question) => this.#copy(other, question),

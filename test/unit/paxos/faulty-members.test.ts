@@ -8,6 +8,7 @@ import { Opener } from '../../../shared/paxos/fast/opener.ts';
 import { FastVotes } from '../../../shared/paxos/fast/votes.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
+import type { LearnerOptions } from '../../../shared/paxos/learner-options.ts';
 import type { Prepare, Promised, Votes } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
@@ -142,27 +143,53 @@ describe('state that does not grow with the number of messages', () => {
       expect(chosenBy(2, votes(classic(1), 0, 'x'))).toEqual([0, 1]);
     });
 
-    test('an acceptor that names ever new logs gets a bounded number of records, and keeps no other log out', () => {
-      const MOST = 10;
-      const learner = new Learner(majority(3), 0, { logsMax: MOST });
-      const step = (event: LearnerEvent): LearnerEffect[] => learner.step(event, { now: 0, random: 0 });
+    function naming(options: Partial<LearnerOptions>) {
+      const learner = new Learner(majority(3), 0, options);
+      const step = (event: LearnerEvent, now = 0): LearnerEffect[] => learner.step(event, { now, random: 0 });
       const name = (from: number, log: string): LearnerEffect[] =>
         step({ kind: 'acceptor', from, message: { ...votes(classic(1), 0, 'x'), log } });
-      const names = (): string[] => [...learner.names()];
-      for (let i = 0; i < 10 * MOST; i++) {
-        name(0, `made up ${String(i)}`);
-        // What it says of the end of a log makes a reader wait.
-        step({ kind: 'wanted', log: `read ${String(i)}`, slot: 7 });
-      }
-      expect(names()).toHaveLength(2 * MOST);
+      return { learner, step, name, names: (): string[] => [...learner.names()] };
+    }
+
+    test("a log beyond an acceptor's places begins when a second acceptor names it, a reader wants it, or a place is free", () => {
+      const { learner, step, name, names } = naming({ loneLogsMax: 1 });
+      for (const log of ['first', 'named twice', 'read', 'next', 'last'])
+        step({ kind: 'acceptor', from: 0, message: { kind: 'head', log, highest: 7, watermark: 5, floor: 3 } });
+      expect(names()).toEqual(['first']);
+      name(1, 'named twice');
+      step({ kind: 'wanted', log: 'read', slot: 0 });
+      name(1, 'first');
+      expect(names()).toEqual(['first', 'named twice', 'read', 'next']);
+      expect(names().map((log) => [learner.seen(log), learner.floor(log)])).toEqual(names().map(() => [8, 3]));
+      // An acceptor that knows nothing of a log answers a request for it, too.
+      step({ kind: 'acceptor', from: 1, message: { kind: 'head', log: 'next', highest: -1, watermark: 0, floor: 0 } });
+      expect(names()).not.toContain('last');
+    });
+
+    test('a tick looks at a part of the logs that are behind, and each gets its turn', () => {
+      const { step, name } = naming({ loneLogsMax: Infinity });
+      for (let i = 0; i < 5_000; i++) name(0, String(i));
+      const full = Array.from({ length: 4_999 }, (_, i) => String(i));
+      const asks = (): boolean => step({ kind: 'tick', full }, 1_000).some(({ kind }) => kind === 'fetch');
+      expect([asks(), asks(), asks()]).toEqual([false, false, true]);
+    });
+
+    test('an acceptor that names ever new logs gets a bounded number of records, and keeps no other log out', () => {
+      const MOST = 10;
+      const { step, name, names } = naming({ logsMax: MOST, loneLogsMax: 2 });
+      for (let i = 0; i < 10 * MOST; i++) name(0, `made up ${String(i)}`);
+      expect(names()).toHaveLength(2);
+      // What it says of the end of a log makes a reader wait.
+      for (let i = 0; i < 10 * MOST; i++) step({ kind: 'wanted', log: `read ${String(i)}`, slot: 7 });
+      expect(names()).toHaveLength(MOST);
 
       // Its votes still count in logs that others have named.
       name(1, 'real');
       expect(name(0, 'real')).toContainEqual(expect.objectContaining({ kind: 'chosen', log: 'real' }));
 
-      step({ kind: 'ended', log: `made up ${String(MOST)}` });
-      for (const log of ['in its place', 'one too many']) name(0, log);
-      expect(names().slice(-2)).toEqual(['real', 'in its place']);
+      for (let i = 0; i < 10 * MOST; i++) step({ kind: 'ended', log: `made up ${String(i)}` });
+      for (const log of ['one', 'two', 'one too many']) name(0, log);
+      expect(names().slice(-3)).toEqual(['real', 'one', 'two']);
 
       step({ kind: 'configured', quorum: majority(3), source: 0 });
       name(0, 'of its successor');

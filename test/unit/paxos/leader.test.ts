@@ -523,9 +523,19 @@ describe('a leader that is refused', () => {
     expect(rig.answerTo(token)).toEqual(expect.objectContaining({ outcome: 'unknown' }));
   });
 
-  test('at its ballot for another value ends its lead of this log, and not the proposer (R2)', () => {
+  test.each(['conflict', 'floor'] as const)(
+    'by one acceptor (%s) does not outweigh the votes of a quorum',
+    (reason) => {
+      const { rig, ballot, token } = led();
+      for (let i = 0; i < 2; i++) rig.from(2, rejected(ballot, ballot, { first: 0, reason, floor: 4, watermark: 4 }));
+      for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
+      expect([rig.answerTo(token)?.kind, rig.machine.leaderOf(LOG)]).toEqual(['chosen', 1]);
+    },
+  );
+
+  test('by two acceptors at its ballot for another value ends its lead of this log, and not the proposer (R2)', () => {
     const { rig, ballot, token } = led();
-    rig.from(0, rejected(ballot, ballot, { first: 0, reason: 'conflict' }));
+    for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { first: 0, reason: 'conflict' }));
     expect(rig.answerTo(token)).toEqual(
       expect.objectContaining({
         code: 'FAILED_PRECONDITION',
@@ -599,7 +609,8 @@ describe('a leader that is refused', () => {
 
   test('because its slots are below a trim floor has been passed by', () => {
     const { rig, ballot } = led();
-    rig.from(0, rejected(ballot, classic(1), { first: 0, reason: 'floor', floor: 4, watermark: 4 }));
+    for (const a of [0, 1])
+      rig.from(a, rejected(ballot, classic(1), { first: 0, reason: 'floor', floor: 4, watermark: 4 }));
     expect(rig.machine.leaderOf(LOG)).toBeUndefined();
   });
 

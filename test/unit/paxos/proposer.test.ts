@@ -365,6 +365,20 @@ describe('failover', () => {
     expect(rig.machine.leaderOf(MINE)).toBe(leader);
   });
 
+  test('a leader repeats its question about a claim to the acceptors that do not answer, three times at most', () => {
+    const rig = two();
+    lead(rig, new Acceptors(), MINE);
+    rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot: classic(9, 2) }], removed: [] });
+    const own = rig.take('prepare')[0]!.ballot;
+    rig.from(0, rejected(own, classic(9, 2), { log: MINE }));
+    const asked = rig
+      .tick(10_000)
+      .flatMap((e) =>
+        e.kind === 'to-acceptor' && e.message.kind === 'prepare' && e.message.log === MINE ? [e.to] : [],
+      );
+    expect(asked).toEqual([1, 2, 1, 2, 1, 2]);
+  });
+
   test('a leader also asks about a claim below the last one of that peer, as after a change of the acceptors', () => {
     const rig = two();
     lead(rig, new Acceptors(), MINE);

@@ -284,10 +284,12 @@ describe('a reject', () => {
     }
   });
 
-  test('that names another value at the ballot of this round ends the decree, and not the proposer (R2)', () => {
+  test('that names another value at the ballot of this round ends the decree once a second acceptor confirms it, and not the proposer (R2)', () => {
     const rig = new ProposerRig();
     const { ballot, token } = prepared(rig);
     rig.from(1, rejected(ballot, ballot, { reason: 'conflict' }));
+    expect(rig.answerTo(token)).toBeUndefined();
+    rig.from(2, rejected(ballot, ballot, { reason: 'conflict' }));
     expect(rig.answerTo(token)).toEqual(
       expect.objectContaining({
         code: 'FAILED_PRECONDITION',
@@ -641,7 +643,7 @@ describe('the probe', () => {
 
   test('no longer counts its log as stopped once that was ended', () => {
     const { rig, ballot, log } = probing();
-    rig.from(0, rejected(ballot, ballot, { log, reason: 'conflict' }));
+    for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { log, reason: 'conflict' }));
     expect([...rig.machine.stopped.keys()]).toEqual([log]);
     for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { log, reason: 'ended' }));
     expect([...rig.machine.stopped.keys()]).toEqual([]);

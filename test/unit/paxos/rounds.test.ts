@@ -221,7 +221,7 @@ describe('a log that breaks the rules', () => {
       const token = rig.propose('x', { protocol: 'basic' });
       const ballot = rig.take('prepare').at(-1)?.ballot ?? classic(1);
       for (const at of [0, 1]) rig.from(at, promised(ballot));
-      rig.from(0, rejected(ballot, ballot, { first: 0, reason: 'conflict' }));
+      for (const at of [0, 1]) rig.from(at, rejected(ballot, ballot, { first: 0, reason: 'conflict' }));
       expect(rig.answerTo(token)).toEqual(expect.objectContaining({ code: 'FAILED_PRECONDITION', outcome: 'unknown' }));
       return rig.notes().filter((note) => note.kind === 'stopped').length;
     });

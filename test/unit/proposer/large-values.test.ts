@@ -197,3 +197,18 @@ describe('the time that late answers add', () => {
     expect(times.map((now) => lateness.tick(now))).toEqual([0, 1_200, 4_000, 4_000, 0]);
   });
 });
+
+test('a peer that has used up its time loses its changes of the led logs, but not its other messages (R14)', () => {
+  const { node, clock, pass } = overloaded();
+  const handled: string[] = [];
+  jest.spyOn(clock, 'now').mockImplementation(() => handled.length * 10);
+  jest.spyOn(node.machine, 'step').mockImplementation((event) => {
+    if (event.kind === 'peer') handled.push(event.message.kind);
+    return [];
+  });
+  const change = { kind: 'led-change', full: false, added: [], removed: [] } as const;
+  for (let i = 0; i < 1_000; i++) node.post({ kind: 'peer', from: 2, message: change });
+  node.post({ kind: 'peer', from: 2, message: { kind: 'led?' } });
+  pass(REQUEST_MS);
+  expect(handled).toEqual([...Array<string>(50).fill('led-change'), 'led?']);
+});

@@ -392,16 +392,23 @@ describe('R14: pages of promises that have not left', () => {
     expect(rig.sent).toHaveLength(33);
   });
 
-  test('are limited while they wait for a sync; Accepts and other proposers are still served', async () => {
+  test('are limited while they wait for a sync; Accepts, mere questions and other proposers are still served', async () => {
     const { rig, asked } = await withPages();
     await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
     for (let i = 0; i < 100; i++) await rig.handle(asked);
     await rig.handle(from(1, accept(classic(2), 1, 'y')));
     await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
+    await rig.handle(from(1, prepare(classic(3), { ask: true })));
     rig.journal.sync();
-    expect(rig.kinds()).toEqual([...Array<string>(33).fill('promised'), 'publish', 'accepted', 'promised']);
+    expect(rig.kinds()).toEqual([
+      ...Array<string>(33).fill('promised'),
+      'publish',
+      'accepted',
+      'promised',
+      'would-promise',
+    ]);
     await rig.handle(asked);
-    expect(rig.sent).toHaveLength(37);
+    expect(rig.sent).toHaveLength(38);
   });
 });
 

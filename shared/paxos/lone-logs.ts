@@ -1,0 +1,72 @@
+/**
+ * Logs that a learner knows on the word of one acceptor, which may have made them up. Such a log takes memory and is asked for again and
+ * again, so each acceptor has few places for them (R14). Of its further logs, only the heads are kept. They wait for a place, for a second
+ * acceptor, or for a reader.
+ */
+import type { LearnerOptions } from './learner-options.ts';
+import type { Head, ToLearner } from './messages.ts';
+
+type Reach = Pick<Head, 'highest' | 'floor'>;
+
+class Said {
+  places = 0;
+  readonly waiting = new Map<string, Reach>();
+  /** Kept, because a new iterator would first pass over all deleted names. */
+  readonly names = this.waiting.keys();
+}
+
+export class LoneLogs {
+  readonly #options: LearnerOptions;
+  /** By the position of the acceptor. */
+  readonly #said = new Map<number, Said>();
+  /** The acceptor whose place each log has. */
+  readonly #places = new Map<string, Said>();
+
+  constructor(options: LearnerOptions) {
+    this.#options = options;
+  }
+
+  /** Whether an unknown log begins with this message. `hasFloor`: it is not a head that stands for dropped votes. */
+  admits(acceptor: number, message: ToLearner, hasFloor: boolean): boolean {
+    const { log } = message;
+    const isVotes = message.kind === 'votes';
+    const highest = isVotes ? message.first + message.count - 1 : Math.max(message.highest, message.watermark - 1);
+    // There is nothing to learn, and no second acceptor would ever confirm a slot.
+    if (highest < 0) return false;
+    const said = this.#said.get(acceptor) ?? new Said();
+    this.#said.set(acceptor, said);
+    for (const other of this.#said.values()) if (other !== said && other.waiting.has(log)) return true;
+    if (said.places < this.#options.loneLogsMax) {
+      said.places++;
+      this.#places.set(log, said);
+      return true;
+    }
+    const before = said.waiting.get(log) ?? { highest, floor: 0 };
+    const floor = hasFloor && !isVotes ? message.floor : before.floor;
+    if (said.waiting.size < this.#options.logsMax || said.waiting.has(log))
+      said.waiting.set(log, { highest: Math.max(highest, before.highest), floor });
+    return false;
+  }
+
+  /** The heads that have waited for a log that begins now, with the positions of their acceptors. */
+  takeHeads(log: string): [number, Head][] {
+    const heads: [number, Head][] = [];
+    for (const [acceptor, { waiting }] of this.#said) {
+      const reach = waiting.get(log);
+      if (reach !== undefined) heads.push([acceptor, { kind: 'head', log, watermark: 0, ...reach }]);
+      waiting.delete(log);
+    }
+    return heads;
+  }
+
+  /** The log is confirmed, or was ended. Returns the log that takes its place: the caller must begin that one. */
+  release(log: string): string | undefined {
+    const said = this.#places.get(log);
+    if (said === undefined) return undefined;
+    this.#places.delete(log);
+    const next = said.waiting.size === 0 ? undefined : said.names.next().value;
+    if (next === undefined) said.places--;
+    else this.#places.set(next, said);
+    return next;
+  }
+}
