@@ -261,9 +261,9 @@ export class Peers {
     });
     let from: PeerLink | undefined;
     let isEnded = false;
-    const end = (error: unknown): void => {
+    const fail = (error: unknown): void => {
       isEnded = true;
-      from?.inbound.delete(end);
+      from?.inbound.delete(fail);
       writer.close();
       call.fail(error);
     };
@@ -274,7 +274,7 @@ export class Peers {
         first = parse('CompareRequest', decode, frame, PARTS_MAX.request);
         const link = this.#introduced(first, call);
         requireWelcome();
-        from = admit(link, end);
+        from = admit(link, fail);
         stream.write(encode({ welcome: writeHeader(this.header), ...this.#introduction(), digests: [], learned: [] }));
       }
       from.member.heard();
@@ -286,7 +286,7 @@ export class Peers {
       try {
         if (!isEnded) onFrame(frame);
       } catch (error) {
-        end(error);
+        fail(error);
       }
     });
     stream.on('end', () => {
@@ -294,7 +294,7 @@ export class Peers {
     });
     stream.once('close', () => {
       writer.close();
-      from?.inbound.delete(end);
+      from?.inbound.delete(fail);
     });
   }
 
@@ -393,9 +393,9 @@ function end({ member, stream }: PeerLink): void {
 }
 
 /** Counts a new stream of this learner, and ends its oldest if it has too many. */
-function admit(link: PeerLink, end: (error: SynodError) => void): PeerLink {
-  for (const endOld of [...link.inbound.add(end)].slice(0, -STREAMS_MAX))
-    endOld(new SynodError('ABORTED', `learner ${String(link.id)} has opened newer streams`));
+function admit(link: PeerLink, fail: (error: SynodError) => void): PeerLink {
+  for (const failOld of [...link.inbound.add(fail)].slice(0, -STREAMS_MAX))
+    failOld(new SynodError('ABORTED', `learner ${String(link.id)} has opened newer streams`));
   return link;
 }
 

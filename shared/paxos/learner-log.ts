@@ -88,6 +88,29 @@ export class LearnerLogs extends Map<string, LearnerLog> {
     if (wasLone && named.confirmed >= 0) this.#passHeads(this.#lone.release(name));
   }
 
+  /** Slots of the log are applied, so it is real. No second acceptor may ever name it, if it was copied. */
+  onApplied(log: LearnerLog, next: number): void {
+    const isFirst = log.applied === 0 && next > 0;
+    log.applied = Math.max(log.applied, next);
+    if (isFirst) this.#passHeads(this.#lone.release(log.name));
+  }
+
+  /** The greatest floor that an acceptor names, also in a head that waits. */
+  floor(name: string): number {
+    return this.get(name)?.floor ?? this.#lone.floor(name);
+  }
+
+  /** The logs whose heads wait for a place. */
+  waiting(): LearnerLogStatus[] {
+    return Array.from(this.#lone.waiting(), ([log, { highest, floor }]) => ({
+      log,
+      next: 0,
+      applied: 0,
+      head: highest,
+      floor,
+    }));
+  }
+
   /** R17: the positions are those of other acceptors from now on. */
   onConfigured(): void {
     this.#lone = new LoneLogs(this.#options);

@@ -341,7 +341,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const { applied: first } = log;
     if (next > first)
       this.#out.push({ kind: 'note', note: { kind: 'applied', log: name, first, count: next - first } });
-    log.applied = Math.max(log.applied, next);
+    this.#logs.onApplied(log, next);
     if (next > log.next) {
       // Copied from another learner.
       log.next = next;
@@ -437,16 +437,16 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return this.status(Array.from(this.#touched, ({ name }) => name));
   }
 
-  /** Those of them of which acceptors have dropped slots that are not applied. Much faster than a search in `unsettled`. */
+  /** The logs of which acceptors have dropped slots that are not applied, also those that wait for a place. Much faster than a search in `unsettled`. */
   belowFloor(): IterableIterator<LearnerLogStatus> {
     const names: string[] = [];
     for (const { name, applied, floor } of this.#touched) if (applied < floor) names.push(name);
-    return this.status(names);
+    return [...this.status(names), ...this.#logs.waiting().filter(({ floor }) => floor > 0)].values();
   }
 
-  /** Every log that was heard of, stopped ones too. */
-  names(): Iterable<string> {
-    return this.#logs.keys();
+  /** Every log that has begun, stopped ones too. `withWaiting`: before them, those that wait for a place. */
+  names(withWaiting = false): Iterable<string> {
+    return withWaiting ? [...this.#logs.waiting().map(({ log }) => log), ...this.#logs.keys()] : this.#logs.keys();
   }
 
   /** One above the last slot that is known to have a vote or to be chosen. */
@@ -462,7 +462,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   /** The greatest floor that an acceptor names now. */
   floor(log: string): number {
-    return this.#logs.get(log)?.floor ?? 0;
+    return this.#logs.floor(log);
   }
 
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */

@@ -1,7 +1,7 @@
 /**
  * Logs that a learner knows on the word of one acceptor, which may have made them up. Such a log takes memory and is asked for again and
  * again, so each acceptor has few places for them (R14). Of its further logs, only the heads are kept. They wait for a place, for a second
- * acceptor, or for a reader.
+ * acceptor, or for a linearizable read.
  */
 import type { LearnerOptions } from './learner-options.ts';
 import type { Head, ToLearner } from './messages.ts';
@@ -11,8 +11,8 @@ type Reach = Pick<Head, 'highest' | 'floor'>;
 class Said {
   places = 0;
   readonly waiting = new Map<string, Reach>();
-  /** Kept, because a new iterator would first pass over all deleted names. */
-  readonly names = this.waiting.keys();
+  /** Kept while no name is added: a new iterator first passes over all deleted names, and an old one holds on to the map's earlier tables. */
+  names: Iterator<string, undefined> | undefined;
 }
 
 export class LoneLogs {
@@ -41,11 +41,23 @@ export class LoneLogs {
       this.#places.set(log, said);
       return true;
     }
+    said.names = undefined;
     const before = said.waiting.get(log) ?? { highest, floor: 0 };
-    const floor = hasFloor && !isVotes ? message.floor : before.floor;
+    const floor = hasFloor && !isVotes ? Math.min(message.floor, highest + 1) : before.floor;
     if (said.waiting.size < this.#options.logsMax || said.waiting.has(log))
       said.waiting.set(log, { highest: Math.max(highest, before.highest), floor });
     return false;
+  }
+
+  *waiting(): IterableIterator<[string, Reach]> {
+    for (const { waiting } of this.#said.values()) yield* waiting;
+  }
+
+  /** The floor in the head that waits for this log; 0 if none does. */
+  floor(log: string): number {
+    let floor = 0;
+    for (const { waiting } of this.#said.values()) floor = Math.max(floor, waiting.get(log)?.floor ?? 0);
+    return floor;
   }
 
   /** The heads that have waited for a log that begins now, with the positions of their acceptors. */
@@ -59,12 +71,12 @@ export class LoneLogs {
     return heads;
   }
 
-  /** The log is confirmed, or was ended. Returns the log that takes its place: the caller must begin that one. */
+  /** The log is confirmed, has been learned, or was ended. Returns the log that takes its place: the caller must begin that one. */
   release(log: string): string | undefined {
     const said = this.#places.get(log);
     if (said === undefined) return undefined;
     this.#places.delete(log);
-    const next = said.waiting.size === 0 ? undefined : said.names.next().value;
+    const next = said.waiting.size === 0 ? undefined : (said.names ??= said.waiting.keys()).next().value;
     if (next === undefined) said.places--;
     else this.#places.set(next, said);
     return next;

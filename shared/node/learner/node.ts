@@ -570,7 +570,7 @@ export class LearnerNode {
       quorum: this.#options.quorum,
       acceptors: this.acceptors,
       clock: this.#ports.clock,
-      heard: () => this.machine.names(),
+      heard: () => this.machine.names(true),
       onEnded: (log) => {
         this.applier.post({ kind: 'ended', log });
         this.agreement.drop(log);

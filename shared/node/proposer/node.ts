@@ -284,6 +284,6 @@ export class ProposerNode {
 function limitedSender(event: ProposerEvent): number | undefined {
   if (event.kind === 'acceptor') return event.from;
   if (event.kind !== 'peer') return undefined;
-  // The digest in heartbeats reveals a lost change, and a peer takes back what it has forwarded in vain.
+  // The digest in heartbeats reveals a lost change, and a peer that has forwarded in vain takes the log over.
   return event.message.kind === 'led-change' || event.message.kind === 'forward' ? -event.from : undefined;
 }

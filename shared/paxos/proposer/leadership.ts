@@ -368,7 +368,8 @@ export class Leadership {
     const promised = formatBallot(message.promised);
     if (this.#finishing !== undefined && this.#finishing.to > this.next)
       this.#lostBecause = `others have slots that it never sent, and ${promised} is promised`;
-    else if (!isReachable(this.#ctx.quorum, 2, this.#rejected)) this.#lostBecause = `a quorum promised ${promised}`;
+    else if (!isReachable(this.#ctx.quorum, 2, this.#rejected | objections.trimmed))
+      this.#lostBecause = `a quorum promised ${promised}`;
   }
 
   /**

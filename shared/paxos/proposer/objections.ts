@@ -10,7 +10,8 @@ import { isReachable, type Context } from './types.ts';
 
 export class Objections {
   #conflicting = 0;
-  #trimmed = 0;
+  /** Those that say they have dropped slots that are in flight. */
+  trimmed = 0;
 
   /** Throws BrokenLog once enough acceptors say that they have another value at this proposer's ballot. */
   checkConflict({ quorum }: Context, acceptor: number, { reason, ballot, first }: Rejected): void {
@@ -20,13 +21,13 @@ export class Objections {
       !areWitnesses(quorum, this.#conflicting),
       'R2',
       () =>
-        `an acceptor has a vote for another value at ballot ${formatBallot(ballot)}, which is this proposer's, from slot ${String(first)} on`,
+        `acceptors have votes for other values at this proposer's ballots, the last at ${formatBallot(ballot)} from slot ${String(first)} on`,
     );
   }
 
   /** The acceptor says that it has dropped slots that are in flight. True if no quorum is left. `refused`: those that promised a higher ballot. */
   isTrimmed({ quorum, down }: Context, acceptor: number, refused: number): boolean {
-    this.#trimmed |= 1 << acceptor;
-    return !isReachable(quorum, 2, this.#trimmed | refused | down);
+    this.trimmed |= 1 << acceptor;
+    return !isReachable(quorum, 2, this.trimmed | refused | down);
   }
 }

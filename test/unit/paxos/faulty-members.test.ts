@@ -166,6 +166,20 @@ describe('state that does not grow with the number of messages', () => {
       expect(names()).not.toContain('last');
     });
 
+    test('a log that waits for a place lacks what is below its floor, and a log that was copied gives its place up', () => {
+      const { learner, step, names } = naming({ loneLogsMax: 1 });
+      const head = { kind: 'head', highest: 7, watermark: 8, floor: 8 } as const;
+      for (const log of ['copied', 'next']) step({ kind: 'acceptor', from: 0, message: { ...head, log } });
+      step({ kind: 'acceptor', from: 0, message: { ...head, log: 'next', floor: 0 }, isDropped: true });
+      expect([...learner.belowFloor()].map(({ log }) => [log, learner.floor(log)])).toEqual([
+        ['copied', 8],
+        ['next', 8],
+      ]);
+      expect([names(), learner.names(true)]).toEqual([['copied'], ['next', 'copied']]);
+      step({ kind: 'applied', log: 'copied', next: 8 });
+      expect(names()).toEqual(['copied', 'next']);
+    });
+
     test('a tick looks at a part of the logs that are behind, and each gets its turn', () => {
       const { step, name } = naming({ loneLogsMax: Infinity });
       for (let i = 0; i < 5_000; i++) name(0, String(i));

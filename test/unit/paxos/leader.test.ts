@@ -614,6 +614,15 @@ describe('a leader that is refused', () => {
     expect(rig.machine.leaderOf(LOG)).toBeUndefined();
   });
 
+  test.each([
+    ['floor', 'ballot'],
+    ['ballot', 'floor'],
+  ] as const)('by one refusal for a %s and one for a %s has no quorum left', (...reasons) => {
+    const { rig, ballot } = led();
+    reasons.forEach((reason, a) => rig.from(a, rejected(ballot, classic(9, 2), { first: 0, reason, floor: 4 })));
+    expect(rig.machine.leaderOf(LOG)).toBeUndefined();
+  });
+
   test('by nobody, but without votes for two timeouts, gives up and goes above', () => {
     const { rig, ballot } = led();
     rig.out.length = 0;
