@@ -101,8 +101,13 @@ export class LearnerLogs extends Map<string, LearnerLog> {
   }
 
   /** The logs whose heads wait for a place. */
-  waiting(): LearnerLogStatus[] {
-    return Array.from(this.#lone.waiting(), ([log, { highest, floor }]) => ({
+  waiting(): string[] {
+    return this.#lone.waiting();
+  }
+
+  /** The first of them of which an acceptor has dropped slots. */
+  waitingBelowFloor(): LearnerLogStatus[] {
+    return Array.from(this.#lone.trimmed(), ([log, { highest, floor }]) => ({
       log,
       next: 0,
       applied: 0,

@@ -437,16 +437,16 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return this.status(Array.from(this.#touched, ({ name }) => name));
   }
 
-  /** The logs of which acceptors have dropped slots that are not applied, also those that wait for a place. Much faster than a search in `unsettled`. */
+  /** The logs of which acceptors have dropped slots that are not applied, with the first that wait for a place. Much faster than a search in `unsettled`. */
   belowFloor(): IterableIterator<LearnerLogStatus> {
     const names: string[] = [];
     for (const { name, applied, floor } of this.#touched) if (applied < floor) names.push(name);
-    return [...this.status(names), ...this.#logs.waiting().filter(({ floor }) => floor > 0)].values();
+    return [...this.status(names), ...this.#logs.waitingBelowFloor()].values();
   }
 
   /** Every log that has begun, stopped ones too. `withWaiting`: before them, those that wait for a place. */
   names(withWaiting = false): Iterable<string> {
-    return withWaiting ? [...this.#logs.waiting().map(({ log }) => log), ...this.#logs.keys()] : this.#logs.keys();
+    return withWaiting ? [...this.#logs.waiting(), ...this.#logs.keys()] : this.#logs.keys();
   }
 
   /** One above the last slot that is known to have a vote or to be chosen. */

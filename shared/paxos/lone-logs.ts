@@ -11,6 +11,8 @@ type Reach = Pick<Head, 'highest' | 'floor'>;
 class Said {
   places = 0;
   readonly waiting = new Map<string, Reach>();
+  /** Those of them that have a floor. */
+  readonly trimmed = new Map<string, Reach>();
   /** Kept while no name is added: a new iterator first passes over all deleted names, and an old one holds on to the map's earlier tables. */
   names: Iterator<string, undefined> | undefined;
 }
@@ -44,13 +46,27 @@ export class LoneLogs {
     said.names = undefined;
     const before = said.waiting.get(log) ?? { highest, floor: 0 };
     const floor = hasFloor && !isVotes ? Math.min(message.floor, highest + 1) : before.floor;
-    if (said.waiting.size < this.#options.logsMax || said.waiting.has(log))
-      said.waiting.set(log, { highest: Math.max(highest, before.highest), floor });
+    if (said.waiting.size >= this.#options.logsMax && !said.waiting.has(log)) return false;
+    const reach = { highest: Math.max(highest, before.highest), floor };
+    said.waiting.set(log, reach);
+    if (floor > 0) said.trimmed.set(log, reach);
+    else said.trimmed.delete(log);
     return false;
   }
 
-  *waiting(): IterableIterator<[string, Reach]> {
-    for (const { waiting } of this.#said.values()) yield* waiting;
+  waiting(): string[] {
+    return [...this.#said.values()].flatMap(({ waiting }) => [...waiting.keys()]);
+  }
+
+  /** The waiting logs that have a floor; of each acceptor no more than it has places, because every check of readiness asks. */
+  *trimmed(): IterableIterator<[string, Reach]> {
+    for (const { trimmed } of this.#said.values()) {
+      let left = this.#options.loneLogsMax;
+      for (const entry of trimmed) {
+        if (left-- === 0) break;
+        yield entry;
+      }
+    }
   }
 
   /** The floor in the head that waits for this log; 0 if none does. */
@@ -63,10 +79,11 @@ export class LoneLogs {
   /** The heads that have waited for a log that begins now, with the positions of their acceptors. */
   takeHeads(log: string): [number, Head][] {
     const heads: [number, Head][] = [];
-    for (const [acceptor, { waiting }] of this.#said) {
+    for (const [acceptor, { waiting, trimmed }] of this.#said) {
       const reach = waiting.get(log);
       if (reach !== undefined) heads.push([acceptor, { kind: 'head', log, watermark: 0, ...reach }]);
       waiting.delete(log);
+      trimmed.delete(log);
     }
     return heads;
   }

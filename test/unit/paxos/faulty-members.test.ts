@@ -178,6 +178,8 @@ describe('state that does not grow with the number of messages', () => {
       expect([names(), learner.names(true)]).toEqual([['copied'], ['next', 'copied']]);
       step({ kind: 'applied', log: 'copied', next: 8 });
       expect(names()).toEqual(['copied', 'next']);
+      for (const log of ['first', 'second']) step({ kind: 'acceptor', from: 0, message: { ...head, log } });
+      expect([...learner.belowFloor()].map(({ log }) => log)).toEqual(['next', 'first']);
     });
 
     test('a tick looks at a part of the logs that are behind, and each gets its turn', () => {
