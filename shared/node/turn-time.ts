@@ -1,7 +1,7 @@
 /**
  * A message of a few bytes can make a role go through thousands of votes, slots or proposals, and one frame can hold thousands of
- * messages. So each sender gets a limited time in a turn (R14). Its further messages in that turn are lost, which the protocol repairs like
- * any other loss.
+ * messages. So each sender gets a limited time in a turn (R14). Its further messages in that turn are lost, although its stream
+ * stays open. So limit only messages that are asked for or sent again after a timeout.
  */
 
 /** Nothing is counted until a turn has lasted this long. From then on, each sender gets the same amount of time. Milliseconds. */

@@ -88,7 +88,7 @@ export class LearnerLogs extends Map<string, LearnerLog> {
     if (wasLone && named.confirmed >= 0) this.#passHeads(this.#lone.release(name));
   }
 
-  /** Slots of the log are applied, so it is real. No second acceptor may ever name it, if it was copied. */
+  /** Slots of the log are applied, so it is real. If it was copied, a second acceptor might never name it. */
   onApplied(log: LearnerLog, next: number): void {
     const isFirst = log.applied === 0 && next > 0;
     log.applied = Math.max(log.applied, next);
@@ -105,7 +105,7 @@ export class LearnerLogs extends Map<string, LearnerLog> {
     return this.#lone.waiting();
   }
 
-  /** The first of them of which an acceptor has dropped slots. */
+  /** The first waiting logs that have a floor. */
   waitingBelowFloor(): LearnerLogStatus[] {
     return Array.from(this.#lone.trimmed(), ([log, { highest, floor }]) => ({
       log,

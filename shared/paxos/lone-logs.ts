@@ -11,7 +11,7 @@ type Reach = Pick<Head, 'highest' | 'floor'>;
 class Said {
   places = 0;
   readonly waiting = new Map<string, Reach>();
-  /** Those of them that have a floor. */
+  /** The waiting logs that have a floor. */
   readonly trimmed = new Map<string, Reach>();
   /** Kept while no name is added: a new iterator first passes over all deleted names, and an old one holds on to the map's earlier tables. */
   names: Iterator<string, undefined> | undefined;
@@ -88,7 +88,7 @@ export class LoneLogs {
     return heads;
   }
 
-  /** The log is confirmed, has been learned, or was ended. Returns the log that takes its place: the caller must begin that one. */
+  /** The log is confirmed, has applied slots, or was ended. Returns the log that takes its place: the caller must begin that one. */
   release(log: string): string | undefined {
     const said = this.#places.get(log);
     if (said === undefined) return undefined;
