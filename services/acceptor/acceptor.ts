@@ -26,7 +26,7 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 import type { AcceptorServiceStatusResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
 import type { Link, Queue } from '../../shared/wire/gen/synod/v1/common.ts';
-import type { AcceptorConfig } from './config.ts';
+import { logsMaxOf, type AcceptorConfig } from './config.ts';
 import { configurationService } from './configuration-service.ts';
 import { Followers } from './followers.ts';
 import { ListedAcceptors } from './listed-acceptors.ts';
@@ -300,7 +300,12 @@ class AcceptorProcess implements RunningAcceptor {
         bytesMax: config['journal.bytes.max'],
         // What waits for a slow disk may still have to be written above the limit, before a trim can free anything.
         reserveBytes: segmentBytes + Math.max(segmentBytes, config['journal.queue.bytes']),
-        machine: { graceMs: config['leader.grace'], holders: config['trim.holders'], relief: RETENTION_LOG },
+        machine: {
+          graceMs: config['leader.grace'],
+          holders: config['trim.holders'],
+          logsMax: logsMaxOf(config),
+          relief: RETENTION_LOG,
+        },
       },
       {
         newId,
@@ -515,6 +520,7 @@ class AcceptorProcess implements RunningAcceptor {
       refused_logs: () => (own.core?.journal.hasRoom === true ? refusedAmong(own.core.machine.keepers()).length : 0),
       held_messages: () => own.core?.node.held ?? 0,
       logs: () => own.core?.machine.logs ?? 0,
+      logs_max: () => logsMaxOf(this.#config),
       speaks: () => Number(own.silentBecause === undefined),
       spare: () => Number(own.core === undefined && !own.standing.isMember),
       complete: () => Number(own.standing.isComplete),

@@ -1,5 +1,6 @@
 /** The settings of an acceptor. */
 import { z } from 'zod';
+import { LIMITS } from '../../shared/base/limits.ts';
 import { JOURNAL_DEFAULTS } from '../../shared/journal/index.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
 import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
@@ -11,6 +12,7 @@ import {
   quorumFault,
 } from '../../shared/platform/config/common.ts';
 import { duration, integer, optional, size, yesNo } from '../../shared/platform/config/values.ts';
+import { heapLimit } from '../../shared/platform/heap.ts';
 
 const MIB = 1024 * 1024;
 const mib = (bytes: number): string => `${String(bytes / MIB)}MiB`;
@@ -52,6 +54,14 @@ export const acceptorSettings = z
       default: '16MiB',
       min: 4 * MIB,
     }),
+    'logs.max': optional(
+      integer({
+        describe:
+          'the number of logs and decrees above which new ones are refused; if not set, one for each 12 KiB of the heap, and at most 100,000',
+        min: 1,
+        max: LIMITS.logsMax,
+      }),
+    ),
     'trim.holders': integer({
       describe: 'how many learner disks must hold a slot before acceptors drop it',
       default: String(ACCEPTOR_DEFAULTS.holders),
@@ -89,3 +99,12 @@ export const acceptorSettings = z
   });
 
 export type AcceptorConfig = z.output<typeof acceptorSettings>;
+
+/** A log with the longest name takes about 3 KB of the heap of an acceptor or learner, so logs get a quarter of it. */
+const HEAP_BYTES_A_LOG = 12 * 1024;
+
+/** `logs.max`, or as many thousands of logs as this heap holds beside all else (R14). */
+export function logsMaxOf(config: Pick<AcceptorConfig, 'logs.max'>, heapBytes = heapLimit()): number {
+  const thousands = Math.max(1, Math.floor(heapBytes / HEAP_BYTES_A_LOG / 1_000));
+  return config['logs.max'] ?? Math.min(1_000 * thousands, LIMITS.logsMax);
+}

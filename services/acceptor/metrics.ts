@@ -25,6 +25,7 @@ const GAUGES = {
     'Logs that have used their part of the journal, and get no new slots; 0 while the whole journal is full',
   held_messages: 'Messages waiting until everything they depend on is durable',
   logs: 'Logs that this acceptor knows',
+  logs_max: 'Number of logs above which new ones are refused (logs.max)',
   speaks: '1 once this acceptor is a member and may promise and vote',
   spare: '1 while it waits to become a member: its disk is new, or was removed',
   complete: '1 while it is a member and has copied all logs after the last change of acceptors',

@@ -82,6 +82,7 @@ export function logsResponse(
     logs: chosen.slice(0, limit).map((each) => logStatus(each, holders, byDisk)),
     more: chosen.length > limit,
     total: machine.logs,
+    totalMax: machine.logsMax,
   };
 }
 

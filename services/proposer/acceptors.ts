@@ -6,7 +6,7 @@
  * (`LargeAccepts`).
  */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
 import { originOf } from '../../shared/paxos/membership/configuration.ts';
@@ -25,6 +25,7 @@ import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_
 import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
 import { raw } from '../../shared/wire/raw.ts';
 import { LargeAccepts } from './large-accepts.ts';
+import type { LogCount } from './new-logs.ts';
 
 export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
@@ -163,8 +164,8 @@ export class AcceptorLinks {
     });
   }
 
-  /** How many logs the acceptors have: the middle one of their answers, since one may be behind. Undefined if none answers. */
-  async countLogs(timeoutMs: number): Promise<number | undefined> {
+  /** How full the acceptors are: the middle one of their answers, since one may be behind. Undefined if none answers. */
+  async countLogs(timeoutMs: number): Promise<LogCount | undefined> {
     // A question about one name costs nothing, whereas Status looks at every log.
     const request = {
       header: writeHeader(this.#ports.header),
@@ -178,8 +179,10 @@ export class AcceptorLinks {
         .filter(({ stream }) => stream.up)
         .map(({ member }) => member.connection.unary(AcceptorServiceService.logs, request, { timeoutMs })),
     );
-    const counts = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value.total] : []));
-    return counts.sort((a, b) => a - b)[counts.length >> 1];
+    const counts = answers
+      .filter((answer) => answer.status === 'fulfilled')
+      .map(({ value }) => ({ logs: value.total, max: value.totalMax === 0 ? LIMITS.logsMax : value.totalMax }));
+    return counts.sort((a, b) => a.logs / a.max - b.logs / b.max)[counts.length >> 1];
   }
 
   /** Why acceptors are not connected, by id. */

@@ -22,7 +22,8 @@ export const proposerSettings = z
       max: 1_000_000,
     }),
     'logs.caller.max': integer({
-      describe: 'the maximum number of new logs and decrees that one caller gets here once the cluster has 80,000 logs',
+      describe:
+        'the maximum number of new logs and decrees that one caller gets here once the cluster has four fifths of logs.max',
       default: '1000',
       max: LIMITS.logsMax,
     }),

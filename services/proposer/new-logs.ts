@@ -9,8 +9,16 @@ import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { Turns } from '../../shared/base/shares.ts';
 import type { Origin } from '../../shared/node/proposer/intake.ts';
 
+/** How many logs an acceptor has, and its `logs.max`. */
+export interface LogCount {
+  readonly logs: number;
+  readonly max: number;
+}
+
 /** From so many logs on, new ones count for their callers. The rest must outlast what is made until the proposers hear of it. */
-export const CROWDED_LOGS = 0.8 * LIMITS.logsMax;
+function crowdedFrom({ max }: LogCount): number {
+  return max - Math.floor(max / 5);
+}
 
 /** Questions to the acceptors at a time. */
 const QUESTIONS_MAX = 64;
@@ -31,7 +39,7 @@ export class NewLogs {
   readonly #known = new Set<string>();
   /** By caller, since the cluster became crowded. */
   readonly #made = new Map<string, number>();
-  #logs = 0;
+  #count: LogCount = { logs: 0, max: LIMITS.logsMax };
   #refused = 0;
 
   constructor(ports: NewLogsPorts) {
@@ -42,10 +50,9 @@ export class NewLogs {
     return this.#refused;
   }
 
-  /** The acceptors have so many logs. */
-  onCount(logs: number): void {
-    this.#logs = logs;
-    if (logs >= CROWDED_LOGS) return;
+  onCount(count: LogCount): void {
+    this.#count = count;
+    if (count.logs >= crowdedFrom(count)) return;
     this.#known.clear();
     this.#made.clear();
   }
@@ -53,7 +60,7 @@ export class NewLogs {
   /** Whether `admit` must come before a proposal to this log. */
   isInDoubt(log: string): boolean {
     // Synod's own logs have a limit of their own (`ownLogsMax`): without them, nobody could end a log.
-    if (this.#logs < CROWDED_LOGS || log.startsWith(RESERVED_LOG_PREFIX)) return false;
+    if (this.#count.logs < crowdedFrom(this.#count) || log.startsWith(RESERVED_LOG_PREFIX)) return false;
     return !this.#known.has(log) && !this.#ports.isLed(log);
   }
 
@@ -74,9 +81,10 @@ export class NewLogs {
       const made = this.#made.get(origin.source) ?? 0;
       if (made >= callerMax) {
         this.#refused++;
+        const crowded = String(crowdedFrom(this.#count));
         throw new SynodError(
           'RESOURCE_EXHAUSTED',
-          `this caller has made ${String(made)} logs here since the cluster reached ${String(CROWDED_LOGS)} of its ${String(LIMITS.logsMax)} logs, and logs.caller.max is ${String(callerMax)}; use a log that exists, or end logs (synodctl log end) until there are fewer than ${String(CROWDED_LOGS)}`,
+          `this caller has made ${String(made)} logs here since the cluster reached ${crowded} of its ${String(this.#count.max)} logs (logs.max at the acceptors), and logs.caller.max is ${String(callerMax)}; use a log that exists, or end logs (synodctl log end) until there are fewer than ${crowded}`,
           outcome,
         );
       }

@@ -170,8 +170,8 @@ class ProposerProcess implements RunningProposer {
     this.links.start();
     this.node.start();
     this.#stopCounting = everyMs(this.host.clock, LOGS_MS, () => {
-      void this.links.acceptors.countLogs(LOGS_MS).then((logs) => {
-        if (logs !== undefined) this.newLogs.onCount(logs);
+      void this.links.acceptors.countLogs(LOGS_MS).then((count) => {
+        if (count !== undefined) this.newLogs.onCount(count);
       });
     });
     this.host.checkOwnAddress('proposer', () => this.links.addressOf(this.#config.id));

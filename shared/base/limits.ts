@@ -4,7 +4,7 @@ export const LIMITS = {
   valueBytesMax: 1.5 * 1024 * 1024 + 64 * 1024,
   /** Bytes of a log's name in UTF-8. */
   logNameBytesMax: 256,
-  /** Logs of one cluster. */
+  /** Logs of one cluster. Acceptors with a small heap take fewer (`logs.max`). */
   logsMax: 100_000,
   /** Logs in each list of a learner's status. */
   statusLogsMax: 1_000,

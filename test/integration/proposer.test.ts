@@ -3,7 +3,7 @@
  * Method: real gRPC in one process with real acceptors and a real learner; every wait is for a condition.
  */
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { CROWDED_LOGS } from '../../services/proposer/new-logs.ts';
+import { logsMaxOf } from '../../services/acceptor/config.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { Outcome } from '../../shared/wire/gen/synod/v1/common.ts';
 import { ProposerServiceService as Service } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -339,8 +339,8 @@ test('in a cluster with many logs, a caller that has had its share makes no more
   await cluster.killProposer(1);
   const { links, newLogs } = await cluster.startProposer(1, { 'logs.caller.max': '1' });
   await cluster.ready();
-  expect(await links.acceptors.countLogs(120_000)).toBeGreaterThan(0);
-  jest.spyOn(links.acceptors, 'countLogs').mockResolvedValue(CROWDED_LOGS);
+  expect((await links.acceptors.countLogs(120_000))?.logs).toBeGreaterThan(0);
+  jest.spyOn(links.acceptors, 'countLogs').mockResolvedValue({ logs: 80_000, max: 100_000 });
   await until(() => newLogs.isInDoubt('first'));
   await cluster.propose(1, { log: 'first' });
   const stream = cluster.client(1).bidi(Service.proposeStream);
@@ -354,6 +354,26 @@ test('in a cluster with many logs, a caller that has had its share makes no more
   for (const error of refusals) expect(String(error)).toContain('logs.caller.max is 1');
   expect((await cluster.propose(1, { log: 'old', protocol: BASIC })).own).toBe(false);
   await cluster.propose(1, { log: 'first' });
+});
+
+test('acceptors refuse new logs beyond logs.max and tell proposers of it, and the logs that they have go on', async () => {
+  await cluster.propose(1, { log: 'old' });
+  for (const id of [1, 2, 3]) await cluster.stopAcceptor(id);
+  await Promise.all([1, 2, 3].map((id) => cluster.startAcceptor(id, undefined, { 'logs.max': '1' })));
+  await cluster.ready();
+  await until(() => cluster.proposers.get(1)?.newLogs.isInDoubt('new') === true);
+  for (const change of [{ log: 'new' }, { log: 'decree', protocol: BASIC }]) {
+    const error = await failure(cluster.propose(1, change));
+    expect(error).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
+    expect(error.message).toContain('as its acceptors take (logs.max)');
+  }
+  await cluster.propose(1, { log: 'old' });
+});
+
+test('without logs.max, an acceptor takes as many logs as its heap holds', () => {
+  const heaps = [8, 320, 640, 1_200, 4_096].map((mib) => mib * 2 ** 20);
+  expect(heaps.map((heap) => logsMaxOf({}, heap))).toEqual([1_000, 27_000, 54_000, 100_000, 100_000]);
+  expect(logsMaxOf({ 'logs.max': 50_000 }, 320 * 2 ** 20)).toBe(50_000);
 });
 
 describe('a stream of proposals', () => {

@@ -122,10 +122,10 @@ export class TestCluster {
     );
   }
 
-  async startAcceptor(id: number, ip = '127.0.0.1'): Promise<void> {
+  async startAcceptor(id: number, ip = '127.0.0.1', settings: Record<string, string> = {}): Promise<void> {
     const disk = this.#disks.get(id)?.kill() ?? new MemoryDisk();
     this.#disks.set(id, Object.assign(disk, { freeBytes: () => Promise.resolve(this.freeBytes.get(id)) }));
-    const config = acceptorSettings.parse({ ...this.#common('acceptors', id, ip), data: 'unused' });
+    const config = acceptorSettings.parse({ ...this.#common('acceptors', id, ip), data: 'unused', ...settings });
     const small = { 'journal.segment.bytes': 256 * 1024, 'journal.bytes.max': 16 * 1024 * 1024 };
     const acceptor = await startAcceptor({ ...config, ...small }, disk, {
       log: silentLog,

@@ -24,8 +24,11 @@ const STATE: Row = {
     }),
     stat({
       title: 'Logs',
-      help: 'The number of logs that it knows. Logs are never forgotten; the limit is 100,000.',
-      queries: [[`synod_acceptor_logs{${MEMBER}}`, '{{id}}']],
+      help: 'The number of logs that it knows. At logs.max, it refuses new ones until an operator ends some.',
+      queries: [
+        [`synod_acceptor_logs{${MEMBER}}`, '{{id}}'],
+        [`synod_acceptor_logs_max{${MEMBER}}`, '{{id}} limit'],
+      ],
       unit: 'short',
       steps: PLAIN,
     }),

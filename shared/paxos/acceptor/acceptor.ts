@@ -786,6 +786,10 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     return this.#logs.size + this.#logs.coming;
   }
 
+  get logsMax(): number {
+    return this.#options.logsMax;
+  }
+
   /** Whether an operator dropped this learner disk: its reports no longer count. */
   isForgotten(disk: string): boolean {
     return this.#forgotten.has(disk);

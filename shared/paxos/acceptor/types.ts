@@ -28,6 +28,7 @@ export interface AcceptorOptions {
   readonly trimMs: number;
   /** Limit for the bytes of votes in one reply; a single batch always fits. */
   readonly pageBytes: number;
+  /** `logs.max`. Logs that are restored or inherited are kept, however many they are. */
   readonly logsMax: number;
   /** `journal.bytes.max`, of which each log gets a part. */
   readonly journalBytes: number;

@@ -7,7 +7,7 @@ import { FastDecree } from '../fast/decree.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Answer } from '../peers.ts';
 import { WatchedDecree } from './progress.ts';
-import { answer, dropDone, refuse } from './proposals.ts';
+import { answer, dropDone, NO_NEW_LOG, refuse } from './proposals.ts';
 import type { Context, Proposal } from './types.ts';
 import { Round } from './round.ts';
 
@@ -139,7 +139,7 @@ export class Decrees {
       case 'refused': {
         const text =
           result.reason === 'logs'
-            ? 'the cluster has 100,000 logs (the limit) and takes no new one'
+            ? NO_NEW_LOG
             : 'the journals of too many acceptors take no new slots (journal.bytes.max, or no space on the disk)';
         for (const proposal of waiting) refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', text);
         return;

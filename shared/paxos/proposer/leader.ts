@@ -11,13 +11,13 @@ import type { FromAcceptor, Promised, Rejected } from '../messages.ts';
 import { Campaign, leadPrepare } from './campaign.ts';
 import { Candidacy } from './candidacy.ts';
 import { Watched } from './progress.ts';
-import { refuse } from './proposals.ts';
+import { NO_NEW_LOG, refuse } from './proposals.ts';
 import { HeardRounds } from './rounds.ts';
 import { Leadership } from './leadership.ts';
 import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './types.ts';
 
 const REFUSALS = {
-  logs: 'the cluster has 100,000 logs (the limit) and takes no new one; use a log that exists',
+  logs: NO_NEW_LOG,
   own: `the cluster has ${String(LIMITS.ownLogsMax)} logs whose names begin with "${RESERVED_LOG_PREFIX}" (the limit) and takes no new one; synodctl logs --all lists them. Once all learners are updated, synodctl log end --empty ends those whose names Synod could not have made`,
   space:
     'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk), or this log has used its part of them: learners hold too little of it, or it is stopped there (synodctl status says which)',

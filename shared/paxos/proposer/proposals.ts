@@ -6,6 +6,9 @@ import { note, type Context, type Proposal } from './types.ts';
 /** Proposals whose progress is reported at the same time; nothing is reported for more of them (R14). */
 export const WATCHED_MAX = 1_000;
 
+export const NO_NEW_LOG =
+  'the cluster has as many logs and decrees as its acceptors take (logs.max); use a log that exists, end some (synodctl log end), or give acceptors and learners a larger heap';
+
 /** What a client or a peer asks for. */
 export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs' | 'caller'> {
   readonly protocol?: Proposal['protocol'];

@@ -597,7 +597,7 @@ describe('a leader that is refused', () => {
 
   test('for lack of room for one more log says that, and not that journals are full', () => {
     for (const [reason, why] of [
-      ['logs', '100,000 logs'],
+      ['logs', 'logs.max'],
       ['space', 'journal.bytes.max'],
     ] as const) {
       const { rig, ballot } = led();

@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
-import { CROWDED_LOGS, NewLogs } from '../../../services/proposer/new-logs.ts';
+import { NewLogs } from '../../../services/proposer/new-logs.ts';
 import type { NewLogsPorts } from '../../../services/proposer/new-logs.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
@@ -44,6 +44,8 @@ test('answers with a large decree take turns, and those with a small one do not'
   expect(await answeredAtOnce(100)).toBe(100);
 });
 
+const CROWDED = { logs: 8_000, max: 10_000 };
+
 function crowded(change: Partial<NewLogsPorts> = {}) {
   const logs = new NewLogs({
     callerMax: 2,
@@ -52,7 +54,7 @@ function crowded(change: Partial<NewLogsPorts> = {}) {
     exists: (log) => Promise.resolve(log.startsWith('old')),
     ...change,
   });
-  logs.onCount(CROWDED_LOGS);
+  logs.onCount(CROWDED);
   const use = (source: string, log: string, retry = false): Promise<number> =>
     logs.admit(log, { source, isCancelled: false }, 100, retry);
   return { logs, use };
@@ -78,9 +80,9 @@ test('logs that exist do not count, and many proposals to one new log count once
 test('with fewer logs nothing is asked, and the shares begin anew', async () => {
   const { logs, use } = crowded();
   await Promise.all([use('a', '1'), use('a', '2')]);
-  logs.onCount(CROWDED_LOGS - 1);
+  logs.onCount({ ...CROWDED, logs: 7_999 });
   expect(logs.isInDoubt('3')).toBe(false);
-  logs.onCount(CROWDED_LOGS);
+  logs.onCount(CROWDED);
   await use('a', '3');
 });
 

@@ -203,9 +203,9 @@ tests:
               cluster: hurt
               id: '1'
             exp_annotations:
-              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than journal.queue.bytes allows, the disk is full, or a log has used its part of the journal.'
+              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than journal.queue.bytes allows, the disk is full, a log has used its part of the journal, or a proposer has used its share of the time.'
               runbook: 'docs/runbooks/acceptor-busy.md'
-              summary: 'Acceptor 1 of cluster hurt refuses Accepts for lack of space'
+              summary: 'Acceptor 1 of cluster hurt refuses Accepts for lack of space or time'
   # SynodLogRefused: a log has used its part for minutes; a moment is not enough.
   - interval: 15s
     input_series:

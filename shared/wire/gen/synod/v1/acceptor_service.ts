@@ -151,6 +151,8 @@ export interface AcceptorServiceLogsResponse {
   more: boolean;
   /** The number of all its logs, whatever was asked for. */
   total: number;
+  /** The setting `logs.max`. Earlier versions send 0, and take 100,000 logs. */
+  totalMax: number;
 }
 
 function createBasePrepareRequest(): PrepareRequest {
@@ -1053,7 +1055,7 @@ export const AcceptorServiceLogsRequest: MessageFns<AcceptorServiceLogsRequest> 
 };
 
 function createBaseAcceptorServiceLogsResponse(): AcceptorServiceLogsResponse {
-  return { logs: [], more: false, total: 0 };
+  return { logs: [], more: false, total: 0, totalMax: 0 };
 }
 
 export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse> = {
@@ -1066,6 +1068,9 @@ export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse
     }
     if (message.total !== 0) {
       writer.uint32(24).uint64(message.total);
+    }
+    if (message.totalMax !== 0) {
+      writer.uint32(32).uint64(message.totalMax);
     }
     return writer;
   },
@@ -1105,6 +1110,14 @@ export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse
             }
 
             message.total = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.totalMax = longToNumber(reader.uint64());
             continue;
           }
         }
