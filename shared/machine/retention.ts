@@ -71,6 +71,8 @@ const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
 /** Synod cannot do without these names. A proposer's probes can take another one. */
 const NEEDED_LOG = /^synod\.(?:|probe|machine\.(?:counters|retention|stores))$/;
 const LIST_MAX = 1_000;
+/** Learners refuse to propose more than `endedLogsMax`, but for deleted stores. Every acceptor keeps a tombstone of each in memory. */
+const ENDED_MAX = LIMITS.endedLogsMax + LIMITS.logsMax;
 const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
@@ -192,6 +194,7 @@ export function changeOf(command: Uint8Array, result: Uint8Array): { readonly lo
 
 function endLog(log: string, rows: WritableRows): void {
   const counts = countsIn(rows);
+  if (counts.ended >= ENDED_MAX) throw new Error(`a command ends a log although ${String(ENDED_MAX)} were ended`);
   rows.delete(encodeText(log));
   rows.set(endedKey(log), Uint8Array.of(1));
   rows.set(COUNT_KEY, encodeJson({ ...counts, ended: counts.ended + 1 }));

@@ -26,7 +26,7 @@ export function checkPut(request: PutRequest): void {
 }
 
 /** Of a transaction with all that are in it. */
-const ALL_OPS_MAX = 1_024;
+export const ALL_OPS_MAX = 1_024;
 /** Transactions in one another. Deeper ones could not be read any more as part of a command. */
 const DEPTH_MAX = 40;
 
@@ -34,8 +34,12 @@ const DEPTH_MAX = 40;
 export function checkTxn(request: TxnRequest, opsMax: number): void {
   checkOps(request, opsMax);
   if (countOps(request) > ALL_OPS_MAX) throw new Refusal('too many operations in txn request');
-  changesOf(request.success);
-  changesOf(request.failure);
+  requireDistinctKeys(request);
+}
+
+/** Throws a Refusal if a branch would put a key twice, or put and delete it. */
+export function requireDistinctKeys({ success, failure }: TxnRequest): void {
+  for (const ops of [success, failure]) if (ops.length > 1 || ops[0]?.request?.$case === 'requestTxn') changesOf(ops);
 }
 
 /** Comparisons and operations, with those of inner transactions. */

@@ -21,6 +21,7 @@ import { addMember, promoteMember, removeMember, setMember, startMember, updateM
 import { range } from './range.ts';
 import { Permits } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
+import { decodeCommand, requireSound } from './sound.ts';
 import { atOnce } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { deleteRange, put, txn } from './txn.ts';
@@ -55,6 +56,8 @@ export const STORE_MACHINE = 'store.*';
 
 /** Requests between two pauses. */
 const PAUSE = 200;
+/** Work between two pauses. The budget does not limit it: a faulty member names any. */
+const PAUSE_WORK = 50_000;
 /** Clients may raise alarms for any member, so somebody has to stop them. */
 const ALARMS_MAX = 100;
 
@@ -67,6 +70,7 @@ export const store: StateMachine = {
 
   *apply(bytes, rows) {
     const command = readCommand(bytes);
+    yield* requireSound(command);
     if (command.version >= 2) yield* beginCounting(rows);
     const head = readHead(rows);
     head.round = Math.max(head.round, Math.min(Number(command.round), Number.MAX_SAFE_INTEGER));
@@ -77,10 +81,14 @@ export const store: StateMachine = {
     const state: State = { version, rows: work.rows, head, clock, work, answers, permits: undefined };
     const results: Result[] = [];
     const lists = new Lists(rows);
+    let pauseAt = PAUSE_WORK;
     for (const request of command.requests) {
       const result = yield* one(state, request, results.length);
       results.push(result);
-      if (lists.check(request, result) || state.answers.isTimeToPause() || results.length % PAUSE === 0) yield;
+      const isLong = lists.check(request, result) || answers.isTimeToPause() || work.read >= pauseAt;
+      if (!isLong && results.length % PAUSE !== 0) continue;
+      pauseAt = work.read + PAUSE_WORK;
+      yield;
     }
     yield* clock.end(rows);
     writeHead(rows, head);
@@ -94,7 +102,7 @@ export const store: StateMachine = {
 };
 
 function readCommand(bytes: Uint8Array): Command {
-  const command = Command.decode(bytes);
+  const command = decodeCommand(bytes);
   if (command.version === 0 || command.version > STORE_VERSION)
     throw new SynodError(
       'INVALID_ARGUMENT',

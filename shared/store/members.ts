@@ -12,6 +12,9 @@ import { LAST_MEMBER_VERSION } from './versions.ts';
 /** Clients may add members that never start, so somebody has to stop them. */
 const UNSTARTED_MAX = 100;
 
+/** Of one member. Every list of members carries them. */
+export const URLS_MAX = 16;
+
 /** In the order of their ids. */
 export function membersOf(rows: ReadableRows): Member[] {
   return [...rows.range(...rowKeys.all(KIND.member))].map(({ value }) => Member.decode(value));

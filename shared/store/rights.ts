@@ -1,5 +1,6 @@
 /** The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything. */
 import { compareBytes } from '../base/batch.ts';
+import { idKey } from '../base/id-key.ts';
 import { sha256 } from '../base/sha256.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
@@ -77,7 +78,7 @@ export class Permits {
   /** What the caller may read, and what it may write; found out when it is first asked for. */
   readonly #spans = new Map<Permission_Type, Spans>();
   /** Leases that the caller may use: it may hang thousands of keys on one. */
-  readonly #usable = new Set<bigint>();
+  readonly #usable = new Set<string>();
 
   constructor(rows: ReadableRows, asker: Asker) {
     this.#rows = rows;
@@ -142,9 +143,10 @@ export class Permits {
 
   /** Whoever ends a lease, or hangs a key on it, decides over all its keys. */
   useLease(id: bigint): void {
-    if (!this.#rights.isOn || this.#usable.has(id) || leaseOf(this.#rows, id) === undefined || this.#isRoot()) return;
+    if (!this.#rights.isOn || this.#usable.has(idKey(id)) || leaseOf(this.#rows, id) === undefined || this.#isRoot())
+      return;
     this.#requireKeysOf(id, Permission_Type.WRITE);
-    this.#usable.add(id);
+    this.#usable.add(idKey(id));
   }
 
   put({ key, lease, prevKv }: PutRequest): void {

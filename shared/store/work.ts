@@ -49,11 +49,17 @@ export class Work {
   readonly #accounts = new Map<number, Account>();
   #account: Account = { spare: Infinity, left: Infinity };
   #mayPutOff = false;
+  #read = 0;
 
   /** Without a budget, nothing is put off. */
   constructor(rows: WritableRows, budget: Budget | undefined) {
     this.#budget = budget;
-    this.rows = budget === undefined ? rows : this.#counted(rows);
+    this.rows = this.#counted(rows);
+  }
+
+  /** What all requests have read so far, with or without a budget. */
+  get read(): number {
+    return this.#read;
   }
 
   /** Whether the request at this place of the command may begin. If so, what follows is its work. */
@@ -96,7 +102,9 @@ export class Work {
   #counted(rows: WritableRows): WritableRows {
     const read = (units: number, key: Uint8Array, bytes = 0): void => {
       const isRights = key[0] === KIND.user || key[0] === KIND.role;
-      this.#account.left -= units + Math.floor((key.length + bytes) / (isRights ? RIGHTS_BYTES : BYTES));
+      const cost = units + Math.floor((key.length + bytes) / (isRights ? RIGHTS_BYTES : BYTES));
+      this.#account.left -= cost;
+      this.#read += cost;
       this.#require(0);
     };
     const write = (): void => {

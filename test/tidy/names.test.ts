@@ -91,3 +91,10 @@ describe('the repository speaks of Synod alone', () => {
     expect(REGISTRY.test('https://registry.npmjs.org/denque')).toBe(false);
   });
 });
+
+test('no role keeps a Map or Set of BigInts, whose hashes a caller can choose (shared/base/id-key.ts)', () => {
+  const isOfRole = (path: string): boolean => /^(shared|services\/(acceptor|proposer|learner))\/.*\.ts$/.test(path);
+  const ofRoles = filesOf(ROOT, ['shared', 'services'], isOfRole);
+  expect(ofRoles).toContain('services/learner/etcd/watch.ts');
+  expect(linesMatching(ofRoles, /(Map|Set)<bigint\b/)).toEqual([]);
+});

@@ -1,4 +1,5 @@
 /** A running store as records, all of one revision, for `import`. */
+import { idKey } from '../../../shared/base/id-key.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { AuthService, KVService, LeaseService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -42,11 +43,11 @@ export async function* recordsOf(
   onTooLarge: (key: Uint8Array) => void,
 ): AsyncGenerator<Recorded, void, undefined> {
   yield { $case: 'origin', value: { revision, auth } };
-  const told = new Set<bigint>();
+  const told = new Set<string>();
   const { leases } = await client.call(LeaseService.leaseLeases, {}, AGAIN);
   for (let at = 0; at < leases.length; at += LEASES_AT_ONCE) {
     const some = leases.slice(at, at + LEASES_AT_ONCE).map(({ ID }) => ID);
-    for (const id of some) told.add(id);
+    for (const id of some) told.add(idKey(id));
     for (const lease of await Promise.all(some.map((id) => leaseRecord(client, id))))
       if (lease !== undefined) yield lease;
   }
@@ -54,8 +55,8 @@ export async function* recordsOf(
   for await (const { kvs } of pagesOf(client, ALL_KEYS, { revision, onTooLarge }))
     for (const value of kvs) {
       // It was granted after the leases were listed.
-      if (value.lease !== 0n && !told.has(value.lease)) {
-        told.add(value.lease);
+      if (value.lease !== 0n && !told.has(idKey(value.lease))) {
+        told.add(idKey(value.lease));
         const lease = await leaseRecord(client, value.lease);
         if (lease !== undefined) yield lease;
       }

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/base/errors.ts';
+import { idKey } from '../../../shared/base/id-key.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -78,6 +79,7 @@ const TRIES_MAX = 10;
 
 /** A lease that was granted in the store. */
 interface Lease {
+  readonly id: bigint;
   renewAt: number;
   hasEnded: boolean;
   /** Keys of the records that hang on it, so far. */
@@ -107,7 +109,7 @@ export class StoreWriter {
   readonly #flights = new Set<Promise<void>>();
   #error: Error | undefined;
   /** They are renewed, because they must not end while their keys come. */
-  readonly #leases = new Map<bigint, Lease>();
+  readonly #leases = new Map<string, Lease>();
   readonly #rights: RightsWriter;
   readonly #marker: Marker;
   /** Keys of locks and elections. They are written last, because any batch may bring one that is ahead of the others. */
@@ -197,7 +199,7 @@ export class StoreWriter {
     if (this.#batch.some(({ lease }) => lease !== 0n)) await this.#landed();
     const wanted = new Map<string, KeyValue>();
     for (const kv of this.#batch) {
-      const lease = this.#leases.get(kv.lease);
+      const lease = this.#leases.get(idKey(kv.lease));
       if (lease !== undefined) lease.keys++;
       if (kv.lease !== 0n && lease === undefined) this.done.ended++;
       else wanted.set(nameOf(kv.key), kv);
@@ -342,7 +344,7 @@ export class StoreWriter {
 
   #refuse({ key, put }: Change, why: string): void {
     if (put !== undefined) {
-      const lease = this.#leases.get(put.lease);
+      const lease = this.#leases.get(idKey(put.lease));
       if (lease !== undefined) lease.keys--;
       this.done.keys--;
     }
@@ -375,7 +377,7 @@ export class StoreWriter {
       ttlMs = 1_000 * Number(here.TTL);
     }
     this.done.leases++;
-    this.#leases.set(id, { renewAt: performance.now() + ttlMs / 2, hasEnded: false, keys: 0 });
+    this.#leases.set(idKey(id), { id, renewAt: performance.now() + ttlMs / 2, hasEnded: false, keys: 0 });
   }
 
   /** 0 if they are too many for one answer: a count must not stop the copy. */
@@ -414,7 +416,9 @@ export class StoreWriter {
   /** Leases with at most half of their time left. All of them: the store takes renewals at its own pace. */
   #due(): bigint[] {
     const now = performance.now();
-    return [...this.#leases].filter(([, { renewAt, hasEnded }]) => !hasEnded && renewAt <= now).map(([id]) => id);
+    return [...this.#leases.values()]
+      .filter(({ renewAt, hasEnded }) => !hasEnded && renewAt <= now)
+      .map(({ id }) => id);
   }
 
   async #renew(ids: readonly bigint[]): Promise<void> {
@@ -422,7 +426,7 @@ export class StoreWriter {
     const sentAt = performance.now();
     const ttls = await renewLeases(this.#client, ids, PATIENCE_MS);
     for (const [at, id] of ids.entries()) {
-      const [lease, ttl] = [this.#leases.get(id), ttls[at]];
+      const [lease, ttl] = [this.#leases.get(idKey(id)), ttls[at]];
       if (lease === undefined || ttl === undefined) continue;
       lease.renewAt = sentAt + (1_000 * ttl) / 2;
       lease.hasEnded ||= ttl <= 0;
@@ -430,7 +434,7 @@ export class StoreWriter {
   }
 
   #hasEnded(id: bigint): boolean {
-    return this.#leases.get(id)?.hasEnded ?? false;
+    return this.#leases.get(idKey(id))?.hasEnded ?? false;
   }
 
   /** The keys of leases that ended in this store are missing, whether they were written or not. */

@@ -6,15 +6,13 @@ import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
-import { membersOf, requireNotLast } from '../../../shared/store/members.ts';
+import { membersOf, requireNotLast, URLS_MAX } from '../../../shared/store/members.ts';
 import { MEMBERS_VERSION } from '../../../shared/store/versions.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { Change, ServedStore } from './served-store.ts';
 
-/** Of one member. Every list of members carries them. */
-const URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
 /** As in etcd: a host and a port, and no path. */
 const PEER_URL = /^(?:http|unix)s?:\/\/[^\s/?#]+:\d+$/;

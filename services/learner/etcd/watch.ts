@@ -6,6 +6,7 @@ import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
+import { idKey } from '../../../shared/base/id-key.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
 import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
@@ -51,6 +52,7 @@ const PLACE_BYTES = 1_024;
 const AT_ONCE = 100;
 
 interface Open {
+  readonly id: bigint;
   readonly watcher: Watcher;
   /** Of those that the store has for watches. */
   readonly places: number;
@@ -108,7 +110,7 @@ class WatchStream {
   readonly #call: StreamContext;
   readonly #source: string;
   readonly #latest: LatestAnswer;
-  readonly #open = new Map<bigint, Open>();
+  readonly #open = new Map<string, Open>();
   #nextId = 0n;
   /** Somebody waits to hear that all watches are up to date. */
   #isAsked = false;
@@ -187,12 +189,12 @@ class WatchStream {
     this.#answerBeforeChange();
     let id = request.watchId;
     if (id === 0n) {
-      while (this.#open.has(this.#nextId)) this.#nextId++;
+      while (this.#open.has(idKey(this.#nextId))) this.#nextId++;
       id = this.#nextId++;
     }
     const watcher = this.#watcher(id, request);
-    const open = { watcher, places, wantsProgress: request.progressNotify, isFresh: false, isOver: false };
-    this.#open.set(id, open);
+    const open = { id, watcher, places, wantsProgress: request.progressNotify, isFresh: false, isOver: false };
+    this.#open.set(idKey(id), open);
     this.#send({ watchId: id, created: true });
     node.watches.add(watcher, Number(request.startRevision));
     if (this.#standing !== undefined) this.#note(this.#standing, open);
@@ -215,12 +217,13 @@ class WatchStream {
     const isEmpty =
       rangeEnd.length > 0 && !(rangeEnd.length === 1 && rangeEnd[0] === 0) && compareBytes(key, rangeEnd) >= 0;
     if (isEmpty) return 'mvcc: watcher range is empty';
-    if (this.#open.has(watchId) && watchId !== 0n) return 'mvcc: duplicate watch ID provided on the WatchStream';
+    if (this.#open.has(idKey(watchId)) && watchId !== 0n) return 'mvcc: duplicate watch ID provided on the WatchStream';
     return this.#store.watches.take(this.#source, places) ? undefined : new Refusal('too many requests').message;
   }
 
   #watcher(id: bigint, request: WatchCreateRequest): Watcher {
     const { prevKv, fragment } = request;
+    const key = idKey(id);
     // Whatever the request holds, no more than this is kept of it. No closure here may use `request`, because all of them would keep it.
     const noPuts = request.filters.includes(Filter.NOPUT);
     const noDeletes = request.filters.includes(Filter.NODELETE);
@@ -230,7 +233,7 @@ class WatchStream {
       bounds: { from: kept(from), below: below === undefined ? undefined : kept(below) },
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
       take: (events, revision, rows) => {
-        const open = this.#open.get(id);
+        const open = this.#open.get(key);
         if (open !== undefined) open.isFresh = true;
         const previous = prevKv ? this.#store.answerable(rows) : undefined;
         const answers = (): WatchResponse[] => {
@@ -245,7 +248,7 @@ class WatchStream {
       },
       hasRoom: () => !this.#isFull,
       compacted: (revision) => {
-        const open = this.#open.get(id);
+        const open = this.#open.get(key);
         if (open !== undefined) open.isOver = true;
         this.#send({ watchId: id, canceled: true, compactRevision: BigInt(revision) }, 0);
       },
@@ -256,12 +259,12 @@ class WatchStream {
   }
 
   #cancel(id: bigint): void {
-    const open = this.#open.get(id);
+    const open = this.#open.get(idKey(id));
     if (open === undefined) return;
     this.#answerBeforeChange();
     this.#standing?.synced.delete(open);
     this.#standing?.behind.delete(open);
-    this.#open.delete(id);
+    this.#open.delete(idKey(id));
     this.#store.watches.giveBack(this.#source, open.places);
     this.#store.node.watches.delete(open.watcher);
     this.#send({ watchId: id, canceled: true });
@@ -310,10 +313,10 @@ class WatchStream {
   #answerProgress(): void {
     if (!this.#isAsked || this.#open.size === 0) return;
     const { watches } = this.#store.node;
-    const late = this.#late === undefined ? undefined : this.#open.get(this.#late);
+    const late = this.#late === undefined ? undefined : this.#open.get(idKey(this.#late));
     if (late?.isOver === false && watches.syncedAt(late.watcher) === undefined) return;
     let revision = Infinity;
-    for (const [id, { watcher, isOver }] of this.#open) {
+    for (const { id, watcher, isOver } of this.#open.values()) {
       if (!isOver) revision = Math.min(revision, watches.syncedAt(watcher) ?? -1);
       if (revision >= 0) continue;
       this.#late = id;
@@ -329,11 +332,11 @@ class WatchStream {
     const { node } = this.#store;
     this.#isTelling = true;
     let told = 0;
-    for (const [id, open] of this.#open) {
+    for (const open of this.#open.values()) {
       // Also before the first: the timers of many streams may fire together.
       if (open.wantsProgress && told++ % AT_ONCE === 0) await node.turn(this.#source);
       const revision = node.watches.syncedAt(open.watcher);
-      if (open.wantsProgress && !open.isFresh && revision !== undefined) this.#send({ watchId: id }, revision);
+      if (open.wantsProgress && !open.isFresh && revision !== undefined) this.#send({ watchId: open.id }, revision);
       open.isFresh = false;
     }
     this.#isTelling = false;

@@ -3,6 +3,7 @@
  * was away meanwhile still reports such a log, and is told again: so no late message and no old disk brings a log back.
  */
 import { SynodError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
@@ -22,6 +23,8 @@ export interface EndedLogsPorts {
 
 /** Logs that the acceptors are told of in one tick. */
 const TOLD_AT_ONCE = 1_000;
+/** As many as a cluster has. Only a faulty member ends more at a time; acceptors that have one of those report it, and are reminded. */
+const OPEN_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
 /** Every acceptor. */
 const ALL = -1;
 
@@ -54,7 +57,7 @@ export class EndedLogs {
     onEnded(log);
     // A faulty member's command can name anything. No acceptor has such a log, and each would end the stream that names it.
     if (!isLogName(log)) return;
-    this.#open.set(log, 0);
+    if (this.#open.size < OPEN_MAX) this.#open.set(log, 0);
     this.#tell(log, 0);
   }
 

@@ -13,6 +13,8 @@ import type { Acceptors } from '../../../shared/node/learner/acceptors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
+import { Keeping, RETAINED_MAX, type KeepingParts } from '../../../shared/node/learner/keeping.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
@@ -40,13 +42,48 @@ async function learner(heard: readonly string[], name = 'x') {
     heard: () => heard,
     onEnded: (log) => forgotten.push(log),
   });
-  return { ended, told, forgotten, late };
+  return { ended, told, forgotten, late, store };
 }
 
 test('a log that it only heard of is forgotten and told when the commands that ended it came as a copy', async () => {
   const { ended, told, forgotten } = await learner(['x', 'y']);
   ended.dropAll();
   expect([forgotten, told]).toEqual([['x'], ['x 0', 'x 1', 'x 2']]);
+});
+
+describe('commands that only a faulty member sends in such numbers', () => {
+  test('do not make a learner keep more ends open than a cluster has logs', async () => {
+    const { ended, store, told } = await learner([]);
+    const most = LIMITS.logsMax + LIMITS.ownLogsMax;
+    Object.assign(store, { isEnded: () => true });
+    for (let i = 0; i <= most; i++) ended.drop(`made-up ${i}`);
+    expect(told.at(-1)).toBe(`made-up ${most} 2`);
+    const outcomes = [most - 1, most].map((i) =>
+      Promise.race([ended.over(`made-up ${i}`, 1), Promise.resolve('open')]),
+    );
+    expect(await Promise.all(outcomes)).toEqual(['open', undefined]);
+  });
+
+  test('do not make it hold limits without end', () => {
+    const page = Array.from({ length: 1_000 }, (_, i) => i);
+    let pages = 0;
+    const ask = () => encodeJson({ logs: page.map((i) => ({ log: `${pages}/${i}`, below: 1 })), more: ++pages < 300 });
+    const store = { progress: () => ({}), view: () => true, requireWhole: () => undefined, ask };
+    const parts = { store, stopped: { of: () => undefined } } as unknown as KeepingParts;
+    const keeping = new Keeping(parts, { nearSlots: 1, soon: setImmediate, onFatal: () => undefined });
+    expect(keeping.retained).toBe(RETAINED_MAX);
+    keeping.onRetention(encodeJson({ trim: 'one more', below: 1 }), encodeJson({ below: 1 }));
+    expect(keeping.retained).toBe(RETAINED_MAX);
+  });
+
+  test('stop the log of these commands before tombstones fill the acceptors', () => {
+    const ending = (ended: number) => () => {
+      const get = (key: Uint8Array) => (key.length === 1 && key[0] === 0xff ? encodeJson({ ended }) : undefined);
+      retention.apply(encodeJson({ end: 'x' }), { get, range: () => [], set: jest.fn(), delete: jest.fn() });
+    };
+    expect(ending(LIMITS.endedLogsMax)).not.toThrow();
+    expect(ending(1_100_000)).toThrow('although 1100000 were ended');
+  });
 });
 
 test.each([

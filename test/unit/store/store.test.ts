@@ -139,7 +139,7 @@ describe('a range', () => {
 
   test('with more keys than are read at once is complete', () => {
     const large = new TestStore();
-    large.txn({ success: Array.from({ length: 1_234 }, (_, i) => putOp(String(i).padStart(4, '0'), 'v')) });
+    for (let i = 0; i < 1_234; i++) large.put(String(i).padStart(4, '0'), 'v');
     expect(large.range('\0', '\0').kvs).toHaveLength(1_234);
     expect(large.range('0500', '0600').kvs).toHaveLength(100);
   });
@@ -583,10 +583,12 @@ describe('a transaction that would harm others', () => {
     expect(() => store.txn({ success: [putOp('b', '1'), ...reads(17)] })).toThrow('request is too large');
     expect(store.range('b').count).toBe(0n);
     expect(answered(store.txn({ success: [putOp('b', '1'), ...reads(15)] })).responses).toHaveLength(16);
-    const same = RequestOp.fromPartial({
-      request: { $case: 'requestPut', value: { key: utf8('a'), ignoreValue: true } },
-    });
-    expect(() => store.txn({ success: Array.from({ length: 17 }, () => same) })).toThrow('request is too large');
+    const keys = Array.from({ length: 17 }, (_, i) => `k${i}`);
+    for (const key of keys) store.put(key, 'x'.repeat(1_000_000));
+    const copies = keys.map((key) =>
+      RequestOp.fromPartial({ request: { $case: 'requestPut', value: { key: utf8(key), ignoreValue: true } } }),
+    );
+    expect(() => store.txn({ success: copies })).toThrow('request is too large');
   });
 
   test('needs room for all values by which it sorts, however few it answers', () => {

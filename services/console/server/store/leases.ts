@@ -46,7 +46,8 @@ export function followLeases(
   const look = async (): Promise<Leases> => {
     const { ids: listed, total } = await idsFrom(client, wish, signal, all);
     // A link may name a lease that is newer than the list.
-    const ids = wish.from === '' ? listed : [...new Set([BigInt.asIntN(64, readLease(wish.from)), ...listed])];
+    const named = wish.from === '' ? undefined : BigInt.asIntN(64, readLease(wish.from));
+    const ids = named === undefined ? listed : [named, ...listed.filter((id) => id !== named)];
     const rows = (await leasesOf(client, ids.slice(0, LEASE_ROWS), signal)).map(
       ({ ID, TTL, grantedTTL, keys, hasTooMany }) => ({
         id: leaseText(ID),
