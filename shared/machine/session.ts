@@ -42,6 +42,8 @@ export class Session {
   #slots: number[] = [];
   #sums: number[] = [];
   #from = 0;
+  /** Whether the arrays have grown since they were made. V8 then gives them half as much again, and 16 more places. */
+  #hasGrown = false;
   /** Sums over the (number, slot) pairs of the window, updated with every change so that a mark costs the same for any window. */
   #window0 = 0;
   #window1 = 0;
@@ -67,7 +69,8 @@ export class Session {
   /** Records that a number above the floor took effect in this slot, with a value that has this checksum. */
   record(sequence: number, slot: number, sum: number): void {
     const at = this.#at(sequence);
-    if (this.#numbers.length === 0) {
+    this.#hasGrown = this.#numbers.length > 0;
+    if (!this.#hasGrown) {
       // Most sessions have one number, and `push` would make room for seventeen.
       [this.#numbers, this.#slots, this.#sums] = [[sequence], [slot], [sum]];
     } else if (at === this.#numbers.length) {
@@ -93,8 +96,16 @@ export class Session {
       this.#from++;
     }
     if (this.#from < FORGOTTEN_MAX && this.#from < this.#numbers.length) return;
-    for (const list of [this.#numbers, this.#slots, this.#sums]) list.splice(0, this.#from);
+    this.#shrink();
+  }
+
+  /** Frees the memory of forgotten numbers, and spare places. `splice` would keep both. */
+  #shrink(): void {
+    this.#numbers = this.#numbers.slice(this.#from);
+    this.#slots = this.#slots.slice(this.#from);
+    this.#sums = this.#sums.slice(this.#from);
     this.#from = 0;
+    this.#hasGrown = false;
   }
 
   /** Calls `visit` for every recorded number, in ascending order. */
@@ -109,7 +120,8 @@ export class Session {
 
   /** Approximate memory of this session in bytes. */
   get bytes(): number {
-    return 400 + 24 * this.#numbers.length;
+    const { length } = this.#numbers;
+    return 400 + 24 * (this.#hasGrown ? length + (length >> 1) + 16 : length);
   }
 
   /** Updates `mark0` and `mark1`: two 32-bit words that cover everything this session has recorded. */
@@ -174,10 +186,7 @@ export class Session {
       sequence += from.varint();
       session.record(writable(sequence, from), writable(used - from.varint(), from), NO_SUM);
     }
-    // Arrays that grew have spare room, which `bytes` does not count.
-    session.#numbers = session.#numbers.slice();
-    session.#slots = session.#slots.slice();
-    session.#sums = session.#sums.slice();
+    session.#shrink();
     return session;
   }
 

@@ -1,5 +1,7 @@
 // Goal: R12, sentence by sentence. Method: entries applied by hand, then properties over random logs against a model that
 // keeps everything for ever.
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -255,6 +257,24 @@ describe('a session table', () => {
     expect(() => sessions.apply(0, { kind: 'no-op' })).toThrow(/R11/);
     expect(() => sessions.apply(1, { kind: 'unknown', number: 9 })).toThrow(/R11: slot 1 holds an entry of kind 9/);
     expect(sessions.next).toBe(1);
+  });
+
+  test.each([
+    ['were acknowledged', 500, 498],
+    ['are few', 2, 0],
+  ])('counts the heap of sessions whose values %s', (_, values, acknowledged) => {
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as () => void;
+    const heap = (): number => (collect(), process.memoryUsage().heapUsed);
+    const [sessions, before] = [new Sessions(), heap()];
+    for (let i = 0; i < Math.min(10_000, 300_000 / values); i++) {
+      const [client, session] = [i.toString(16).padStart(32, '0'), sessions.next];
+      applyAll(sessions, open(client));
+      for (let sequence = 1; sequence <= values; sequence++)
+        applyAll(sessions, command(client, session, sequence, sequence === values ? acknowledged : 0));
+    }
+    // The test itself and compiled code take some, too.
+    expect(heap() - before).toBeLessThan(1.1 * sessions.bytes + 1_000_000);
   });
 
   test('needs memory for the numbers that took effect, not for those between them', () => {

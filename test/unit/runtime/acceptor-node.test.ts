@@ -7,9 +7,10 @@ import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Prepare, ToAcceptor } from '../../../shared/paxos/messages.ts';
 import type { Outgoing } from '../../../shared/node/acceptor/node.ts';
+import { UnsentPages } from '../../../shared/node/acceptor/unsent-pages.ts';
 import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
 import { open, SEGMENT, settled } from '../journal/support.ts';
-import { accept, bytes, classic, LOG, owner, prepare } from '../paxos/support.ts';
+import { accept, bytes, classic, LOG, owner, prepare, promised } from '../paxos/support.ts';
 import { crashed, HeldJournal, NodeRig } from './support.ts';
 
 function from(proposer: number, message: ToAcceptor): AcceptorEvent {
@@ -390,6 +391,18 @@ describe('R14: pages of promises that have not left', () => {
     expect(rig.sent).toHaveLength(32);
     await rig.handle(asked);
     expect(rig.sent).toHaveLength(33);
+  });
+
+  test('are limited over all proposers, and one that has none waiting still gets one', () => {
+    const pages = new UnsentPages();
+    const votes = [{ first: 0, ballot: classic(1), batch: Batch.of([new Uint8Array(2 ** 20)]) }];
+    for (let proposer = 1; proposer <= 128; proposer++) {
+      expect(pages.isFull(1)).toBe(false);
+      pages.add(proposer, promised(classic(2), { votes }), proposer);
+    }
+    expect([pages.isFull(128), pages.isFull(129)]).toEqual([true, false]);
+    pages.release(1);
+    expect(pages.isFull(128)).toBe(false);
   });
 
   test('are limited while they wait for a sync; Accepts, mere questions and other proposers are still served', async () => {
