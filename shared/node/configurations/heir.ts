@@ -202,8 +202,6 @@ export class Heir {
       const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? machine.storedBelow(log) }));
       const bytesMax = Math.min(RECORD_BYTES_MAX, this.#core.journal.entryBytesMax / 4);
       const windows = await this.#sources.windows(wanted, bytesMax);
-      if (windows.size === 0)
-        throw new SynodError('UNAVAILABLE', 'the answers have none of the logs that were asked for');
       const taken = await Promise.allSettled([...windows].map(([log, window]) => this.#take(log, window)));
       for (const each of taken) if (each.status === 'rejected') throw each.reason;
       return true;

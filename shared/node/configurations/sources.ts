@@ -10,7 +10,7 @@ import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.t
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import type { Promised } from '../../paxos/messages.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
-import type { Source, Wanted } from '../../wire/codec/succession.ts';
+import type { HandedOver, Source, Wanted } from '../../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
 import type { Peer } from './peer.ts';
 
@@ -63,11 +63,11 @@ export class Sources {
   }
 
   /**
-   * The next part of each log. Logs that did not fit into the answers are missing. Rejects if too few answer. `bytesMax`: of the values
+   * The next part of each log. Logs that did not fit into the answers are missing, but never the first. Rejects if too few answer. `bytesMax`: of the values
    * in one record.
    */
   async windows(wanted: readonly Wanted[], bytesMax: number): Promise<Map<string, Window | Broken>> {
-    const answers = await this.#ask((peer) => peer.handOver(this.#own.number, wanted));
+    const answers = await this.#ask(async (peer) => withFirstOf(wanted, await peer.handOver(this.#own.number, wanted)));
     this.logs = Math.max(...[...answers.values()].map(({ logs }) => logs));
     const ended = new Set([...answers.values()].flatMap((answer) => answer.ended));
     const byLog = new Map(wanted.map(({ log }) => [log, new Map<number, Promised>()]));
@@ -148,6 +148,15 @@ async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Pro
       more = page.more;
     }
   return { source: source as Source, logs, tombstones };
+}
+
+/** A sound source always has room for the first log. An answer without it must not take the place of a slower one in the quorum. */
+function withFirstOf([first]: readonly Wanted[], answer: HandedOver): HandedOver {
+  if (first === undefined || answer.ended.includes(first.log)) return answer;
+  // The last page of a log is the one that `windows` uses.
+  const page = answer.pages.findLast(({ log }) => log === first.log);
+  if (page !== undefined && continuesAt(page, first.from)) return answer;
+  throw new SynodError('UNAVAILABLE', `its answer lacks log "${first.log}" from slot ${String(first.from)} on`);
 }
 
 function orBroken(

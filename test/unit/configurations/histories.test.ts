@@ -708,3 +708,33 @@ describe('an acceptor whose list of logs never ends', () => {
     expect(pages).toBe(43);
   });
 });
+
+describe.each([
+  ['no page', []],
+  ['a page of another log', [promised(classic(1), { log: 'other' })]],
+  ['a page that ends where it begins', [promised(classic(1), { until: 0 })]],
+  ['such a page after a sound one', [promised(classic(1)), promised(classic(1), { until: 0 })]],
+])('a source that hands over %s, faster than the others,', (_, lies) => {
+  const first = firstOf([1, 2, 3], 'majority');
+
+  function windows(honest: number[]): Promise<unknown> {
+    const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
+      const answer = { source: { disk, configuration: first.id }, ended: [], logs: 1 };
+      const handOver = async (): Promise<unknown> => {
+        if (acceptor === 3) return { ...answer, pages: lies };
+        await new Promise(setImmediate);
+        return honest.includes(acceptor) ? { ...answer, pages: [promised(classic(1))] } : refuse();
+      };
+      return { handOver } as unknown as Peer;
+    });
+    return sources.windows([{ log: LOG, from: 0 }], 1_000).then((all) => [...all.keys()], String);
+  }
+
+  test('takes no place in the quorum', async () => {
+    expect(await windows([1, 2])).toEqual([LOG]);
+  });
+
+  test('is named if the others are too few', async () => {
+    expect(await windows([1])).toContain(`acceptor 3: its answer lacks log "${LOG}" from slot 0 on`);
+  });
+});
