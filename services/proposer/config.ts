@@ -21,12 +21,13 @@ export const proposerSettings = z
       min: 1,
       max: 1_000_000,
     }),
-    'logs.caller.max': integer({
-      describe:
-        'the maximum number of new logs and decrees that one caller gets here once the cluster has four fifths of logs.max',
-      default: '1000',
-      max: LIMITS.logsMax,
-    }),
+    'logs.caller.max': optional(
+      integer({
+        describe:
+          'the maximum number of new logs and decrees that one caller gets here once the cluster has four fifths of logs.max; if not set, a hundredth of logs.max',
+        max: LIMITS.logsMax,
+      }),
+    ),
     pipeline: integer({
       describe:
         'the number of batches of a log in flight; raise it for long distances; with fewer, each batch has more values',

@@ -24,8 +24,8 @@ function crowdedFrom({ max }: LogCount): number {
 const QUESTIONS_MAX = 64;
 
 export interface NewLogsPorts {
-  /** The setting `logs.caller.max`. */
-  readonly callerMax: number;
+  /** The setting `logs.caller.max`. Default: a hundredth of what the acceptors take. */
+  readonly callerMax: number | undefined;
   readonly now: () => number;
   readonly isLed: (log: string) => boolean;
   /** Whether a log exists; undefined if too few acceptors answer. */
@@ -66,7 +66,7 @@ export class NewLogs {
 
   /** Resolves with what is left of `timeoutMs`. Rejects if the log is new and its caller has had its share. */
   async admit(log: string, origin: Origin, timeoutMs: number, retry: boolean): Promise<number> {
-    const { now, exists, callerMax } = this.#ports;
+    const { now, exists, callerMax = Math.ceil(this.#count.max / 100) } = this.#ports;
     const end = now() + timeoutMs;
     // R15: an earlier attempt may have taken effect.
     const outcome = retry ? 'unknown' : 'none';

@@ -71,7 +71,7 @@ const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
 /** Synod cannot do without these names. A proposer's probes can take another one. */
 const NEEDED_LOG = /^synod\.(?:|probe|machine\.(?:counters|retention|stores))$/;
 const LIST_MAX = 1_000;
-/** Learners refuse to propose more than `endedLogsMax`, but for deleted stores. Every acceptor keeps a tombstone of each in memory. */
+/** Learners refuse to propose more than `endedLogsMax`, except for deleted stores. Every acceptor keeps a tombstone of each in memory. */
 const ENDED_MAX = LIMITS.endedLogsMax + LIMITS.logsMax;
 const ENDED: Retention = { below: 0, ended: true };
 

@@ -56,7 +56,7 @@ export const STORE_MACHINE = 'store.*';
 
 /** Requests between two pauses. */
 const PAUSE = 200;
-/** Work between two pauses. The budget does not limit it: a faulty member names any. */
+/** Work between two pauses. The budget does not limit it: a faulty member can name any budget. */
 const PAUSE_WORK = 50_000;
 /** Clients may raise alarms for any member, so somebody has to stop them. */
 const ALARMS_MAX = 100;

@@ -1,5 +1,5 @@
 /**
- * A faulty member can put anything into the log, and every learner applies it, again after each restart. So a command is first held against
+ * A faulty member can put anything into the log, and every learner applies it, again after each restart. So a command is first compared with
  * what sound learners gather (`shared/node/store/proposals.ts`). One that goes far beyond it stops its log, and harms no other (R11, R14).
  * A stop is not a result, so versions of Synod cannot disagree about it.
  */
@@ -12,7 +12,7 @@ import { URLS_MAX } from './members.ts';
 import type { Steps } from './steps.ts';
 import { opsIn } from './work.ts';
 
-/** Of one command. A sound one has up to 1,024 operations, each of up to 40 parts; earlier versions gathered up to 10,000 requests. */
+/** Of one command. Far more than a sound one has: 1,024 operations, each of up to 40 parts. */
 const PARTS_MAX = 200_000;
 const OPS_MAX = 20_000;
 /** Of one sweep, which is done in one step. */
@@ -30,12 +30,16 @@ export function decodeCommand(bytes: Uint8Array): Command {
 /** Throws an Error that says what no sound learner would have sent. */
 export function* requireSound({ requests, budget }: Command): Steps<void> {
   // Larger numbers could be chosen to collide in a Map.
-  for (const caller of budget?.callers ?? []) requireAtMost(caller, OPS_MAX, 'callers');
+  for (const caller of budget?.callers ?? [])
+    if (caller > OPS_MAX) throw new Error(`a command of the store gives a caller the number ${String(caller)}`);
+  requireAtMost(requests.length, OPS_MAX, 'operations');
   let [ops, pauseAt] = [0, PAUSE_OPS];
   for (const request of requests) {
+    // Most requests are puts, and only their size can differ.
+    if (request.request?.$case === 'put') continue;
     const own = opsIn(request);
     requireAtMost(own, ALL_OPS_MAX, 'operations in one transaction');
-    requireAtMost((ops += Math.max(1, own)), OPS_MAX, 'operations');
+    requireAtMost((ops += own), OPS_MAX, 'operations');
     requireSoundRequest(request);
     if (ops <= pauseAt) continue;
     pauseAt = ops + PAUSE_OPS;

@@ -45,21 +45,17 @@ interface Account {
 export class Work {
   /** The rows of the command. Reading throws a Refusal if that puts the request off. */
   readonly rows: WritableRows;
+  /** What all requests have read so far, with or without a budget. */
+  read = 0;
   readonly #budget: Budget | undefined;
   readonly #accounts = new Map<number, Account>();
   #account: Account = { spare: Infinity, left: Infinity };
   #mayPutOff = false;
-  #read = 0;
 
   /** Without a budget, nothing is put off. */
   constructor(rows: WritableRows, budget: Budget | undefined) {
     this.#budget = budget;
     this.rows = this.#counted(rows);
-  }
-
-  /** What all requests have read so far, with or without a budget. */
-  get read(): number {
-    return this.#read;
   }
 
   /** Whether the request at this place of the command may begin. If so, what follows is its work. */
@@ -104,7 +100,7 @@ export class Work {
       const isRights = key[0] === KIND.user || key[0] === KIND.role;
       const cost = units + Math.floor((key.length + bytes) / (isRights ? RIGHTS_BYTES : BYTES));
       this.#account.left -= cost;
-      this.#read += cost;
+      this.read += cost;
       this.#require(0);
     };
     const write = (): void => {

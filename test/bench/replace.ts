@@ -40,7 +40,10 @@ export interface ReplaceResult {
 export const REPLACING: Partial<ClusterOptions> = {
   // An acceptor must not start again before its disk is gone.
   restart: false,
-  roleArguments: { acceptor: ['--replace-after', '1s'], proposer: ['--logs-caller-max', String(LIMITS.logsMax)] },
+  roleArguments: {
+    acceptor: ['--replace-after', '1s', '--logs-max', String(LIMITS.logsMax)],
+    proposer: ['--logs-caller-max', String(LIMITS.logsMax)],
+  },
 };
 
 const VALUE_BYTES = 64;

@@ -362,7 +362,7 @@ test('acceptors refuse new logs beyond logs.max and tell proposers of it, and th
   await Promise.all([1, 2, 3].map((id) => cluster.startAcceptor(id, undefined, { 'logs.max': '1' })));
   await cluster.ready();
   await until(() => cluster.proposers.get(1)?.newLogs.isInDoubt('new') === true);
-  for (const change of [{ log: 'new' }, { log: 'decree', protocol: BASIC }]) {
+  for (const change of [{ log: 'new' }, { log: 'decree', protocol: BASIC }] as const) {
     const error = await failure(cluster.propose(1, change));
     expect(error).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
     expect(error.message).toContain('as its acceptors take (logs.max)');
@@ -372,7 +372,9 @@ test('acceptors refuse new logs beyond logs.max and tell proposers of it, and th
 
 test('without logs.max, an acceptor takes as many logs as its heap holds', () => {
   const heaps = [8, 320, 640, 1_200, 4_096].map((mib) => mib * 2 ** 20);
-  expect(heaps.map((heap) => logsMaxOf({}, heap))).toEqual([1_000, 27_000, 54_000, 100_000, 100_000]);
+  expect(heaps.map((heap) => logsMaxOf({ 'logs.max': undefined }, heap))).toEqual([
+    1_000, 27_000, 54_000, 100_000, 100_000,
+  ]);
   expect(logsMaxOf({ 'logs.max': 50_000 }, 320 * 2 ** 20)).toBe(50_000);
 });
 

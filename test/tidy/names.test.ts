@@ -92,7 +92,7 @@ describe('the repository speaks of Synod alone', () => {
   });
 });
 
-test('no role keeps a Map or Set of BigInts, whose hashes a caller can choose (shared/base/id-key.ts)', () => {
+test('no role declares a Map or Set of BigInts, whose hashes a caller can choose (shared/base/id-key.ts)', () => {
   const isOfRole = (path: string): boolean => /^(shared|services\/(acceptor|proposer|learner))\/.*\.ts$/.test(path);
   const ofRoles = filesOf(ROOT, ['shared', 'services'], isOfRole);
   expect(ofRoles).toContain('services/learner/etcd/watch.ts');

@@ -325,6 +325,15 @@ spec:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
             description: "At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their part of the journal: {{ $value | humanize }}. If this affects too many acceptors, their proposals are refused, and writes to their stores time out."
             runbook: docs/runbooks/log-refused.md
+        - alert: SynodLogsNearlyUsedUp
+          expr: max by (cluster, id) (synod_acceptor_logs / synod_acceptor_logs_max) >= 0.8
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} takes few more logs
+            description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.
+            runbook: docs/runbooks/logs-nearly-used-up.md
         - alert: SynodAcceptorBusy
           expr: sum by (cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1
           for: 5m

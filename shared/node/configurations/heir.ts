@@ -11,6 +11,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Core } from '../acceptor/core.ts';
 import { InheritanceGate } from './gate.ts';
 import { CALL_MS, pause } from './peer.ts';
+import { tombstonesIn } from './sources.ts';
 import type { Broken, Sources } from './sources.ts';
 
 export interface HeirPorts {
@@ -184,9 +185,15 @@ export class Heir {
       );
   }
 
-  async #bury(tombstones: readonly string[]): Promise<true> {
-    for (let at = 0; at < tombstones.length; at += TOMBSTONES_A_RECORD)
-      await this.#store([{ kind: 'tombstones', tombstones: tombstones.slice(at, at + TOMBSTONES_A_RECORD) }]);
+  async #bury(pages: readonly Uint8Array[]): Promise<true> {
+    const known = this.#core.machine.tombstones;
+    for (const page of pages) {
+      const tombstones = tombstonesIn(page).filter((tombstone) => !known.has(tombstone));
+      // Also with nothing to store: other work gets its turn.
+      if (tombstones.length === 0) await this.#store([]);
+      for (let at = 0; at < tombstones.length; at += TOMBSTONES_A_RECORD)
+        await this.#store([{ kind: 'tombstones', tombstones: tombstones.slice(at, at + TOMBSTONES_A_RECORD) }]);
+    }
     return true;
   }
 

@@ -4,6 +4,7 @@
  */
 import { messageOf, SynodError } from '../../base/errors.ts';
 import { isProbeLog, LIMITS } from '../../base/limits.ts';
+import { putHex, toHex } from '../../machine/bytes.ts';
 import { fromClosed, fromComplete } from '../../paxos/acceptor/inheritance.ts';
 import type { Window } from '../../paxos/acceptor/inheritance.ts';
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
@@ -20,13 +21,16 @@ const COMPLETE = -1;
 /** Generous: a member inherits the logs of several acceptors, so it can have more than the limit for new ones (R14). */
 const NAMES_MAX = { logs: 4 * (LIMITS.logsMax + LIMITS.ownLogsMax), tombstones: 2 * LIMITS.endedLogsMax };
 
+const TOMBSTONE_BYTES = 16;
+
 /** Answers by the position of their source in the configuration before. */
 type Answers<T> = ReadonlyMap<number, T>;
 
 interface Names {
   readonly source: Source;
   readonly logs: readonly string[];
-  readonly tombstones: readonly string[];
+  /** In pages, packed: as texts, the million of each source would take 50 MB of the heap. One may be in several pages. */
+  readonly tombstones: readonly Uint8Array[];
 }
 
 /** The votes in a log break R8, so no value is safe. Other sources may do better. */
@@ -58,13 +62,15 @@ export class Sources {
     const answers = await this.#ask((peer) => namesAt(peer, this.#own.number, () => isWanted));
     isWanted = false;
     const lists = [...answers.values()];
-    const all = (of: 'logs' | 'tombstones'): string[] => [...new Set(lists.flatMap((list) => list[of]))];
-    return { logs: all('logs'), tombstones: all('tombstones') };
+    return {
+      logs: [...new Set(lists.flatMap(({ logs }) => logs))],
+      tombstones: lists.flatMap(({ tombstones }) => tombstones),
+    };
   }
 
   /**
-   * The next part of each log. Logs that did not fit into the answers are missing, but never the first. Rejects if too few answer. `bytesMax`: of the values
-   * in one record.
+   * The next part of each log. Logs that did not fit into the answers are missing, but never the first. Rejects if too few
+   * answer. `bytesMax`: of the values in one record.
    */
   async windows(wanted: readonly Wanted[], bytesMax: number): Promise<Map<string, Window | Broken>> {
     const answers = await this.#ask(async (peer) => withFirstOf(wanted, await peer.handOver(this.#own.number, wanted)));
@@ -129,25 +135,39 @@ export class Sources {
 
 /** Both lists must come from the same journal: a log that only one source has ended would be in neither if another one named the tombstones. */
 async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
-  const [logs, tombstones]: [string[], string[]] = [[], []];
+  const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
   let source: Source | undefined;
-  for (const names of [logs, tombstones])
-    for (let more = true; more;) {
+  for (const list of ['logs', 'tombstones'] as const)
+    for (let [more, after, count] = [true, '', 0]; more;) {
       if (!isWanted()) throw new SynodError('CANCELLED', 'enough others have named their logs');
-      const page = await peer.list({ number, tombstones: names === tombstones, after: names.at(-1) ?? '' });
+      const page = await peer.list({ number, tombstones: list === 'tombstones', after });
       source ??= page.source;
       if (page.source.disk !== source.disk || page.source.configuration !== source.configuration)
         throw new SynodError('ABORTED', 'it went on to another journal while it named its logs');
-      const namesMax = names === logs ? NAMES_MAX.logs : NAMES_MAX.tombstones;
-      if (names.length + page.names.length > namesMax)
+      count += page.names.length;
+      if (count > NAMES_MAX[list])
         throw new SynodError(
           'RESOURCE_EXHAUSTED',
-          `it names more than ${String(namesMax)} logs, which no acceptor has`,
+          `it names more than ${String(NAMES_MAX[list])} logs, which no acceptor has`,
         );
-      for (const name of page.names) names.push(name);
+      if (list === 'logs') for (const name of page.names) logs.push(name);
+      else if (page.names.length > 0) tombstones.push(packTombstones(page.names));
+      after = page.names.at(-1) ?? after;
       more = page.more;
     }
   return { source: source as Source, logs, tombstones };
+}
+
+function packTombstones(tombstones: readonly string[]): Uint8Array {
+  const page = new Uint8Array(TOMBSTONE_BYTES * tombstones.length);
+  for (const [at, tombstone] of tombstones.entries()) putHex(page, TOMBSTONE_BYTES * at, tombstone);
+  return page;
+}
+
+/** The tombstones in a page of `Sources.list`. */
+export function tombstonesIn(page: Uint8Array): string[] {
+  const length = page.length / TOMBSTONE_BYTES;
+  return Array.from({ length }, (_, at) => toHex(page.subarray(TOMBSTONE_BYTES * at, TOMBSTONE_BYTES * (at + 1))));
 }
 
 /** A sound source always has room for the first log. An answer without it must not take the place of a slower one in the quorum. */

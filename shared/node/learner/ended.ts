@@ -33,6 +33,8 @@ export class EndedLogs {
   /** The acceptors that have dropped a log, as far as is known, by log, until all that are heard have. */
   readonly #open = new Map<string, number>();
   readonly #waiting = new Set<() => void>();
+  /** Whether an end once had no place in `#open`. A log that is missing there may then still take values. */
+  #hasOverflowed = false;
 
   constructor(ports: EndedLogsPorts) {
     this.#ports = ports;
@@ -58,6 +60,7 @@ export class EndedLogs {
     // A faulty member's command can name anything. No acceptor has such a log, and each would end the stream that names it.
     if (!isLogName(log)) return;
     if (this.#open.size < OPEN_MAX) this.#open.set(log, 0);
+    else this.#hasOverflowed = true;
     this.#tell(log, 0);
   }
 
@@ -99,6 +102,10 @@ export class EndedLogs {
    * they will.
    */
   over(log: string, timeoutMs: number): Promise<void> {
+    if (this.#hasOverflowed && !this.#open.has(log)) {
+      this.#open.set(log, 0);
+      this.#tell(log, 0);
+    }
     const isOver = (): boolean => {
       const by = this.#open.get(log);
       return by === undefined || this.#isOver(by);

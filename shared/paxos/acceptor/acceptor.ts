@@ -591,7 +591,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     return this.#logs.get(name)?.index ?? { bytes: 0, records: 0 };
   }
 
-  get tombstones(): Iterable<string> {
+  get tombstones(): ReadonlySet<string> {
     return this.#ended.all;
   }
 

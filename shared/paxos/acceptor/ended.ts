@@ -18,7 +18,7 @@ export class Tombstones {
     this.#holders = holders;
   }
 
-  get all(): Iterable<string> {
+  get all(): ReadonlySet<string> {
     return this.#tombstones;
   }
 

@@ -7,7 +7,7 @@ import { note, type Context, type Proposal } from './types.ts';
 export const WATCHED_MAX = 1_000;
 
 export const NO_NEW_LOG =
-  'the cluster has as many logs and decrees as its acceptors take (logs.max); use a log that exists, end some (synodctl log end), or give acceptors and learners a larger heap';
+  'the cluster has as many logs and decrees as its acceptors take (logs.max); use a log that exists, or end some (synodctl log end). A limit below 100,000 can be raised, with the heaps of acceptors and learners';
 
 /** What a client or a peer asks for. */
 export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs' | 'caller'> {

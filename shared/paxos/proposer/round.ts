@@ -12,7 +12,6 @@ import { checkLog, roundsUsedUp, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Protocol } from '../notes.ts';
 import { Phase1 } from '../phase1.ts';
-import { areWitnesses } from '../quorum/quorum.ts';
 import { Objections } from './objections.ts';
 import { countVote, flightEnd, newFlights, transferMs, type Flight } from './flights.ts';
 import { backoffMs, freshBallot, isReachable, note, sendTo, type Context } from './types.ts';
@@ -30,16 +29,6 @@ export type Task =
 /** Bytes of values after which a round takes no further slots: it has seconds only. The learner asks again for the rest. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
-/** Why an acceptor says that no ballot of this round can succeed: the log has a leader, or the slots are below its floor. */
-type Obstacle = Pick<Rejected, 'watermark' | 'floor' | 'leader'> & { readonly reason: 'led' | 'floor' };
-
-/** The acceptors that named an obstacle in this phase, the last one that was named, and when the first was. */
-interface Doubt {
-  readonly by: number;
-  readonly obstacle: Obstacle;
-  readonly since: number;
-}
-
 type Phase =
   | { readonly kind: 'waiting'; readonly until: number }
   | {
@@ -50,7 +39,6 @@ type Phase =
       readonly patience: Patience;
       no: number;
       full: number;
-      doubt?: Doubt;
     }
   | {
       readonly kind: 'accepting';
@@ -59,10 +47,7 @@ type Phase =
       readonly since: number;
       no: number;
       full: number;
-      doubt?: Doubt;
     };
-
-type Asking = Exclude<Phase, { kind: 'waiting' }>;
 
 export class Round implements Attempt {
   readonly log: string;
@@ -133,10 +118,6 @@ export class Round implements Attempt {
     const phase = this.#phase;
     if (phase.kind !== 'preparing') return;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - phase.patience.sentAt });
-    if (this.task.kind !== 'finish' && page.floor > this.#from) {
-      const { watermark, floor } = page;
-      return this.#onObstacle(phase, acceptor, { reason: 'floor', watermark, floor, leader: undefined });
-    }
     const wasReached = phase.phase1.reached;
     const heard = this.#ctx.promiseRoom.offer(phase.phase1, acceptor, page, this.#ctx.now);
     if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress();
@@ -175,7 +156,8 @@ export class Round implements Attempt {
     this.#watermark = Math.max(this.#watermark, phase1.watermark);
     if (this.task.kind === 'probe' && phase1.watermark > this.#from) return this.#moveTo(phase1.watermark);
     if (this.#from < phase1.floor) {
-      if (this.#to <= phase1.floor) return this.#end({ kind: 'trimmed', floor: phase1.floor });
+      if (this.#to <= phase1.floor || this.task.kind !== 'finish')
+        return this.#end({ kind: 'trimmed', floor: phase1.floor });
       this.#from = phase1.floor;
     }
     const all = phase1.choose(this.#from, this.#to);
@@ -281,17 +263,19 @@ export class Round implements Attempt {
     const phase = this.#phase;
     if (phase.kind === 'waiting') return;
     this.#heardRounds.hearRefusal(acceptor, message);
-    const { reason, watermark, floor, leader } = message;
-    if (reason === 'led' || reason === 'floor')
-      return this.#onObstacle(phase, acceptor, { reason, watermark, floor, leader });
-    this.#watermark = Math.max(this.#watermark, watermark, floor);
-    switch (reason) {
+    this.#watermark = Math.max(this.#watermark, message.watermark, message.floor);
+    switch (message.reason) {
+      case 'led':
+        return this.#end({ kind: 'led', leader: message.leader ?? 0, watermark: this.#watermark });
+      case 'floor':
+        if (this.task.kind === 'probe') return this.#moveTo(Math.max(message.watermark, message.floor, this.#from + 1));
+        return this.#end({ kind: 'trimmed', floor: message.floor });
       case 'conflict':
         return this.#objections.checkConflict(this.#ctx, acceptor, message);
       case 'logs':
       case 'space':
         phase.full |= 1 << acceptor;
-        if (!this.#isReachable(phase.full)) this.#end({ kind: 'refused', reason });
+        if (!this.#isReachable(phase.full)) this.#end({ kind: 'refused', reason: message.reason });
         return;
       case 'round':
         checkLog(phase.ballot.round <= LIMITS.roundMax, 'R1', roundsUsedUp);
@@ -310,24 +294,6 @@ export class Round implements Attempt {
     }
   }
 
-  /** One acceptor may be faulty. Its word is only one answer less, as long as the others make a quorum without it, and in time. */
-  #onObstacle(phase: Asking, acceptor: number, obstacle: Obstacle): void {
-    const { now, quorum, down } = this.#ctx;
-    const by = (phase.doubt?.by ?? 0) | (1 << acceptor);
-    phase.doubt = { by, obstacle, since: phase.doubt?.since ?? now };
-    phase.no |= 1 << acceptor;
-    if (areWitnesses(quorum, by) || this.#awaitsAll || !this.#isReachable(phase.no | phase.full | down))
-      this.#giveWay(phase, obstacle);
-  }
-
-  #giveWay(phase: Asking, { reason, watermark, floor, leader }: Obstacle): void {
-    if (phase.kind === 'preparing') this.#ctx.promiseRoom.release(phase.phase1);
-    this.#watermark = Math.max(this.#watermark, watermark, floor);
-    if (reason === 'led') this.#end({ kind: 'led', leader: leader ?? 0, watermark: this.#watermark });
-    else if (this.task.kind === 'probe') this.#moveTo(Math.max(watermark, floor, this.#from + 1));
-    else this.#end({ kind: 'trimmed', floor });
-  }
-
   #isReachable(excluded: number): boolean {
     return isReachable(this.#ctx.quorum, this.#phase.kind === 'accepting' ? 2 : 1, excluded);
   }
@@ -336,8 +302,6 @@ export class Round implements Attempt {
     const ctx = this.#ctx;
     const phase = this.#phase;
     if (phase.kind === 'waiting') return;
-    // The others are no quorum. A higher ballot would only disturb the leader that this acceptor may rightly name.
-    if (phase.doubt !== undefined) return this.#giveWay(phase, phase.doubt.obstacle);
     note(ctx, {
       kind: 'quorum',
       phase: phase.kind === 'preparing' ? 'prepare' : 'accept',
@@ -360,9 +324,6 @@ export class Round implements Attempt {
       if (now >= phase.until) this.#prepare();
       return;
     }
-    const slackMs = phase.kind === 'accepting' ? transferMs(phase.flights) : 0;
-    if (phase.doubt !== undefined && now - phase.doubt.since >= options.resendMs + slackMs)
-      return this.#giveWay(phase, phase.doubt.obstacle);
     if (phase.kind === 'preparing') {
       if (phase.patience.isOver) return this.#backOff('timeout');
       if (!phase.patience.isDue) return;
@@ -373,6 +334,7 @@ export class Round implements Attempt {
       }
       return;
     }
+    const slackMs = transferMs(phase.flights);
     if (now - phase.since >= 2 * options.timeoutMs + slackMs) return this.#backOff('timeout');
     for (const flight of phase.flights) {
       if (now - flight.sentAt < options.resendMs + slackMs) continue;

@@ -418,7 +418,7 @@ export async function fakeAcceptor(
         answer(null, { ...said, queues: [], links: [], header: undefined, activity: undefined, ...more });
       },
       logs: (_call: unknown, answer: sendUnaryData<AcceptorServiceLogsResponse>) => {
-        answer(null, { logs: [], more: false, total: 0 });
+        answer(null, { logs: [], more: false, total: 0, totalMax: 0 });
       },
     },
   );

@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { saidTogether } from '../../../shared/node/configurations/founding.ts';
 import type { LearnersSay } from '../../../shared/node/configurations/founding.ts';
-import { Sources } from '../../../shared/node/configurations/sources.ts';
+import { Sources, tombstonesIn } from '../../../shared/node/configurations/sources.ts';
 import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorEffect, AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
@@ -674,6 +674,22 @@ describe('a disk that went back to before a change', () => {
     await cluster.run(10_000);
     expect(await cluster.find([1, 3])).toBe('-');
   });
+});
+
+test('the tombstones that sources name take 16 bytes each until they are stored', async () => {
+  const first = firstOf([1, 2, 3], 'majority');
+  const names = ['00'.repeat(16), '0f'.repeat(16), 'f0'.repeat(16)];
+  const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
+    const list = ({ tombstones, after }: Listing): Promise<unknown> => {
+      const rest = tombstones ? names.filter((name) => name > after) : [];
+      const page = { source: { disk, configuration: first.id }, names: rest.slice(0, 2), more: rest.length > 2 };
+      return acceptor <= 2 ? Promise.resolve(page) : refuse();
+    };
+    return { list } as unknown as Peer;
+  });
+  const { tombstones } = await sources.list();
+  expect(tombstones.map(({ byteLength }) => byteLength)).toEqual([32, 16, 32, 16]);
+  expect(tombstones.flatMap(tombstonesIn)).toEqual([...names, ...names]);
 });
 
 describe('an acceptor whose list of logs never ends', () => {

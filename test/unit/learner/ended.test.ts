@@ -58,10 +58,13 @@ describe('commands that only a faulty member sends in such numbers', () => {
     Object.assign(store, { isEnded: () => true });
     for (let i = 0; i <= most; i++) ended.drop(`made-up ${i}`);
     expect(told.at(-1)).toBe(`made-up ${most} 2`);
-    const outcomes = [most - 1, most].map((i) =>
-      Promise.race([ended.over(`made-up ${i}`, 1), Promise.resolve('open')]),
-    );
-    expect(await Promise.all(outcomes)).toEqual(['open', undefined]);
+    told.length = 0;
+    // Only the one that had no place is told again. Whoever waits for it does not take it for over.
+    const overs = [most - 1, most].map((i) => ended.over(`made-up ${i}`, 1));
+    expect(told).toEqual([0, 1, 2].map((acceptor) => `made-up ${most} ${acceptor}`));
+    expect(await Promise.race([...overs, Promise.resolve('open')])).toBe('open');
+    for (const acceptor of [0, 1]) ended.dropped(acceptor, `made-up ${most}`);
+    await overs[1];
   });
 
   test('do not make it hold limits without end', () => {

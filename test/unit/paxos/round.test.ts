@@ -109,58 +109,17 @@ describe('a decree', () => {
     const rig = new ProposerRig();
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
-    for (const a of [0, 1]) rig.from(a, rejected(ballot, classic(4, 2), { reason: 'led', state: 'led', leader: 2 }));
+    rig.from(0, rejected(ballot, classic(4, 2), { reason: 'led', state: 'led', leader: 2 }));
     expect(rig.answerTo(token)).toEqual(
       expect.objectContaining({ code: 'FAILED_PRECONDITION', outcome: 'none', leader: 2 }),
     );
-  });
-
-  describe.each([
-    [
-      'a leader',
-      (ballot: Ballot) => rejected(ballot, classic(4, 2), { reason: 'led', state: 'led', leader: 2, watermark: 1 }),
-    ],
-    ['a floor', (ballot: Ballot) => rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 })],
-    ['a floor in its promise', (ballot: Ballot) => promised(ballot, { from: 1, floor: 1, watermark: 1 })],
-  ])('to which one acceptor names %s', (_, objection) => {
-    const isReading = (rig: ProposerRig): boolean => rig.out.some(({ kind }) => kind === 'read-slot');
-    function doubted(): { rig: ProposerRig; token: number; ballot: Ballot } {
-      const rig = new ProposerRig();
-      const token = decree(rig, 'x');
-      const { ballot } = only(rig.take('prepare'));
-      rig.from(2, objection(ballot));
-      expect(isReading(rig)).toBe(false);
-      return { rig, token, ballot };
-    }
-
-    test('is chosen by the other two', () => {
-      const { rig, token, ballot } = doubted();
-      for (const a of [0, 1]) rig.from(a, promised(ballot));
-      expect(only(rig.take('accept')).watermark).toBe(0);
-      rig.from(2, objection(ballot));
-      for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
-      expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen' });
-    });
-
-    test('gives way if the others are no quorum in time', () => {
-      const { rig, ballot } = doubted();
-      rig.from(0, promised(ballot));
-      rig.tick(200);
-      expect(isReading(rig)).toBe(true);
-    });
-
-    test('gives way if another one has promised a higher ballot', () => {
-      const { rig, ballot } = doubted();
-      rig.from(0, rejected(ballot, classic(4, 2)));
-      expect(isReading(rig)).toBe(true);
-    });
   });
 
   test('below the floor is read from a learner', () => {
     const rig = new ProposerRig();
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
-    for (const a of [0, 1]) rig.from(a, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
+    rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
     expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0, timeoutMs: 5_000 });
     rig.step({ kind: 'slot', log: LOG, slot: 0, entry: new TextEncoder().encode('first') });
     const answer = rig.answerTo(token);
@@ -171,7 +130,7 @@ describe('a decree', () => {
     const rig = new ProposerRig();
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
-    for (const a of [0, 1]) rig.from(a, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
+    rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
     rig.tick(6_000);
     expect(rig.answerTo(token)).toMatchObject({ message: expect.stringContaining('no learner has sent its value') });
   });
@@ -592,7 +551,7 @@ describe('finishing slots that nobody finishes', () => {
     rig.hear(2);
     rig.step({ kind: 'finish', log: LOG, from: 0, to: 3 });
     const { ballot } = only(rig.take('prepare'));
-    for (const a of [0, 1]) rig.from(a, rejected(ballot, classic(4, 2), { reason: 'led', state: 'led', leader: 2 }));
+    rig.from(0, rejected(ballot, classic(4, 2), { reason: 'led', state: 'led', leader: 2 }));
     expect(rig.out).toContainEqual({ kind: 'to-peer', to: 2, message: { kind: 'finish', log: LOG, from: 0, to: 3 } });
   });
 });
@@ -700,7 +659,7 @@ describe('the probe', () => {
       [0, 0, 1],
     ] as const) {
       const { rig, ballot, log } = probing();
-      for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { log, reason: 'floor', floor, watermark }));
+      rig.from(0, rejected(ballot, ballot, { log, reason: 'floor', floor, watermark }));
       expect(only(rig.take('prepare'))).toEqual(expect.objectContaining({ from: next, to: next + 1 }));
     }
   });

@@ -70,6 +70,12 @@ test('a caller gets its share of new logs and no more, and another caller still 
   await use('a', '3');
 });
 
+test('unless it is set, the share is a hundredth of the logs that the acceptors take', async () => {
+  const { use } = crowded({ callerMax: undefined });
+  for (let i = 0; i < 100; i++) await use('a', String(i));
+  await expect(use('a', 'one more')).rejects.toThrow('logs.caller.max is 100;');
+});
+
 test('logs that exist do not count, and many proposals to one new log count once', async () => {
   const { logs, use } = crowded();
   await Promise.all(['old1', 'old2', 'old3', '1', '1', '1', '2'].map((log) => use('a', log)));

@@ -44,6 +44,7 @@ const putting = (...keys: number[]): Request =>
 test.each<[string, (count: number) => Request[], number]>([
   ['operations in one transaction', (count) => [comparing(count)], 1_024],
   ['operations', (count) => many(count, of('txn', {})), 20_000],
+  ['operations', (count) => [...many(20, comparing(999)), comparing(count - 19_980)], 20_000],
   ['events in one sweep', (events) => [of('sweep', { events })], 16_000],
   ['bytes in the key for tokens', (count) => [of('authEnable', { tokenKey: new Uint8Array(count) })], 1_024],
   ['client URLs', (count) => [of('publish', { clientURLs: many(count, 'a') })], 16],
@@ -58,7 +59,7 @@ test('so does one that numbers its callers beyond the requests that it can have'
   const numbered = (caller: number) => () =>
     new TestStore().apply({ budget: { spare: 1, callers: [caller], costly: false } });
   expect(numbered(20_000)).not.toThrow();
-  expect(numbered(20_001)).toThrow('more than 20000 callers');
+  expect(numbered(20_001)).toThrow('the number 20001');
 });
 
 test('a command of very many empty fields is not decoded to its end', () => {

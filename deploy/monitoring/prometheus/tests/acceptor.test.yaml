@@ -206,6 +206,32 @@ tests:
               description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than journal.queue.bytes allows, the disk is full, a log has used its part of the journal, or a proposer has used its share of the time.'
               runbook: 'docs/runbooks/acceptor-busy.md'
               summary: 'Acceptor 1 of cluster hurt refuses Accepts for lack of space or time'
+  # SynodLogsNearlyUsedUp: the same number of logs is many for a small limit only.
+  - interval: 15s
+    input_series:
+      - series: 'synod_acceptor_logs{cluster="hurt",role="acceptor",id="2"}'
+        values: '0+0x8 24300+0x40'
+      - series: 'synod_acceptor_logs_max{cluster="hurt",role="acceptor",id="2"}'
+        values: '27000+0x49'
+      - series: 'synod_acceptor_logs{cluster="calm",role="acceptor",id="2"}'
+        values: '0+0x8 24300+0x40'
+      - series: 'synod_acceptor_logs_max{cluster="calm",role="acceptor",id="2"}'
+        values: '100000+0x49'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: SynodLogsNearlyUsedUp
+        exp_alerts: []
+      - eval_time: 9m
+        alertname: SynodLogsNearlyUsedUp
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              cluster: hurt
+              id: '2'
+            exp_annotations:
+              description: 'Acceptor 2 of cluster hurt has 90% of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.'
+              runbook: 'docs/runbooks/logs-nearly-used-up.md'
+              summary: 'Acceptor 2 of cluster hurt takes few more logs'
   # SynodLogRefused: a log has used its part for minutes; a moment is not enough.
   - interval: 15s
     input_series:
