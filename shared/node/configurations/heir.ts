@@ -199,10 +199,10 @@ export class Heir {
 
   // ── one round ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Inherits the next part of each log that no other round is copying. */
-  async #round(names: readonly string[]): Promise<true> {
+  /** Inherits the next part of each log that no other round is copying. False if there is none. */
+  async #round(names: readonly string[]): Promise<boolean> {
     const logs = names.filter((log) => !this.#busy.has(log));
-    if (logs.length === 0) return true;
+    if (logs.length === 0) return false;
     for (const log of logs) this.#busy.add(log);
     try {
       const { machine } = this.#core;
@@ -266,7 +266,8 @@ export class Heir {
     for (let ms = RETRY_MS.min; !this.#isStopped; ms = Math.min(2 * ms, RETRY_MS.max))
       try {
         const result = await work();
-        this.#trouble = undefined;
+        // A round that left its logs to another one says nothing about the trouble of that one.
+        if (result !== false) this.#trouble = undefined;
         return result;
       } catch (error) {
         this.#onTrouble(messageOf(error));

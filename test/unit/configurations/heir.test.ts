@@ -165,6 +165,25 @@ describe('while a member copies', () => {
     expect((await cluster.wait(listed)).names).toEqual([LOG]);
   });
 
+  test('it says why a log that a request waits for does not come', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1, 2], 'v');
+    await withoutInheriting(cluster);
+    // The answers take time, so the round for all logs finds this one busy.
+    cluster.network = async (call, send) => {
+      if (call.method !== 'handOver') return send();
+      await new Promise<void>((done) => cluster.clock.after(300, done));
+      return refuse();
+    };
+    const message = accept(classic(2), 1, 'w');
+    cluster.own(4).core!.post({ kind: 'proposer', from: 'stream', owner: message.ballot, message });
+    await cluster.run(8_000);
+    for (let look = 0; look < 20; look++) {
+      await cluster.run(100);
+      expect(cluster.own(4).standing.trouble).toContain('too few acceptors of configuration 1 hand over');
+    }
+  });
+
   test('a page that comes after it is complete does not take the place of its vote', async () => {
     const cluster = await Cluster.formed(SMALL_PAGES);
     // Nothing is chosen in this log, and the acceptor that has it is not among those that name theirs.
