@@ -360,6 +360,9 @@ test('acceptors refuse new logs beyond logs.max and tell proposers of it, and th
   await cluster.propose(1, { log: 'old' });
   for (const id of [1, 2, 3]) await cluster.stopAcceptor(id);
   await Promise.all([1, 2, 3].map((id) => cluster.startAcceptor(id, undefined, { 'logs.max': '1' })));
+  // The share of the caller must not end first.
+  await cluster.killProposer(1);
+  await cluster.startProposer(1, { 'logs.caller.max': '10' });
   await cluster.ready();
   await until(() => cluster.proposers.get(1)?.newLogs.isInDoubt('new') === true);
   for (const change of [{ log: 'new' }, { log: 'decree', protocol: BASIC }] as const) {

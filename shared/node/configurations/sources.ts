@@ -22,6 +22,8 @@ const COMPLETE = -1;
 const NAMES_MAX = { logs: 4 * (LIMITS.logsMax + LIMITS.ownLogsMax), tombstones: 2 * LIMITS.endedLogsMax };
 
 const TOMBSTONE_BYTES = 16;
+/** Tombstones that are packed together. A faulty source could name one at a time, and each array takes some of the heap. */
+const PACKED_MIN = 1_000;
 
 /** Answers by the position of their source in the configuration before. */
 type Answers<T> = ReadonlyMap<number, T>;
@@ -136,6 +138,7 @@ export class Sources {
 /** Both lists must come from the same journal: a log that only one source has ended would be in neither if another one named the tombstones. */
 async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
   const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
+  const unpacked: string[] = [];
   let source: Source | undefined;
   for (const list of ['logs', 'tombstones'] as const)
     for (let [more, after, count] = [true, '', 0]; more;) {
@@ -150,11 +153,12 @@ async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Pro
           'RESOURCE_EXHAUSTED',
           `it names more than ${String(NAMES_MAX[list])} logs, which no acceptor has`,
         );
-      if (list === 'logs') for (const name of page.names) logs.push(name);
-      else if (page.names.length > 0) tombstones.push(packTombstones(page.names));
+      for (const name of page.names) (list === 'logs' ? logs : unpacked).push(name);
+      if (unpacked.length >= PACKED_MIN) tombstones.push(packTombstones(unpacked.splice(0)));
       after = page.names.at(-1) ?? after;
       more = page.more;
     }
+  if (unpacked.length > 0) tombstones.push(packTombstones(unpacked));
   return { source: source as Source, logs, tombstones };
 }
 

@@ -676,9 +676,9 @@ describe('a disk that went back to before a change', () => {
   });
 });
 
-test('the tombstones that sources name take 16 bytes each until they are stored', async () => {
+test('the tombstones that sources name take 16 bytes each, in few arrays however short their answers are', async () => {
   const first = firstOf([1, 2, 3], 'majority');
-  const names = ['00'.repeat(16), '0f'.repeat(16), 'f0'.repeat(16)];
+  const names = Array.from({ length: 1_001 }, (_, n) => n.toString(16).padStart(32, '0'));
   const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
     const list = ({ tombstones, after }: Listing): Promise<unknown> => {
       const rest = tombstones ? names.filter((name) => name > after) : [];
@@ -688,7 +688,7 @@ test('the tombstones that sources name take 16 bytes each until they are stored'
     return { list } as unknown as Peer;
   });
   const { tombstones } = await sources.list();
-  expect(tombstones.map(({ byteLength }) => byteLength)).toEqual([32, 16, 32, 16]);
+  expect(tombstones.map(({ byteLength }) => byteLength)).toEqual([16_000, 16, 16_000, 16]);
   expect(tombstones.flatMap(tombstonesIn)).toEqual([...names, ...names]);
 });
 
