@@ -35,7 +35,7 @@ export function* requireSound({ requests, budget }: Command): Steps<void> {
   requireAtMost(requests.length, OPS_MAX, 'operations');
   let [ops, pauseAt] = [0, PAUSE_OPS];
   for (const request of requests) {
-    // Most requests are puts, and only their size can differ.
+    // Most requests are puts. They have nothing to check, and are counted above.
     if (request.request?.$case === 'put') continue;
     const own = opsIn(request);
     requireAtMost(own, ALL_OPS_MAX, 'operations in one transaction');

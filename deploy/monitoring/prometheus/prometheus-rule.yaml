@@ -331,7 +331,7 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} takes few more logs
+            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has nearly reached logs.max
             description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.
             runbook: docs/runbooks/logs-nearly-used-up.md
         - alert: SynodAcceptorBusy

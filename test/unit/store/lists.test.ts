@@ -1,4 +1,4 @@
-/** Goal: a faulty member cannot grow what learners read whole, or do in one step. Method: commands that no learner would gather, on a store in memory. */
+/** Goal: the lists of a store and the shape of its commands have limits, also for a faulty member. Method: commands that no learner would gather, on a store in memory. */
 import { expect, test } from '@jest/globals';
 import { store } from '../../../shared/store/machine.ts';
 import { AlarmRequest_AlarmAction as Action } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -50,7 +50,7 @@ test.each<[string, (count: number) => Request[], number]>([
   ['client URLs', (count) => [of('publish', { clientURLs: many(count, 'a') })], 16],
   ['peer URLs', (count) => [of('memberAdd', { peerURLs: many(count, 'a') })], 16],
   ['peer URLs', (count) => [of('memberUpdate', { peerURLs: many(count, 'a') })], 16],
-])('a command with more %s than a learner sends stops the log', (what, make, most) => {
+])('a command with too many %s stops the log', (what, make, most) => {
   expect(applying(make(most))).not.toThrow();
   expect(applying(make(most + 1))).toThrow(`more than ${String(most)} ${what}`);
 });

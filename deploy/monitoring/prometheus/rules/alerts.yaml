@@ -414,7 +414,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} takes few more logs
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has nearly reached logs.max
           description: >-
             Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes
             (logs.max). At the limit, it refuses new ones.

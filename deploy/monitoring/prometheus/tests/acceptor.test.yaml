@@ -231,7 +231,7 @@ tests:
             exp_annotations:
               description: 'Acceptor 2 of cluster hurt has 90% of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.'
               runbook: 'docs/runbooks/logs-nearly-used-up.md'
-              summary: 'Acceptor 2 of cluster hurt takes few more logs'
+              summary: 'Acceptor 2 of cluster hurt has nearly reached logs.max'
   # SynodLogRefused: a log has used its part for minutes; a moment is not enough.
   - interval: 15s
     input_series:
