@@ -89,7 +89,7 @@ export abstract class SimNode {
     this.#stalledUntil = 0;
     this.#effectsLeft = Infinity;
     const { drift } = this.world.setup;
-    this.#rate = drift ** (this.prng.next() * 2 - 1);
+    this.#rate = rateOf(drift, this.prng.next());
   }
 
   protected get startNumber(): number {
@@ -217,6 +217,11 @@ export abstract class SimNode {
   receive(deliver: () => void): void {
     this.awake(this.#start, deliver);
   }
+}
+
+/** A clock's rate between 1 / `drift` and `drift`, for a chance between 0 and 1. Not with `**`, which Node 20 and 24 round differently. */
+export function rateOf(drift: number, chance: number): number {
+  return Math.exp(Math.log(drift) * (chance * 2 - 1));
 }
 
 export function hex(prng: Prng, digits: number): string {

@@ -1,6 +1,8 @@
 // Goal: a seed keeps the rules, can be repeated, and can be shortened. Method: single seeds in this process; `seeds.test.ts` runs more.
+import { crc32 } from 'node:zlib';
 import { describe, expect, test } from '@jest/globals';
 import { minimise } from './minimise.ts';
+import { rateOf } from './node.ts';
 import { drawPlan } from './plan.ts';
 import { run } from './run.ts';
 import { runPlan } from './world.ts';
@@ -11,6 +13,11 @@ describe('whole clusters under faults', () => {
     expect(a).toEqual(b);
     expect(await run(8)).not.toEqual({ ...a, seed: 8 });
   }, 600_000);
+
+  test('have clocks of the same rates on every version of Node, to the last bit', () => {
+    const rates = Float64Array.from({ length: 1_000 }, (_, at) => rateOf(1.1, at / 1_000));
+    expect(crc32(new Uint8Array(rates.buffer))).toBe(2_221_665_425);
+  });
 
   test('do less with fewer parts of the plan, and nothing with none', async () => {
     const plan = drawPlan(7);
