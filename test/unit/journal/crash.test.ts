@@ -158,13 +158,13 @@ describe('a crash between any two operations of the disk', () => {
     async (space) => {
       let inPlace = 0;
       for (const first of [60, 90, 120, 150]) {
+        const disk = new MemoryDisk();
+        disk.diesAt = first;
+        const told = nothingTold();
+        work(disk, told, false).catch(() => undefined);
+        await settled();
         for (const seed of range(1, 6)) {
           for (let second = 0; second < 60; second++) {
-            const disk = new MemoryDisk();
-            disk.diesAt = first;
-            const told = nothingTold();
-            work(disk, told, false).catch(() => undefined);
-            await settled();
             const half = disk.crash(new Prng(seed));
             half.diesAt = second;
             if (space === 'full') half.capacity = 0;
