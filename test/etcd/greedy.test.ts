@@ -5,11 +5,13 @@ import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
+import { lineOf } from '../../services/learner/etcd/line.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import { Unread } from '../../shared/platform/grpc/http1.ts';
+import { STORE_KEY_BYTES_MAX } from '../../shared/store/rows.ts';
 import { AuthService, KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
@@ -192,4 +194,10 @@ test('monitors that ask at the same time share one look at the cluster', async (
   expect(look).toHaveBeenCalledTimes(1);
   await ask();
   expect(look).toHaveBeenCalledTimes(2);
+});
+
+test('of the name of a lock or an election, no more is compared than a key can have', () => {
+  const { from, below } = lineOf(new Uint8Array(2_000_000));
+  expect([from.length, below.length]).toEqual([STORE_KEY_BYTES_MAX + 1, STORE_KEY_BYTES_MAX + 1]);
+  expect(lineOf(new Uint8Array(STORE_KEY_BYTES_MAX - 1)).from).toHaveLength(STORE_KEY_BYTES_MAX);
 });

@@ -8,6 +8,7 @@ import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { requireKey } from '../../../shared/store/checks.ts';
 import { range } from '../../../shared/store/range.ts';
 import { boundsOf, find } from '../../../shared/store/reading.ts';
+import { STORE_KEY_BYTES_MAX } from '../../../shared/store/rows.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
   Compare_CompareTarget,
@@ -35,8 +36,10 @@ export interface Place {
 
 /** All keys of a lock or an election: those that begin with `name/`. */
 export function lineOf(name: Uint8Array): { readonly from: Uint8Array; readonly below: Uint8Array } {
+  // A name may have megabytes. No key fits into a line with this much of it, so the rest makes no difference.
+  const cut = name.subarray(0, STORE_KEY_BYTES_MAX);
   // The character after the slash.
-  return { from: Buffer.concat([name, Buffer.from('/')]), below: Buffer.concat([name, Buffer.from('0')]) };
+  return { from: Buffer.concat([cut, Buffer.from('/')]), below: Buffer.concat([cut, Buffer.from('0')]) };
 }
 
 /** Takes a place in line; the same lease gets the same place again. */

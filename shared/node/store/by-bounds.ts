@@ -1,20 +1,32 @@
 /** A set whose items are found by the keys within their bounds, without a look at the others. It is an interval tree, balanced as in AVL. */
 import { compareBytes } from '../../base/batch.ts';
+import { textOfBytes } from '../../base/bytes.ts';
 import { partitionPoint } from '../../base/search.ts';
 import type { Bounds } from '../../store/reading.ts';
 
-/** Undefined: above all keys. */
-type End = Bounds['below'];
 type Side = 'left' | 'right';
 
+/**
+ * Bounds, also as texts. Each change of the tree compares the bounds of other items, and 100,000 items may go in one turn. Long bounds
+ * with a common beginning would make that take many seconds as bytes.
+ */
+interface Span extends Bounds {
+  readonly fromText: string;
+  readonly belowText: string;
+}
+
+/** No text of bytes has this character. */
+const ABOVE_ALL = '\u0100';
+
 /** The items with equal bounds. */
-interface Node<T> extends Bounds {
+interface Node<T> {
+  readonly span: Span;
   readonly items: Set<T>;
   left: Tree<T>;
   right: Tree<T>;
   height: number;
-  /** The greatest end in this tree. */
-  reach: End;
+  /** The span with the greatest end in this tree. */
+  reach: Span;
 }
 type Tree<T> = Node<T> | undefined;
 
@@ -46,13 +58,16 @@ export class ByBounds<T> {
   containing(keys: readonly Uint8Array[]): T[] {
     const sorted = [...keys].sort(compareBytes);
     const found: { item: T; arrival: number }[] = [];
-    const reaches = (end: End, at: number): boolean => at < sorted.length && compareEnds(sorted[at], end) < 0;
+    const reaches = ({ below }: Bounds, at: number): boolean => {
+      const key = sorted[at];
+      return key !== undefined && (below === undefined || compareBytes(key, below) < 0);
+    };
     // No item of this tree contains a key before position `first`.
     const visit = (node: Tree<T>, first: number): void => {
       if (node === undefined || !reaches(node.reach, first)) return;
       visit(node.left, first);
-      const at = partitionPoint(sorted, (key) => compareBytes(key, node.from) < 0, first);
-      if (reaches(node.below, at))
+      const at = partitionPoint(sorted, (key) => compareBytes(key, node.span.from) < 0, first);
+      if (reaches(node.span, at))
         for (const item of node.items) found.push({ item, arrival: this.#items.get(item) ?? 0 });
       visit(node.right, at);
     };
@@ -76,18 +91,11 @@ export class ByBounds<T> {
   }
 
   #change(item: T, change: (items: Set<T>) => void): void {
-    const { from, below } = this.#boundsOf(item);
+    const span = spanOf(this.#boundsOf(item));
     const changed = (tree: Tree<T>): Tree<T> => {
-      const node = tree ?? {
-        from,
-        below,
-        items: new Set(),
-        left: undefined,
-        right: undefined,
-        height: 1,
-        reach: below,
-      };
-      const order = compareBytes(from, node.from) || compareEnds(below, node.below);
+      const node = tree ?? { span, items: new Set(), left: undefined, right: undefined, height: 1, reach: span };
+      const order =
+        compareTexts(span.fromText, node.span.fromText) || compareTexts(span.belowText, node.span.belowText);
       if (order === 0) change(node.items);
       else if (order < 0) node.left = changed(node.left);
       else node.right = changed(node.right);
@@ -97,8 +105,12 @@ export class ByBounds<T> {
   }
 }
 
-function compareEnds(a: End, b: End): number {
-  return a === undefined || b === undefined ? Number(a === undefined) - Number(b === undefined) : compareBytes(a, b);
+function spanOf({ from, below }: Bounds): Span {
+  return { from, below, fromText: textOfBytes(from), belowText: below === undefined ? ABOVE_ALL : textOfBytes(below) };
+}
+
+function compareTexts(a: string, b: string): number {
+  return a === b ? 0 : a < b ? -1 : 1;
 }
 
 function heightOf<T>(tree: Tree<T>): number {
@@ -108,9 +120,9 @@ function heightOf<T>(tree: Tree<T>): number {
 function measured<T>(node: Node<T>): Node<T> {
   const { left, right } = node;
   node.height = 1 + Math.max(heightOf(left), heightOf(right));
-  node.reach = node.below;
-  if (left !== undefined && compareEnds(left.reach, node.reach) > 0) node.reach = left.reach;
-  if (right !== undefined && compareEnds(right.reach, node.reach) > 0) node.reach = right.reach;
+  node.reach = node.span;
+  if (left !== undefined && left.reach.belowText > node.reach.belowText) node.reach = left.reach;
+  if (right !== undefined && right.reach.belowText > node.reach.belowText) node.reach = right.reach;
   return node;
 }
 

@@ -413,3 +413,24 @@ test('the search by bounds finds what a look at each would find, in the same ord
     expect(found.length === expected.length && found.every((each, at) => each === expected[at])).toBe(true);
   }
 });
+
+test('an item comes and goes without a look at the bytes of the bounds of others', () => {
+  let looks = 0;
+  const counted = (last: number): Uint8Array =>
+    new Proxy(new Uint8Array(1_000).fill(last, 999), {
+      get: (bytes, name): unknown => {
+        looks++;
+        return Reflect.get(bytes, name);
+      },
+    });
+  const index = new ByBounds<Bounds>((bounds) => bounds);
+  for (let last = 0; last < 30; last++) index.add({ from: counted(last), below: counted(last + 1) });
+  const short = { from: Uint8Array.of(), below: Uint8Array.of(0) };
+  looks = 0;
+  index.add(short);
+  index.delete(short);
+  expect(looks).toBe(0);
+  // The control: a search does look at them.
+  expect(index.containing([new Uint8Array(1_000)])).toHaveLength(1);
+  expect(looks).toBeGreaterThan(0);
+});
