@@ -22,7 +22,9 @@ export class Opening {
   session: Session | undefined;
   /** Why the last attempt failed. */
   trouble: unknown;
-  #running: Promise<Session> | undefined;
+  #isRunning = false;
+  /** Those who wait for the attempt. A race with its promise would keep all who have given up, for as long as it takes. */
+  readonly #callers = new Set<(attempt: Promise<Session>) => void>();
 
   constructor(client: Buffer) {
     this.client = client;
@@ -40,10 +42,10 @@ export class Opening {
       return new ClientError('DEADLINE_EXCEEDED', text, 'none');
     };
     // Its own call ends in time, and its error says more.
-    for (let isOwn = this.#running === undefined; ; isOwn = false) {
+    for (let isOwn = !this.#isRunning; ; isOwn = false) {
       try {
         const ms = isOwn ? Infinity : end - realClock.now();
-        return await waitWithin({ ms, late, signal }, (over) => Promise.race([this.#run(open), over]));
+        return await waitWithin({ ms, late, signal }, (over) => this.#join(open, over));
       } catch (error) {
         if (error instanceof OutOfTime && !isOwn && realClock.now() < end) continue;
         // Opening a session again returns the first one, so a failed opening has no effect.
@@ -52,13 +54,22 @@ export class Opening {
     }
   }
 
-  #run(open: () => Promise<Session>): Promise<Session> {
-    return (this.#running ??= open().then(
-      (session) => (this.session = session),
-      (error: unknown) => {
-        this.#running = undefined;
-        throw error;
-      },
-    ));
+  #join(open: () => Promise<Session>, over: Promise<never>): Promise<Session> {
+    if (this.session !== undefined) return Promise.resolve(this.session);
+    return new Promise((resolve) => {
+      this.#callers.add(resolve);
+      over.catch(() => {
+        if (this.#callers.delete(resolve)) resolve(over);
+      });
+      if (!this.#isRunning) void this.#run(open());
+    });
+  }
+
+  async #run(attempt: Promise<Session>): Promise<void> {
+    this.#isRunning = true;
+    this.session = await attempt.catch(() => undefined);
+    this.#isRunning = false;
+    for (const resolve of this.#callers) resolve(attempt);
+    this.#callers.clear();
   }
 }

@@ -52,6 +52,8 @@ export class Session {
         if (waiter.gone) return;
         waiter.gone = true;
         this.#waitingCount--;
+        // While the oldest proposal has no answer, nothing else takes out those that have given up.
+        if (this.#waiting.length > 2 * this.#waitingCount) this.#waiting.drop(({ gone }) => gone);
         reject(error instanceof Error ? error : new Error(String(error)));
       });
     });

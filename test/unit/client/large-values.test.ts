@@ -1,7 +1,11 @@
-/** A client sends large values a few at a time, so that each arrives in time. */
-import { expect, test } from '@jest/globals';
+/** A client sends large values a few at a time, so that each arrives in time. Calls that wait in its lines leave nothing behind. */
+import { describe, expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Line, Lines } from '../../../shared/client/large-values.ts';
+import { Opening } from '../../../shared/client/opening.ts';
+import { Session } from '../../../shared/client/session.ts';
+import { waitWithin } from '../../../shared/client/waiters.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 
 const MIB = 1024 * 1024;
 
@@ -56,4 +60,42 @@ test('a value whose time ends or whose caller gives up before its turn is never 
   expect(await names()).toBe('a');
   sent[0]?.fail();
   expect(await names()).toBe('ad');
+});
+
+describe('a call that has given up is not kept', () => {
+  /** The error of a call that is aborted while it waits. */
+  async function givenUp(wait: (signal: AbortSignal) => Promise<unknown>): Promise<WeakRef<object>> {
+    const abort = new AbortController();
+    const failed = wait(abort.signal).catch((error: unknown) => new WeakRef(error as object));
+    abort.abort();
+    return (await failed) as WeakRef<object>;
+  }
+
+  test('by a session whose oldest proposal has no answer', async () => {
+    const session = new Session(0, Buffer.alloc(16), 1, 10);
+    const oldest = session.tryBegin()!;
+    const errors = [];
+    const staying = session.begin(new Promise(() => undefined));
+    for (let i = 0; i < 10; i++)
+      errors.push(await givenUp((signal) => waitWithin({ signal }, (over) => session.begin(over))));
+    await nextTurn();
+    collectGarbage();
+    expect(errors.filter((error) => error.deref() !== undefined).length).toBeLessThanOrEqual(1);
+    session.end(oldest);
+    expect(await staying).toBe(2);
+  });
+
+  test('by the opening of a session that takes long', async () => {
+    const [opening, session] = [new Opening(Buffer.alloc(16)), new Session(0, Buffer.alloc(16), 1, 10)];
+    let answer: (session: Session) => void;
+    const open = (): Promise<Session> => new Promise((resolve) => (answer = resolve));
+    const patience = { timeoutMs: Infinity, wholeMs: Infinity, timeoutName: 'timeoutMs' };
+    const staying = opening.wait(open, { ...patience, signal: undefined });
+    const error = await givenUp((signal) => opening.wait(open, { ...patience, signal }));
+    await nextTurn();
+    collectGarbage();
+    expect(error.deref()).toBeUndefined();
+    answer!(session);
+    expect(await staying).toBe(session);
+  });
 });

@@ -1,7 +1,5 @@
 // Goal: R12, sentence by sentence. Method: entries applied by hand, then properties over random logs against a model that
 // keeps everything for ever.
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -10,6 +8,7 @@ import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { Applied } from '../../../shared/machine/sessions.ts';
 import { NO_SUM, sumOf } from '../../../shared/machine/sum.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 
 const fromRows = (...given: Parameters<typeof Sessions.fromRowsInSteps>): Sessions =>
   atOnce(Sessions.fromRowsInSteps(...given));
@@ -263,9 +262,7 @@ describe('a session table', () => {
     ['were acknowledged', 500, 498],
     ['are few', 2, 0],
   ])('counts the heap of sessions whose values %s', (_, values, acknowledged) => {
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as () => void;
-    const heap = (): number => (collect(), process.memoryUsage().heapUsed);
+    const heap = (): number => (collectGarbage(), process.memoryUsage().heapUsed);
     const [sessions, before] = [new Sessions(), heap()];
     for (let i = 0; i < Math.min(10_000, 300_000 / values); i++) {
       const [client, session] = [i.toString(16).padStart(32, '0'), sessions.next];

@@ -1,8 +1,6 @@
 // Goal: what an acceptor keeps, says to learners and people, and may forget (R10), to the slot and the record: the head of a
 // segment, the end of pages, the trim floor, what is written again. Method: one acceptor, messages by hand.
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
 import type { AcceptorEffect } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -11,6 +9,7 @@ import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/message
 import { oldestKept } from '../../../services/acceptor/status.ts';
 import { Prng } from '../../support/prng.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 
 /** An acceptor that knows only what stands at the head of a segment of this one's journal. */
 function fromHead(a: AcceptorRig): AcceptorRig {
@@ -583,8 +582,7 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
       .step({ kind: 'loaded', id, votes: [{ first: 0, ballot: classic(1), batch: read.deref()! }] }, moment)
       .map(({ kind }) => kind);
     await nextTurn();
-    setFlagsFromString('--expose-gc');
-    (runInNewContext('gc') as () => void)();
+    collectGarbage();
     expect([kinds, read.deref(), frame.deref()?.byteLength, a.machine.has(LOG)]).toEqual([
       ['load'],
       undefined,

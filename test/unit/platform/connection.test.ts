@@ -6,8 +6,6 @@ import type { OutgoingHttpHeaders, Settings } from 'node:http2';
 import { connect as dial, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { gzipSync } from 'node:zlib';
 import { createServer as createTlsServer } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
@@ -21,6 +19,7 @@ import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/c
 import { PARTS_MAX } from '../../../shared/wire/parts.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import { until } from '../../support/until.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 
 const cleanUps: (() => unknown)[] = [];
 
@@ -214,8 +213,6 @@ test('a stream that the peer pushes is refused, although the peer has not acknow
 
 // Otherwise Node can abort the process, but only if a collection comes at a moment that no test can choose.
 test('the native part of a session is not collected as soon as the session ends', async () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
   const { connect: real } = http2;
   let session: http2.ClientHttp2Session | undefined;
   http2.connect = ((...args: Parameters<typeof real>) => (session = real(...args))) as typeof real;
@@ -229,7 +226,7 @@ test('the native part of a session is not collected as soon as the session ends'
   await once(session!, 'close');
   // The spy keeps the callbacks of all timers, however slow the machine is.
   await nextTurn();
-  collect();
+  collectGarbage();
   expect(handle.deref()).toBeDefined();
 });
 
