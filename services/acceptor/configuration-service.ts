@@ -28,6 +28,7 @@ import {
   writeRegister,
   writeStanding,
 } from '../../shared/wire/codec/succession.ts';
+import { withSharedAnswers } from '../../shared/wire/encoded.ts';
 import type { Header as WireHeader } from '../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type * as wire from '../../shared/wire/gen/synod/v1/configuration_service.ts';
@@ -35,6 +36,8 @@ import { served } from '../../shared/wire/raw.ts';
 
 /** Each may read megabytes of votes, also after its caller has left (R14). An heir waits for five at a time. */
 const HAND_OVERS_MAX = 64;
+
+const METHODS = served({ ...ConfigurationServiceService, get: withSharedAnswers(ConfigurationServiceService.get) });
 
 export function configurationService(own: Configurations, cluster: string, hasLearner: () => boolean): ServedService {
   const expected = { cluster, configuration: '', hasChanged: true };
@@ -45,7 +48,7 @@ export function configurationService(own: Configurations, cluster: string, hasLe
     checkHeader(readHeader(header), expected, ['acceptor'], call).id;
   const handOvers = new Shares(HAND_OVERS_MAX);
   let getting: Promise<wire.GetResponse> | undefined;
-  return service(served(ConfigurationServiceService), {
+  return service(METHODS, {
     get: ({ header }, call) => {
       anybody(header, call);
       // Anybody may ask, and each answer costs a call to every acceptor, with a member's rights.

@@ -41,6 +41,9 @@ const CAUSE_MAX = 800;
 /** What is known of the state machines of the other learners. */
 type Others = Pick<Peers, 'versionOf' | 'requireEverywhere'>;
 
+/** The list of a built-in state machine, by its log. It can have a thousand rows, so it is read in turns with other work. */
+type ListOf = (log: string) => Promise<unknown>;
+
 export class Machines {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #node: LearnerNode;
@@ -102,10 +105,12 @@ export class Machines {
     const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
     // The checks do not see the caller leave. Each of their waits takes a part of this time.
     const checkMs = Math.min(timeoutMs, 2 * ATTEMPT_MS);
-    const command = machine === stores ? await settle(this.#node, checked, checkMs) : checked;
+    const listOf: ListOf = (name) =>
+      this.#slices.get(call.source, () => decodeJson(this.#node.store.ask(name, encodeJson({}))));
+    const command = machine === stores ? await settle(this.#node, listOf, checked, checkMs) : checked;
     const ended =
       machine === retention
-        ? await checkRetention(this.#node, command, endsEmpty(request.command), checkMs)
+        ? await checkRetention(this.#node, listOf, command, endsEmpty(request.command), checkMs)
         : undefined;
     // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
     const audit = { audit: true, by: call.caller?.name, peer: call.peer };
@@ -199,11 +204,11 @@ const LATE_REVISIONS = 1_000_000;
 const UNREAD_REVISIONS = 1_000_000_000_000;
 
 /** A command that deletes a store says how far its revisions went, and one that creates a store which numbers have been used. */
-async function settle(node: LearnerNode, command: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+async function settle(node: LearnerNode, listOf: ListOf, command: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
   const wanted = decodeJson(command) as StoresCommand;
   if ('set' in wanted) return command;
   await node.barrier.linearizable(STORES_LOG, Infinity, timeoutMs / 4);
-  const { stores: known, last } = decodeJson(node.store.ask(STORES_LOG, encodeJson({}))) as StoresList;
+  const { stores: known, last } = (await listOf(STORES_LOG)) as StoresList;
   if ('create' in wanted) {
     const used = await lastUsed(last, (log) => node.barrier.end(log, timeoutMs / 4));
     return used === last ? command : encodeJson({ ...wanted, used });
@@ -251,6 +256,7 @@ export async function lastUsed(last: number, endOf: (log: string) => Promise<num
 /** Refuses what cannot be meant, before it enters the log. Returns the log that the command ends, if it is one that does. */
 async function checkRetention(
   node: LearnerNode,
+  listOf: ListOf,
   command: Uint8Array,
   mayBeEmpty: boolean,
   timeoutMs: number,
@@ -282,7 +288,7 @@ async function checkRetention(
       `log "${log}" ends before slot ${String(end)}, so it cannot be trimmed below slot ${String(wanted.below)}`,
     );
   if (!('end' in wanted)) return undefined;
-  const all = (decodeJson(store.ask(RETENTION_LOG, encodeJson({}))) as RetentionList).ended;
+  const all = ((await listOf(RETENTION_LOG)) as RetentionList).ended;
   if (all >= LIMITS.endedLogsMax)
     throw new SynodError('RESOURCE_EXHAUSTED', `${String(all)} logs were ended (the limit): trim this one instead`);
   return log;

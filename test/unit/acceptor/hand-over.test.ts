@@ -1,8 +1,9 @@
-/** Goal: no acceptor can make another read its journal without limit (R14). Method: the handler, over a source that answers when told. */
+/** Goal: no caller makes an acceptor work without limit (R14). Method: the handlers, over a source that answers when told. */
 import { expect, test } from '@jest/globals';
 import { configurationService } from '../../../services/acceptor/configuration-service.ts';
 import type { Configurations } from '../../../shared/node/configurations/configurations.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 
 function source() {
   const waiting: ((error: Error) => void)[] = [];
@@ -32,6 +33,12 @@ test('one acceptor has a limited number of requests in progress, and leaves room
   await first;
   for (const id of [4, 2]) void ask(id);
   expect(waiting).toHaveLength(34);
+});
+
+test('the chain of configurations is encoded once for all who asked together', () => {
+  const { definition } = configurationService({} as never, 'test', () => true);
+  const answer = GetResponse.decode(new Uint8Array(0));
+  expect(definition['get']!.responseSerialize(answer)).toBe(definition['get']!.responseSerialize(answer));
 });
 
 test('a request that names a log twice is refused', async () => {
