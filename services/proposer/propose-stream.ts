@@ -191,11 +191,14 @@ class OpenStream {
       await newLogs?.admit(log, this.#context, timeoutMs, true);
       return session;
     };
+    const release = this.#context.hold();
     opening().then(
       (number) => {
+        release();
         this.#onOpened(log, client, key, number);
       },
       (error: unknown) => {
+        release();
         this.#fail(error);
       },
     );
@@ -289,10 +292,12 @@ class OpenStream {
     let left = payloads.length;
     let firstToken = 0;
     const origin = this.#context;
+    const release = origin.hold();
     // One caller for the whole message, because tokens count up like sequence numbers.
     const caller: Caller = {
       onAnswer: (token, answer) => {
         this.#giveBack(1, --left === 0 ? bytes : 0);
+        if (left === 0) release();
         this.#onAnswer(firstSequence + token - firstToken, answer);
       },
       onProgress: (token, told) => {

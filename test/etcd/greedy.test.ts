@@ -201,3 +201,17 @@ test('of the name of a lock or an election, no more is compared than a key can h
   expect([from.length, below.length]).toEqual([STORE_KEY_BYTES_MAX + 1, STORE_KEY_BYTES_MAX + 1]);
   expect(lineOf(new Uint8Array(STORE_KEY_BYTES_MAX - 1)).from).toHaveLength(STORE_KEY_BYTES_MAX);
 });
+
+test.each([
+  [true, 0],
+  [false, 1],
+])('a read whose caller has left (%s) before its turn takes %i steps', async (isCancelled, expected) => {
+  let steps = 0;
+  const call = Object.defineProperty(callOf('somebody'), 'isCancelled', { value: isCancelled });
+  const read = store.served.read(call, true, function* () {
+    steps++;
+    yield* [];
+  });
+  await Promise.allSettled([read]);
+  expect(steps).toBe(expected);
+});

@@ -210,7 +210,7 @@ describe('the room for what clients propose', () => {
       queueBytesMax: 1_000,
       timeoutMs: 1,
     };
-    const context = { source: 'a', fail: () => undefined, caller: undefined };
+    const context = { source: 'a', fail: () => undefined, hold: () => () => undefined, caller: undefined };
     const streams = new ProposeStreams(ports as unknown as StreamPorts);
     streams.open(wire as unknown as ProposeWire, context as unknown as StreamContext);
     const none = new Uint8Array(0);

@@ -5,11 +5,10 @@
  */
 import { EventEmitter } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { electionService } from '../../services/learner/etcd/election.ts';
+import { leaseService } from '../../services/learner/etcd/lease.ts';
 import { lockService } from '../../services/learner/etcd/lock.ts';
 import { streamRange } from '../../services/learner/etcd/range-stream.ts';
 import { sendSnapshot } from '../../services/learner/etcd/snapshot.ts';
@@ -22,6 +21,7 @@ import { Shares } from '../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
 import type { ReadableRows } from '../../shared/machine/state-machine.ts';
 import { Agreement } from '../../shared/node/learner/agreement.ts';
+import type { Caller } from '../../shared/node/proposer/intake.ts';
 import { payloadOf } from '../../shared/node/trace/proposal-match.ts';
 import { StreamContext } from '../../shared/platform/grpc/context.ts';
 import type { ServedService } from '../../shared/platform/grpc/methods.ts';
@@ -34,15 +34,13 @@ import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Proposals, ProposeStreamHello } from '../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposeStreamRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { LocalStore } from '../etcd/local-store.ts';
+import { collectGarbage } from '../support/garbage.ts';
 import { TestStore, utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { AcceptorRig, accept, classic, prepare } from './paxos/support.ts';
 
 const LARGE = 16 * 1024;
 const CLIENT = '1'.repeat(32);
-
-setFlagsFromString('--expose-gc');
-const collect = runInNewContext('gc') as () => void;
 
 let given: WeakRef<object>[];
 beforeEach(() => {
@@ -65,16 +63,24 @@ async function stillKept(): Promise<number> {
   expect(given).not.toHaveLength(0);
   // A weak reference holds until the end of the turn that made it.
   await turn();
-  collect();
+  collectGarbage();
   return given.filter((each) => each.deref() !== undefined).length;
+}
+
+function raise(error: unknown): never {
+  throw error;
 }
 
 /** Its caller takes nothing. */
 class Stream extends EventEmitter {
   readonly metadata = new Metadata();
-  readonly call = new StreamContext(this as never, Infinity, undefined, (error) => {
-    throw error;
-  });
+  /** Work that keeps the place of the stream. */
+  holds = 0;
+  readonly hold = (): (() => void) => {
+    this.holds++;
+    return () => this.holds--;
+  };
+  readonly call = new StreamContext(this as never, Infinity, undefined, raise, this.hold);
   /** What is to be called when each message has left. */
   readonly written: unknown[] = [];
   cancelled = false;
@@ -155,6 +161,48 @@ test('a stream of proposals keeps none of its messages while its session opens',
   expect(payloads).toEqual(['one', 'two']);
 });
 
+test('a stream of proposals keeps its place while its session opens, and until its last proposal is answered', async () => {
+  const stream = new Stream();
+  const callers: Caller[] = [];
+  const ports = {
+    expected: { cluster: 'test', configuration: '' },
+    open: () => Promise.resolve({ slot: 0 }),
+    roomFor: () => ({ take: () => undefined, giveBack: () => undefined }),
+    leaderOf: () => undefined,
+    intake: { submit: (_: unknown, caller: Caller) => callers.push(caller) },
+    queueBytesMax: LARGE,
+  };
+  new ProposeStreams(ports as never).open(stream as never, stream.call);
+  const proposals = [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }];
+  stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals });
+  const holds = [stream.holds];
+  await turn();
+  stream.leave();
+  for (const [at, caller] of callers.entries()) {
+    holds.push(stream.holds);
+    caller.onAnswer(at + 1, { kind: 'chosen' } as never);
+  }
+  expect([...holds, stream.holds]).toEqual([1, 1, 1, 0]);
+});
+
+test('a stream of renewals keeps its place until its renewal has ended', async () => {
+  const stream = Object.assign(new Stream(), { pause: () => undefined, isPaused: () => false });
+  const store = {
+    led: { add: () => undefined },
+    renewals: new Shares(10),
+    node: { ready: () => Promise.resolve() },
+    header: () => undefined,
+    renewing: () => Promise.resolve({}),
+  };
+  const { handlers } = leaseService(store as never);
+  (handlers as { leaseKeepAlive: (stream: Stream, call: StreamContext) => void }).leaseKeepAlive(stream, stream.call);
+  stream.emit('data', { ID: 1n });
+  stream.leave();
+  const before = stream.holds;
+  await turn();
+  expect([before, stream.holds]).toEqual([1, 0]);
+});
+
 test('streams of proposals that take no answers share one limit, and one that has left does not count', async () => {
   const ports = {
     expected: { cluster: 'test', configuration: '' },
@@ -174,7 +222,7 @@ test('streams of proposals that take no answers share one limit, and one that ha
     const stream = new Stream();
     streams.open(
       stream as never,
-      new StreamContext(stream as never, Infinity, undefined, (error) => errors.push(String(error))),
+      new StreamContext(stream as never, Infinity, undefined, (error) => errors.push(String(error)), stream.hold),
     );
     // The first answers fill the window, and the others wait.
     stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals });

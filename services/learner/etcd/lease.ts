@@ -102,9 +102,10 @@ function keepAlive(
       return;
     }
     if (++waiting === waitingMax) stream.pause();
-    const renewed = renew(request);
+    const [release, renewed] = [call.hold(), renew(request)];
     void renewed.catch(stop).then(() => {
       store.renewals.giveBack(source);
+      release();
     });
     before = before.then(() => answer(renewed)).catch(call.fail);
   });

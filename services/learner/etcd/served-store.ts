@@ -299,10 +299,10 @@ export class ServedStore {
 /** The same steps, until the caller leaves. */
 function* whileWanted<T>(call: CallContext, steps: Steps<T>): Steps<T> {
   for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
     const error = whyAbandoned(call);
     if (error !== undefined) throw error;
+    const step = steps.next();
+    if (step.done === true) return step.value;
     yield;
   }
 }

@@ -135,7 +135,7 @@ class WatchStream {
     const stream = this.#stream;
     const { node, settings } = this.#store;
     const timer = setInterval(() => {
-      if (!this.#isTelling) this.#tellProgress().catch(this.#fail);
+      if (!this.#isTelling) this.#tellProgress().catch(this.#fail).finally(this.#call.hold());
     }, settings.progressMs);
     const unlisten = node.watches.listen(() => {
       this.#standing = undefined;
@@ -287,7 +287,8 @@ class WatchStream {
         this.#standing = undefined;
         this.#answerProgress();
       })
-      .catch(this.#fail);
+      .catch(this.#fail)
+      .finally(this.#call.hold());
   }
 
   /** A watch that comes or goes must not hold back the answer to an earlier request. Thousands may do so in one turn, so they share one look. */

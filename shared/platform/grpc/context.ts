@@ -96,14 +96,21 @@ export class CallContext {
 export class StreamContext extends CallContext {
   /** Ends the stream with the status of this error, from wherever the handler's work has got to. */
   readonly fail: (error: unknown) => void;
+  /**
+   * For work that outlasts the handler and may outlast the stream, which it then keeps in memory: the stream keeps its place until the
+   * returned function is called, once (R14).
+   */
+  readonly hold: () => () => void;
 
   constructor(
     stream: ServerDuplexStream<unknown, unknown> | ServerWritableStream<unknown, unknown>,
     deadline: number,
     caller: Caller | undefined,
     fail: (error: unknown) => void,
+    hold: () => () => void,
   ) {
     super(stream, deadline, caller);
     this.fail = fail;
+    this.hold = hold;
   }
 }

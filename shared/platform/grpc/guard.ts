@@ -182,11 +182,9 @@ export class Guard {
     return (stream) => {
       this.#open(stream, stream.request.length, (context, { place, memory }) => {
         const run = (): void | Promise<void> => {
-          this.#lines.delete(context);
           if (this.#streams.has(context)) return handler(readable(decode(stream.request), memory), stream, context);
         };
         if (place === undefined) return run();
-        this.#lines.set(context, place);
         // `then` only tells the compiler that a promise of a promise is one promise.
         return this.#slices.get(place, run).then((done) => done);
       });
@@ -289,20 +287,24 @@ export class Guard {
     // Clients must not be able to have the streams of members ended.
     if (place === undefined && 'isTrusted' in stream) stream.isTrusted = true;
     let hasFailed = false;
-    const context: StreamContext = new StreamContext(stream, Number(stream.getDeadline()), caller, (error) => {
+    const fail = (error: unknown): void => {
       // The work of each message may fail, and a status takes long to make. What nobody foresaw still goes to the log.
       if (error instanceof SynodError && (hasFailed || !this.#streams.has(context))) return;
       hasFailed = true;
       this.#endWith(stream, error);
+    };
+    // As for unary calls, the place is given back when all work has ended: a flood of streams that are given up is held too.
+    const hold = untilReleased(() => {
+      memory.giveBack();
+      if (place !== undefined) this.#leave(context, place);
     });
+    const [onClosed, onHandled] = [hold(), hold()];
+    const context: StreamContext = new StreamContext(stream, Number(stream.getDeadline()), caller, fail, hold);
     this.#streams.add(context);
     const stopAging = this.#age(context);
-    // The stream holds the request, and so does its handler, which may outlast it.
-    let isAtWork = true;
     const forget = (): void => {
-      if (!isAtWork) memory.giveBack();
       stopAging();
-      if (this.#streams.delete(context) && place !== undefined) this.#leave(context, place);
+      if (this.#streams.delete(context)) onClosed();
     };
     stream.once('close', forget);
     stream.once('cancelled', forget);
@@ -316,8 +318,7 @@ export class Guard {
     handle(
       () => run(context, admitted),
       (error) => {
-        isAtWork = false;
-        if (!this.#streams.has(context)) memory.giveBack();
+        onHandled();
         if (error !== undefined) context.fail(error);
       },
     );
@@ -425,6 +426,21 @@ function handle<Res>(run: () => Res | Promise<Res>, finish: (error: unknown, val
         finish(error);
       },
     );
+}
+
+/** Counts holds. Each is released by one call of the function that it returns; `onReleased` is called the first time that none is left. */
+function untilReleased(onReleased: () => void): () => () => void {
+  let holds = 0;
+  let isReleased = false;
+  const release = (): void => {
+    if (--holds > 0 || isReleased) return;
+    isReleased = true;
+    onReleased();
+  };
+  return () => {
+    holds++;
+    return release;
+  };
 }
 
 function stopping(): SynodError {

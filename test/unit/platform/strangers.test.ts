@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { Room } from '../../../shared/grpc-server/relief.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import type { CallContext, StreamContext } from '../../../shared/platform/grpc/context.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import type { RunningServer, ServeOptions } from '../../../shared/platform/grpc/server.ts';
 import { Slices } from '../../../shared/platform/shared-work.ts';
@@ -108,5 +108,29 @@ test.each([false, true])(
     for (const work of line.splice(0)) work();
     client.send(call(5, '/t/Ask'), request(5, NOTHING));
     await until(() => server.streams === 1);
+  },
+);
+
+test.each(['its handler', 'work that it holds'])(
+  'a stream that is given up keeps its place until %s has ended',
+  async (what) => {
+    const ends: (() => void)[] = [];
+    const follow = (_: Buffer, __: unknown, context: StreamContext): Promise<void> | undefined => {
+      if (what === 'its handler') return new Promise((resolve) => ends.push(resolve));
+      return void ends.push(context.hold());
+    };
+    const client = await start({
+      services: [{ definition: { follow: { ...ask, responseStream: true } }, handlers: { follow } }],
+      streamsMax: 2,
+    });
+    client.send(call(1, '/t/Ask'), request(1, NOTHING));
+    await until(() => ends.length === 1);
+    client.send(frame(FRAME.reset, 0, 1, uint32(CODE.cancel)), call(3, '/t/Ask'), request(3, NOTHING));
+    expect((await client.next(FRAME.headers, ({ stream }) => stream === 3)).payload.toString()).toContain(
+      'streams.max',
+    );
+    ends[0]!();
+    client.send(call(5, '/t/Ask'), request(5, NOTHING));
+    await until(() => ends.length === 2);
   },
 );

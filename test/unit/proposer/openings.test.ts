@@ -119,7 +119,7 @@ test.each([
     log: { info: (line: object) => lines.push(line) },
     queueBytesMax: 1e6,
   };
-  const call = { ...from('learner'), peer: 'there', timeoutMs: 1_000 };
+  const call = { ...from('learner'), peer: 'there', timeoutMs: 1_000, hold: () => () => undefined };
   const payload = Uint8Array.of(1);
   const request = { ...ProposeRequest.decode(new Uint8Array(0)), header, log, payload };
   void new Propose(ports as never).propose(request, call as never);
