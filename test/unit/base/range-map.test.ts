@@ -1,10 +1,9 @@
 // Goal: RangeMap says for every slot what an array of slots says. Method: random programs against that array.
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { RangeMap } from '../../../shared/base/range-map.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 
 fc.configureGlobal({ seed: 20261123, numRuns: 400 });
 
@@ -73,7 +72,7 @@ describe('a range map', () => {
           held[0],
           held.length === 0 ? undefined : (held[held.length - 1] ?? 0) + 1,
         ]);
-        for (let i = 0; i < SLOTS; i++) expect(map.rangeAt(i)?.value.name).toBe(model[i]);
+        expect(model.map((_, i) => map.rangeAt(i)?.value.name)).toEqual(model);
         const inside = new Array<string | undefined>(SLOTS).fill(undefined);
         for (const r of map.within(a, b)) {
           expect([r.value.first, r.value.count, r.from >= a, r.to <= b]).toEqual([r.from, r.to - r.from, true, true]);
@@ -109,7 +108,6 @@ test('a value that was dropped takes no memory, also if nothing follows', async 
   });
   map.dropBelow(1);
   await nextTurn();
-  setFlagsFromString('--expose-gc');
-  (runInNewContext('gc') as () => void)();
+  collectGarbage();
   expect(values.map((value) => value.deref())).toEqual([undefined, map.rangeAt(1)?.value]);
 });
