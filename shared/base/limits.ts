@@ -48,6 +48,11 @@ export const LIMITS = {
   messageBytesMax: 4 * 1024 * 1024,
 } as const;
 
+/** The logs of clients and Synod's own together. */
+export function allLogsMax(): number {
+  return LIMITS.logsMax + LIMITS.ownLogsMax;
+}
+
 /** A value up to this size is small. Clients, proposers and learners hold back only larger ones, so that these fill no stream. */
 export const SMALL_VALUE_BYTES = 2 * 1024;
 

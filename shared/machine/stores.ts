@@ -10,7 +10,7 @@
  * A store has a number, which names its log and is never used again, and a port. A store that comes after a deleted one begins above the
  * revisions of that one: clients that watched the old store hear so, instead of waiting for revisions that were long ago.
  */
-import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { allLogsMax, LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
 import {
   decodeJson,
@@ -84,7 +84,7 @@ export interface StoresList {
 export const PORT_STEP = 10;
 const STORES_MAX = 1_000;
 /** Each number that is skipped belongs to a log, present or ended. Only a faulty member names more, and could use up the numbers. */
-const SKIPPED_MAX = LIMITS.logsMax + LIMITS.ownLogsMax + LIMITS.endedLogsMax;
+const SKIPPED_MAX = allLogsMax() + LIMITS.endedLogsMax;
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
 

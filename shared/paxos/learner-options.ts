@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/limits.ts';
+import { allLogsMax } from '../base/limits.ts';
 
 /** Limits for the votes that a learner keeps, and its timeouts. */
 export interface LearnerOptions {
@@ -30,7 +30,7 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   retryMs: 300,
   fetchSlots: 10_000,
   catchUpLogs: 64,
-  logsMax: LIMITS.logsMax + LIMITS.ownLogsMax,
+  logsMax: allLogsMax(),
   loneLogsMax: 2_000,
 };
 

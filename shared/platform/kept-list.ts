@@ -4,14 +4,14 @@ import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { messageOf } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
+import { allLogsMax } from '../base/limits.ts';
 import type { Log } from '../ports/telemetry.ts';
 
 /** A list is parsed in one piece at the start, and JSON can take twenty times its size of the heap. */
 const BYTES_MAX = Math.min(256 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 32));
 
 /** Its users go through a list every second. None has more than a row for each log. */
-const ROWS_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
+const ROWS_MAX = allLogsMax();
 
 export interface ListKind<Row> {
   readonly file: string;

@@ -219,5 +219,5 @@ function whyStopped(log: string, slot: number, error: unknown): string {
   // The error of a module may quote the whole command.
   const what = shortened(`slot ${String(slot)} of log "${log}" cannot be applied: ${messageOf(error)}`, 800);
   if (error instanceof TooLarge) return what;
-  return `${what}. This is a bug in Synod, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
+  return `${what}. This is a bug in Synod, in a member that sent the value, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
 }

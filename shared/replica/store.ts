@@ -10,7 +10,7 @@
  * same error, and the owner must end the process (R4).
  */
 import { SynodError, messageOf } from '../base/errors.ts';
-import { isProbeLog, LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { allLogsMax, isProbeLog, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import type { Command } from '../machine/entry.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
@@ -608,7 +608,7 @@ export class LearnerStore {
     const known = this.#logs.get(log);
     if (known !== undefined) return known;
     // Synod's own logs may have come last at the acceptors, and first here.
-    if (this.#logs.size >= LIMITS.logsMax + LIMITS.ownLogsMax && !log.startsWith(RESERVED_LOG_PREFIX)) {
+    if (this.#logs.size >= allLogsMax() && !log.startsWith(RESERVED_LOG_PREFIX)) {
       const reason = `log "${log}" has no place at this learner, which keeps ${String(this.#logs.size)} logs (the limit): write on in one of those`;
       this.onStopped({ log, slot: 0, reason, isFull: true });
       return reason;

@@ -1,5 +1,5 @@
 /** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
-import { LIMITS } from '../../base/limits.ts';
+import { allLogsMax } from '../../base/limits.ts';
 import type { AcceptorEvent } from '../../paxos/acceptor/acceptor.ts';
 import { keyOf } from '../../paxos/acceptor/holders.ts';
 import type { Returned } from '../../paxos/acceptor/types.ts';
@@ -11,7 +11,7 @@ import { PROBE } from '../learner/acceptors.ts';
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 const EVENT_BYTES = 512;
 /** Logs of which something is remembered here. */
-const LOGS_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
+const LOGS_MAX = allLogsMax();
 
 export class InheritanceGate implements Gate {
   readonly #core: Pick<Core, 'machine' | 'post'>;

@@ -3,7 +3,7 @@
  * and a phase-2 quorum of it; or one complete member of its own.
  */
 import { messageOf, SynodError } from '../../base/errors.ts';
-import { isProbeLog, LIMITS } from '../../base/limits.ts';
+import { allLogsMax, isProbeLog, LIMITS } from '../../base/limits.ts';
 import { putHex, toHex } from '../../machine/bytes.ts';
 import { fromClosed, fromComplete } from '../../paxos/acceptor/inheritance.ts';
 import type { Window } from '../../paxos/acceptor/inheritance.ts';
@@ -19,7 +19,7 @@ import type { Peer } from './peer.ts';
 const COMPLETE = -1;
 
 /** Generous: a member inherits the logs of several acceptors, so it can have more than the limit for new ones (R14). */
-const NAMES_MAX = { logs: 4 * (LIMITS.logsMax + LIMITS.ownLogsMax), tombstones: 2 * LIMITS.endedLogsMax };
+const NAMES_MAX = { logs: 4 * allLogsMax(), tombstones: 2 * LIMITS.endedLogsMax };
 
 const TOMBSTONE_BYTES = 16;
 /** Tombstones that are packed together. A faulty source could name one at a time, and each array takes some of the heap. */

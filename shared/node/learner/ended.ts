@@ -3,7 +3,7 @@
  * was away meanwhile still reports such a log, and is told again: so no late message and no old disk brings a log back.
  */
 import { SynodError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { allLogsMax } from '../../base/limits.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
@@ -24,7 +24,7 @@ export interface EndedLogsPorts {
 /** Logs that the acceptors are told of in one tick. */
 const TOLD_AT_ONCE = 1_000;
 /** As many as a cluster has. Only a faulty member ends more at a time; acceptors that have one of those report it, and are reminded. */
-const OPEN_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
+const OPEN_MAX = allLogsMax();
 /** Every acceptor. */
 const ALL = -1;
 

@@ -2,7 +2,7 @@
  * Which proposers are alive, and which logs they lead, as far as heartbeats tell. Safety does not depend on it: a wrong guess costs a
  * message.
  */
-import { LIMITS } from '../../base/limits.ts';
+import { allLogsMax } from '../../base/limits.ts';
 import { formatBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
 import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';
@@ -188,7 +188,7 @@ export class Election {
     for (const { log, ballot } of message.added) {
       forget(peer, log);
       // R14: no cluster has more logs.
-      if (peer.led.size >= LIMITS.logsMax + LIMITS.ownLogsMax) continue;
+      if (peer.led.size >= allLogsMax()) continue;
       peer.led.set(log, ballot);
       peer.ledDigest ^= ledHash(log, ballot);
     }

@@ -2,7 +2,7 @@
  * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides by what
  * heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
  */
-import { LIMITS } from '../../base/limits.ts';
+import { allLogsMax } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedChange, LedLog, TakeOver } from '../peers.ts';
 import type { Election } from './election.ts';
@@ -19,7 +19,7 @@ export const TAKE_OVERS_MAX = 256;
 /** For so many timeouts a proposer tries to take a log over. */
 const EAGER_TIMEOUTS = 4;
 /** No cluster has more logs (R14). One that finds no place to wait gets its leader with its next proposal. */
-const ORPHANS_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
+const ORPHANS_MAX = allLogsMax();
 
 /** A log whose leader is gone, or has handed it over. */
 interface Orphan {
