@@ -15,6 +15,9 @@ const STREAMS_MAX = 100;
 /** A request names a file or a symbol, and its answer repeats it. */
 const REQUEST_BYTES_MAX = 1_024;
 
+/** A stream with more unread answers than this takes no requests until its caller has read them. */
+const UNREAD_BYTES_MAX = 256 * 1024;
+
 type Stream = ServerDuplexStream<unknown, unknown> & PacedStream;
 
 /** `file` has a FileDescriptorSet. Throws FAILED_PRECONDITION if it cannot be read, RESOURCE_EXHAUSTED if only not now. */
@@ -27,11 +30,22 @@ export function addReflection(server: Transport, file: string): void {
       stream.emit('error', { code: STATUS.RESOURCE_EXHAUSTED, details });
       return;
     }
+    const peer = stream.getPeer();
     streams.add(stream);
-    stream.once('close', () => streams.delete(stream));
+    // A message in line keeps its stream in memory, and so its place.
+    let isInLine = false;
+    stream.once('close', () => {
+      if (isInLine) slices.do(peer, () => streams.delete(stream));
+      else streams.delete(stream);
+    });
     // One frame may hold thousands of requests, each for all descriptors.
     stream.pace = (_bytes, take) => {
-      slices.do(stream.getPeer(), take);
+      isInLine = true;
+      slices.do(peer, () => {
+        isInLine = false;
+        take();
+        if (stream.writableLength > UNREAD_BYTES_MAX) stream.pause().once('drain', () => stream.resume());
+      });
     };
     handler(stream);
   };

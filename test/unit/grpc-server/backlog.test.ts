@@ -240,3 +240,17 @@ test.each([
   backlog.relieve(large, 105, 11_000);
   expect(shed).toEqual([ended]);
 });
+
+test('a handler that writes when its message has left does not hear of other streams meanwhile', () => {
+  const { streams, caller } = open(5, { bytesMax: Infinity });
+  const depths: number[] = [];
+  let depth = 0;
+  for (const stream of streams)
+    stream.write(Buffer.alloc(1), () => {
+      depths.push(++depth);
+      stream.write(Buffer.alloc(100));
+      depth--;
+    });
+  caller.send(frame(FRAME.settings, 0, 0, Buffer.from([0, 4, 0, 0, 0, 50])));
+  expect(depths).toEqual([1, 1, 1, 1, 1]);
+});

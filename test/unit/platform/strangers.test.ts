@@ -134,3 +134,35 @@ test.each(['its handler', 'work that it holds'])(
     await until(() => ends.length === 2);
   },
 );
+
+test('a stream of reflection that is given up keeps its place while its request waits for a turn', async () => {
+  const line: (() => void)[] = [];
+  jest.spyOn(Slices.prototype, 'do').mockImplementation((_, work) => line.push(work));
+  const client = await start();
+  const list = Buffer.of(0x3a, 0);
+  for (let stream = 1; stream < 200; stream += 2) client.send(call(stream, REFLECT));
+  client.send(request(1, list));
+  await until(() => line.length === 1);
+  client.send(frame(FRAME.reset, 0, 1, uint32(CODE.cancel)), call(201, REFLECT), request(201, list));
+  expect(await answerOn(client, 201)).toContain('100 callers use the reflection');
+  jest.restoreAllMocks();
+  for (const work of line) work();
+  client.send(call(203, REFLECT), request(203, list));
+  expect(await answerOn(client, 203)).toContain('synod.v1.');
+});
+
+test('reflection takes no more requests from a caller that leaves its answers unread, until it reads', async () => {
+  const turns = jest.spyOn(Slices.prototype, 'do').mockImplementation((_, work) => work());
+  const client = await start();
+  const symbol = Buffer.from('synod.v1.AcceptorService');
+  // Field 4: the file that has a symbol.
+  const message = Buffer.concat([Buffer.of(0x22, symbol.length), symbol]);
+  const asked = frame(FRAME.data, 0, 1, Buffer.concat([Buffer.of(0), uint32(message.length), message]));
+  client.send(frame(FRAME.settings, 0, 0, Buffer.concat([Buffer.of(0, 4), uint32(0)])), call(1, REFLECT));
+  client.send(...Array.from({ length: 200 }, () => asked), call(3, '/t/Ask'), request(3, NOTHING));
+  await client.next(FRAME.headers, ({ stream }) => stream === 3);
+  await until(() => turns.mock.calls.length > 1);
+  expect(turns.mock.calls.length).toBeLessThan(150);
+  client.send(frame(FRAME.window, 0, 0, uint32(2 ** 30)), frame(FRAME.window, 0, 1, uint32(2 ** 30)));
+  await until(() => turns.mock.calls.length === 201);
+});
