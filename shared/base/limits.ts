@@ -12,6 +12,8 @@ export const LIMITS = {
   ownLogsMax: 5_000,
   /** Logs that were ended. A few bytes of each stay at every acceptor and learner, for ever. */
   endedLogsMax: 1_000_000,
+  /** Small records of votes that an acceptor inherits, about 160 MB of its heap. A sound journal of 1 GiB keeps fewer. */
+  scatteredVotesMax: 2_000_000,
   /** Values of one Accept. */
   batchValuesMax: 1_000,
   /** Bytes of one Accept; one value of any legal size always fits. */

@@ -92,8 +92,7 @@ export class Phase1 {
 
   /** Handles a page from the acceptor at this position in the configuration. */
   onPromised(acceptor: number, page: Promised, keep: Keep = (votes) => votes): Heard {
-    // No acceptor votes so far above its watermark. A leader would make a no-op for every slot up to there, all at once.
-    if (page.highest >= Math.max(page.watermark, page.floor) + LIMITS.slotsAheadMax) return { kind: 'ignored' };
+    if (!isPlausible(page)) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
     // A repeated page, or one for another question at this ballot, is not the next one.
@@ -195,6 +194,11 @@ export class Phase1 {
     // If none can be chosen, any value will do. Proposers that find the same votes choose the same one, regardless of the order.
     return (possible[0] ?? [...values].sort(byVotes)[0])?.batch;
   }
+}
+
+/** No acceptor votes so far above its watermark, or puts so many votes into a page. A leader would make a no-op for every slot up to there, all at once. */
+export function isPlausible({ highest, watermark, floor, votes }: Promised): boolean {
+  return highest < Math.max(watermark, floor) + LIMITS.slotsAheadMax && votes.length <= LIMITS.slotsAheadMax;
 }
 
 /** The value with most votes first; with equal votes, the one with the lower bytes. */

@@ -11,6 +11,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Core } from '../acceptor/core.ts';
 import { InheritanceGate } from './gate.ts';
 import { CALL_MS, pause } from './peer.ts';
+import { ScatteredVotes } from './scattered-votes.ts';
 import { tombstonesIn } from './sources.ts';
 import type { Broken, Sources } from './sources.ts';
 
@@ -54,6 +55,7 @@ export class Heir {
   readonly #sources: Sources;
   readonly #ports: HeirPorts;
   readonly #gate: InheritanceGate;
+  readonly #scattered: ScatteredVotes;
   /** Logs that a round is copying. */
   readonly #busy = new Set<string>();
   /** Where the logs go on that this start has stored a part of. */
@@ -76,6 +78,7 @@ export class Heir {
     this.#core = core;
     this.#sources = sources;
     this.#ports = ports;
+    this.#scattered = new ScatteredVotes(core.machine);
     this.#gate = core.gate = new InheritanceGate(core, () => {
       this.#hurry();
     });
@@ -177,6 +180,7 @@ export class Heir {
   async #copyBroken(): Promise<void> {
     const logs = [...this.#broken.keys()];
     this.#broken.clear();
+    if (logs.length > 0) this.#scattered.recount();
     await this.#copy(logs, false);
     for (const [log, why] of this.#broken)
       throw new SynodError(
@@ -224,11 +228,14 @@ export class Heir {
     if (this.#isStopped) return;
     if ('why' in window) return void this.#broken.set(log, window.why);
     const { records, next } = window;
+    const why = this.#scattered.whyNot(log, records);
+    if (why !== undefined) return void this.#broken.set(log, why);
     if (this.#coming !== undefined) this.#coming.delete(log);
     else if (records.length > 0) this.#early.add(log);
     if (records.length > 0) await this.#store(records);
     // Requests for a new log pass the gate next, and it must not take the place of one that is coming.
     else if (this.#told !== this.#comingCount) await this.#offer([]);
+    this.#scattered.count(log);
     if (next !== undefined) return void this.#next.set(log, next);
     const isEmpty = !this.#core.machine.has(log);
     if (!isEmpty) await this.#store([wholeRecord(log)]);

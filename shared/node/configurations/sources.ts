@@ -10,6 +10,7 @@ import type { Window } from '../../paxos/acceptor/inheritance.ts';
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import type { Promised } from '../../paxos/messages.ts';
+import { isPlausible } from '../../paxos/phase1.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { HandedOver, Source, Wanted } from '../../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
@@ -75,7 +76,10 @@ export class Sources {
    * answer. `bytesMax`: of the values in one record.
    */
   async windows(wanted: readonly Wanted[], bytesMax: number): Promise<Map<string, Window | Broken>> {
-    const answers = await this.#ask(async (peer) => withFirstOf(wanted, await peer.handOver(this.#own.number, wanted)));
+    const answers = await this.#ask(
+      async (peer) => withFirstOf(wanted, await peer.handOver(this.#own.number, wanted)),
+      ({ pages }) => pages.every(isPlausible),
+    );
     this.logs = Math.max(...[...answers.values()].map(({ logs }) => logs));
     const ended = new Set([...answers.values()].flatMap((answer) => answer.ended));
     const byLog = new Map(wanted.map(({ log }) => [log, new Map<number, Promised>()]));
@@ -100,7 +104,11 @@ export class Sources {
     );
   }
 
-  async #ask<T extends { readonly source: Source }>(call: (peer: Peer) => Promise<T>): Promise<Answers<T>> {
+  /** Answers that are not `isGood` count only if the others are too few: the fastest source must not make a sound log look broken. */
+  async #ask<T extends { readonly source: Source }>(
+    call: (peer: Peer) => Promise<T>,
+    isGood: (answer: T) => boolean = () => true,
+  ): Promise<Answers<T>> {
     // Where a member of both has moved, the newer address counts.
     const all = new Map(
       [...(this.#previous?.members ?? []), ...this.#own.members].map((member) => [member.disk, member]),
@@ -111,10 +119,12 @@ export class Sources {
       return [this.#positionOf(member, answer.source), answer, member];
     };
     const isEnough = (answers: readonly [number, ...unknown[]][]): boolean => this.#isEnough(answers.map(([at]) => at));
-    const { answers, failures } = await gather(
+    const { answers: given, failures } = await gather(
       asked.map((member) => [member.acceptor, ask(member)]),
-      isEnough,
+      (answers) => isEnough(answers.filter(([, answer]) => isGood(answer))),
     );
+    const good = given.filter(([, answer]) => isGood(answer));
+    const answers = isEnough(good) ? good : given;
     const complete = answers.find(([position]) => position === COMPLETE);
     this.#complete = complete?.[2];
     if (isEnough(answers)) return new Map((complete ? [complete] : answers).map(([at, answer]) => [at, answer]));

@@ -1,6 +1,7 @@
 // Goal: a member inherits all that is chosen, whatever happens while it copies (R17). Method: shipped acceptors on disks in memory, with
 // calls that are held back at the worst moment, and crashes all through a change.
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
+import { LIMITS } from '../../../shared/base/limits.ts';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
@@ -291,6 +292,33 @@ describe('while a member copies', () => {
     for (const id of [1, 2, 3]) await cluster.end(id, 'broken');
     await cluster.complete(second);
   });
+
+  test.each([
+    [20, 20],
+    [100, 40],
+  ])(
+    'with a limit of %i votes that have holes between them, %i are inherited, and other logs go on',
+    async (most, count) => {
+      const limit = jest.replaceProperty(LIMITS, 'scatteredVotesMax', most as never);
+      try {
+        const cluster = await Cluster.formed({ ...SMALL_PAGES, bytesMax: 64 * SEGMENT_BYTES });
+        for (let slot = 0; slot < 80; slot += 2) await cluster.vote([1, 2], 'x', 'holes', slot);
+        for (let slot = 0; slot < 30; slot++) await cluster.vote([1, 2], 'v'.repeat(4_100), LOG, slot);
+        const second = await cluster.replace(3);
+        const { machine } = cluster.own(3).core!;
+        await cluster.until(() => machine.has(LOG) && machine.isWhole(LOG));
+        await cluster.run(5_000);
+        expect(machine.kept('holes').records).toBe(count);
+        expect(cluster.own(3).standing.trouble.startsWith('log "holes" cannot be inherited: it has 21 or')).toBe(
+          count < 40,
+        );
+        for (const id of [1, 2, 3]) await cluster.end(id, 'holes');
+        await cluster.complete(second);
+      } finally {
+        limit.restore();
+      }
+    },
+  );
 
   test('a journal that nobody needs makes room for the next one', async () => {
     const cluster = await Cluster.formed();

@@ -754,3 +754,20 @@ describe.each([
     expect(await windows([1])).toContain(`acceptor 3: its answer lacks log "${LOG}" from slot 0 on`);
   });
 });
+
+test.each([
+  ['does not make a log look broken if two sound ones answer later', [1, 2], 'records'],
+  ['leaves that log aside, and fails no request, if the others are too few', [1], 'why'],
+])('a source whose votes reach further than any can %s', async (_, honest, field) => {
+  const first = firstOf([1, 2, 3], 'majority');
+  const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
+    const answer = { source: { disk, configuration: first.id }, ended: [], logs: 1 };
+    const handOver = async (): Promise<unknown> => {
+      if (acceptor === 3) return { ...answer, pages: [promised(classic(1), { highest: 70_000 })] };
+      await new Promise(setImmediate);
+      return honest.includes(acceptor) ? { ...answer, pages: [promised(classic(1))] } : refuse();
+    };
+    return { handOver } as unknown as Peer;
+  });
+  expect((await sources.windows([{ log: LOG, from: 0 }], 1_000)).get(LOG)).toHaveProperty(field);
+});
