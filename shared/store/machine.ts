@@ -144,7 +144,8 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
   // To find out what another user may do can take long.
   if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
-  admit(head, request, permits);
+  if (request?.$case === 'txn') yield* admitTxn(head, request.value, permits);
+  else admit(head, request, permits);
   if (login !== undefined && state.version >= 3) permits.requireLogin(login);
   switch (request?.$case) {
     case 'put':
@@ -197,7 +198,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
 }
 
 /** Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also ask before they propose. */
-export function admit(head: Head, request: Change | undefined, permits: Permits): void {
+export function admit(head: Head, request: Exclude<Change, { $case: 'txn' }> | undefined, permits: Permits): void {
   switch (request?.$case) {
     case 'put':
       permits.put(request.value);
@@ -208,10 +209,6 @@ export function admit(head: Head, request: Change | undefined, permits: Permits)
       if (prevKv) permits.read(key, rangeEnd);
       return;
     }
-    case 'txn':
-      permits.txn(request.value);
-      if (mayPut(request.value)) requireSpace(head);
-      return;
     case 'leaseGrant':
       permits.identify();
       return requireSpace(head);
@@ -231,6 +228,12 @@ export function admit(head: Head, request: Change | undefined, permits: Permits)
     default:
       return permits.manage();
   }
+}
+
+/** The same for a transaction, whose leases may take long to check. */
+export function* admitTxn(head: Head, request: TxnRequest, permits: Permits): Steps<void> {
+  yield* permits.txn(request);
+  if (mayPut(request)) requireSpace(head);
 }
 
 /** As if everything before had been compacted: who asks for it hears so. */

@@ -12,7 +12,6 @@ import { boundsOf } from './reading.ts';
 import type { Bounds } from './reading.ts';
 import { rowKeys } from './rows.ts';
 import { Spans } from './spans.ts';
-import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 
 /** The name of the user, and of the role, that may do everything. */
@@ -33,6 +32,8 @@ export interface Asker {
 }
 
 const NOTHING = new Uint8Array(0);
+/** Searches for keys of leases between two pauses. */
+const PAUSE_SEARCHES = 50;
 
 export function readRights(rows: ReadableRows): Rights {
   const row = rows.get(rowKeys.rights);
@@ -79,11 +80,18 @@ export class Permits {
   readonly #spans = new Map<Permission_Type, Spans>();
   /** Leases that the caller may use: it may hang thousands of keys on one. */
   readonly #usable = new Set<string>();
+  #searches = 0;
+  #pauseAt = PAUSE_SEARCHES;
 
   constructor(rows: ReadableRows, asker: Asker) {
     this.#rows = rows;
     this.#rights = readRights(rows);
     this.#asker = asker;
+  }
+
+  /** Searches for keys of leases so far: one for each lease, and one for each permitted range in which it has keys. */
+  get searches(): number {
+    return this.#searches;
   }
 
   /** Whether these are those of the same caller. They stay right until somebody else changes something. */
@@ -135,9 +143,9 @@ export class Permits {
   *seeLeases(ids: readonly bigint[]): Steps<void> {
     this.identify();
     if (!this.#rights.isOn || this.#isRoot()) return;
-    for (const [at, id] of ids.entries()) {
+    for (const id of ids) {
       this.#requireKeysOf(id, Permission_Type.READ);
-      if (at % PAGE === PAGE - 1) yield;
+      if (this.#isTimeToPause()) yield;
     }
   }
 
@@ -156,16 +164,25 @@ export class Permits {
   }
 
   /** A transaction needs the rights for both branches. */
-  txn({ compare, success, failure }: TxnRequest): void {
+  *txn({ compare, success, failure }: TxnRequest): Steps<void> {
     if (!this.#rights.isOn) return;
     for (const { key, rangeEnd } of compare) this.read(key, rangeEnd);
-    for (const op of [...success, ...failure]) this.#op(op);
+    for (const op of [...success, ...failure]) {
+      if (op.request?.$case === 'requestTxn') yield* this.txn(op.request.value);
+      else this.#op(op);
+      if (this.#isTimeToPause()) yield;
+    }
+  }
+
+  #isTimeToPause(): boolean {
+    if (this.#searches < this.#pauseAt) return false;
+    this.#pauseAt = this.#searches + PAUSE_SEARCHES;
+    return true;
   }
 
   #op({ request }: RequestOp): void {
     if (request?.$case === 'requestRange') this.read(request.value.key, request.value.rangeEnd);
     if (request?.$case === 'requestPut') this.put(request.value);
-    if (request?.$case === 'requestTxn') this.txn(request.value);
     if (request?.$case !== 'requestDeleteRange') return;
     const { key, rangeEnd, prevKv } = request.value;
     if (prevKv) this.read(key, rangeEnd);
@@ -186,10 +203,12 @@ export class Permits {
    * a user may hang any number of keys on it.
    */
   #requireKeysOf(id: bigint, type: Permission_Type): void {
+    this.#searches++;
     for (let key = keyFrom(this.#rows, id, NOTHING); key !== undefined;) {
       const end = this.#allowed(type).endOf(key);
       if (end === undefined) return;
       if (compareBytes(end, key) === 0) throw new Refusal('permission denied');
+      this.#searches++;
       key = keyFrom(this.#rows, id, end);
     }
   }

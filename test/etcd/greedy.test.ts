@@ -7,6 +7,7 @@ import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { lineOf } from '../../services/learner/etcd/line.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
+import { watchPlaces } from '../../services/learner/etcd/served-store.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
@@ -20,7 +21,7 @@ import { LocalStore } from './local-store.ts';
 
 let store: LocalStore;
 beforeEach(async () => {
-  store = await LocalStore.start({ answerBytesMax: 32_000_000, watchBytesMax: 6_000 });
+  store = await LocalStore.start({ answerBytesMax: 32_000_000, watches: watchPlaces(6_000) });
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -200,18 +201,4 @@ test('of the name of a lock or an election, no more is compared than a key can h
   const { from, below } = lineOf(new Uint8Array(2_000_000));
   expect([from.length, below.length]).toEqual([STORE_KEY_BYTES_MAX + 1, STORE_KEY_BYTES_MAX + 1]);
   expect(lineOf(new Uint8Array(STORE_KEY_BYTES_MAX - 1)).from).toHaveLength(STORE_KEY_BYTES_MAX);
-});
-
-test.each([
-  [true, 0],
-  [false, 1],
-])('a read whose caller has left (%s) before its turn takes %i steps', async (isCancelled, expected) => {
-  let steps = 0;
-  const call = Object.defineProperty(callOf('somebody'), 'isCancelled', { value: isCancelled });
-  const read = store.served.read(call, true, function* () {
-    steps++;
-    yield* [];
-  });
-  await Promise.allSettled([read]);
-  expect(steps).toBe(expected);
 });

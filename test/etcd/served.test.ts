@@ -35,6 +35,7 @@ import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { takePlace, waitForTurn } from '../../services/learner/etcd/line.ts';
 import { ServedStore } from '../../services/learner/etcd/served-store.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { Permits } from '../../shared/store/rights.ts';
 import { KIND } from '../../shared/store/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
@@ -359,7 +360,7 @@ describe('a watch', () => {
     await watch({ key: Buffer.alloc(1_000_000, 'a'), rangeEnd: Buffer.alloc(1_000_000, 'b') });
     expect(kept).toBeLessThan(4_000);
     // So much would fill the memory if there were as many as of others.
-    expect(store.served.watches.taken).toBe(4);
+    expect(store.served.watches.taken).toBe(8);
     for (const key of ['a', 'a'.repeat(1_800), 'b', 'ab', 'c']) await put(key);
     await until(() => client.watched.get('0')?.length === 3);
     expect(client.watched.get('0')).toMatchObject(['created', { kv: { key: 'b' } }, { kv: { key: 'ab' } }]);
@@ -498,6 +499,34 @@ describe('with users', () => {
       }
     };
     expect(['client root', 'reader root', 'client shop', 'client'].map(mayManage)).toEqual([true, false, false, false]);
+  });
+
+  test.each([
+    [20_000, 1],
+    [20_001, 0],
+  ])('a transaction whose leases take %i searches is proposed %i times', async (searches, times) => {
+    client.token = await enable();
+    const change = jest.spyOn(store.node, 'submit');
+    const spies = [
+      jest.spyOn(Permits.prototype, 'searches', 'get').mockReturnValue(searches),
+      jest.spyOn(Permits.prototype, 'txn').mockImplementation(function* () {
+        yield;
+      }),
+    ];
+    const success = [{ request: { $case: 'requestPut', value: { key: utf8('a') } } } as const];
+    await client.call(KVService.txn, TxnRequest.fromPartial({ success }));
+    for (const spy of spies) spy.mockRestore();
+    expect(change).toHaveBeenCalledTimes(times);
+  });
+
+  test('a caller that has left still gives up its place in a line', async () => {
+    await put('l/1');
+    await enable();
+    const caller = { role: 'client', id: undefined, name: 'client root' } as const;
+    const call = contextOf({ caller, cancelled: true });
+    const success = [{ request: { $case: 'requestDeleteRange', value: { key: utf8('l/1') } } } as const];
+    const result = await store.served.change(call, { $case: 'txn', value: TxnRequest.fromPartial({ success }) });
+    expect(result).toMatchObject({ error: '', revision: 3n });
   });
 
   test('nobody logs in with an empty password', async () => {

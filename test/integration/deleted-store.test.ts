@@ -3,12 +3,14 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
 import { Commands } from '../../services/learner/commands.ts';
+import { ServedStore } from '../../services/learner/etcd/served-store.ts';
 import { StoreServer } from '../../services/learner/etcd/server.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { StoppedLogs } from '../../shared/node/learner/stopped.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { getPage } from '../support/page.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 
@@ -36,6 +38,19 @@ test('the list of stores shows a time to keep as it was given', async () => {
   const lines: string[] = [];
   expect(await synodctl(['store', 'list'], (line) => lines.push(line))).toBe(0);
   expect(lines.join()).toContain('revisions of 1900ms');
+});
+
+test('the stores of a learner share one limit for watches', async () => {
+  cluster = await TestCluster.startAll();
+  await cluster.stopLearner();
+  await cluster.startLearner(SERVING);
+  expect(await store('create')).toBe(0);
+  const urls = (): string[] => cluster.learner.stores.places.map(({ url }) => url).filter((url) => url !== '');
+  await until(() => urls().length === 2);
+  const asked = jest.spyOn(ServedStore.prototype, 'whyUnhealthy');
+  for (const url of urls()) await getPage(`${url}/livez`);
+  const stores = asked.mock.contexts as ServedStore[];
+  expect([new Set(stores).size, new Set(stores.map(({ watches }) => watches)).size]).toEqual([2, 1]);
 });
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {

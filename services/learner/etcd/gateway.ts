@@ -90,7 +90,10 @@ export function gateway(
     const page = pages[path];
     if (page !== undefined) {
       if (!OPEN_PAGES.test(path) && admitted(MaintenanceService.status.path) === undefined) return;
-      sendPage(response, await page(new URLSearchParams(query)), unread);
+      // No limit counts a request whose connection is closed, so it must not wait for its page.
+      const closed = new Promise<undefined>((resolve) => response.once('close', resolve));
+      const made = await Promise.race([page(new URLSearchParams(query)), closed]);
+      if (made !== undefined) sendPage(response, made, unread);
       return;
     }
     const method = METHODS.get(path.replace(/^\/v3beta\//, '/v3/'));

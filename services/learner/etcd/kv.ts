@@ -129,9 +129,9 @@ async function readTxn(store: ServedStore, request: TxnRequest, call: CallContex
   const response = await store.read(
     call,
     serializable,
-    (rows, head, permits) => {
-      permits.txn(request);
-      return txn(store.answerable(rows), head, request, undefined);
+    function* (rows, head, permits) {
+      yield* permits.txn(request);
+      return yield* txn(store.answerable(rows), head, request, undefined);
     },
     isDivisible,
   );

@@ -22,6 +22,10 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
     const reason = await whyUnhealthy(check, true);
     return { type: 'text/plain', body: `${reason || 'ok'}\n`, code: reason === '' ? 200 : 503 };
   };
+  const health = (reason: string): Page => ({
+    ...json({ health: String(reason === ''), reason }),
+    code: reason === '' ? 200 : 503,
+  });
   const alive = (): Promise<Page> => page('alive');
   return {
     '/version': () =>
@@ -35,11 +39,11 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
     // All that this learner needs for these is its store.
     '/readyz/data_corruption': () => page('sound'),
     '/readyz/non_learner': alive,
-    '/health': async (query) => {
+    // Not async, which would keep the query while it waits.
+    '/health': (query) => {
       const mayBeFull = query.getAll('exclude').includes('NOSPACE');
       // Liveness probes use this page with `serializable`.
-      const reason = await whyUnhealthy(query.get('serializable') === 'true' ? 'alive' : 'linearizable', mayBeFull);
-      return { ...json({ health: String(reason === ''), reason }), code: reason === '' ? 200 : 503 };
+      return whyUnhealthy(query.get('serializable') === 'true' ? 'alive' : 'linearizable', mayBeFull).then(health);
     },
   };
 }

@@ -10,13 +10,13 @@ import { Slices } from '../../../shared/platform/shared-work.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import type { Head } from '../../../shared/store/head.ts';
-import { admit } from '../../../shared/store/machine.ts';
+import { admit, admitTxn } from '../../../shared/store/machine.ts';
 import { stateOf } from '../../../shared/store/reading.ts';
 import type { AnswerRows } from '../../../shared/store/reading.ts';
 import { loginOf, Permits, readRights, userOf } from '../../../shared/store/rights.ts';
 import type { Asker } from '../../../shared/store/rights.ts';
 import type { Steps } from '../../../shared/store/steps.ts';
-import type { RequestOp, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, ResponseHeader, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { LedStreams } from './led.ts';
 import { isNewer, readToken } from './tokens.ts';
@@ -34,8 +34,8 @@ export interface StoreSettings {
   readonly progressMs: number;
   /** Keys and values that one answer may hold. Bytes; several times as many are needed until it is sent. */
   readonly answerBytesMax: number;
-  /** Bytes of the heap for all watches. Default: only their number is limited. */
-  readonly watchBytesMax?: number;
+  /** Places for watches, which other stores may share (`watchPlaces`). Default: the store has its own, limited only in number. */
+  readonly watches?: Shares;
 }
 
 export interface Identity {
@@ -53,10 +53,13 @@ const LEASE_BYTES = 64;
 const KEY_BYTES = 200;
 /** What a key of an answer and a watch take of the heap, as measured. */
 const HEAP_BYTES = { key: 700, watch: 1_500 };
-/** Of a store at one learner (R14). */
+/** Of all stores at one learner (R14). */
 const WATCHES_MAX = 200_000;
+/** Of a store at one learner (R14). */
 const SNAPSHOTS_MAX = 8;
 const RENEWALS_MAX = 10_000;
+/** Of one transaction (`Permits.searches`). Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
+const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
 
 /** Runs one renewal of a lease, at once or later. */
@@ -82,6 +85,11 @@ const ADMITTED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
   'leaseGrant',
   'leaseKeepAlive',
 ]);
+
+/** Places for as many watches as fit into so many bytes of the heap. */
+export function watchPlaces(bytes: number): Shares {
+  return new Shares(Math.min(WATCHES_MAX, Math.floor(bytes / HEAP_BYTES.watch)));
+}
 
 export class ServedStore {
   readonly node: StoreNode;
@@ -113,8 +121,7 @@ export class ServedStore {
     this.renewing = renewing;
     this.identity = identity;
     this.settings = settings;
-    const { watchBytesMax = Infinity } = settings;
-    this.watches = new Shares(Math.min(WATCHES_MAX, Math.floor(watchBytesMax / HEAP_BYTES.watch)));
+    this.watches = settings.watches ?? watchPlaces(Infinity);
     this.led = new LedStreams(node);
   }
 
@@ -236,25 +243,33 @@ export class ServedStore {
 
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
   async #admit(call: CallContext, request: Change): Promise<void> {
-    const check = (rows: ReadableRows): void => {
-      const permits = this.permitsOf(rows, call);
-      admit(readHead(rows), request, permits);
-      // One that names no key needs no permission, and would still take space and time at all learners.
-      if (request.$case === 'txn') permits.identify();
-    };
-    if (!ADMITTED_LOCALLY.has(request.$case)) return this.look(call, false, check);
-    // The renewal of a lease must not wait behind its caller's reads and writes.
-    const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
+    if (!ADMITTED_LOCALLY.has(request.$case)) return this.#check(call, request, false);
     try {
-      // In a turn, because a user may have tens of thousands of permissions.
-      await this.#slices.get(line, () => {
-        this.node.view(check);
-      });
+      await this.#check(call, request, true);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       // This learner may be behind. A refusal changes nothing, so a linearizable read can decide it (R13).
-      await this.look(call, false, check);
+      await this.#check(call, request, false);
     }
+  }
+
+  #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
+    if (request.$case === 'txn') {
+      const steps = (rows: ReadableRows, head: Head): Steps<void> =>
+        admitWithinLimit(head, request.value, this.permitsOf(rows, call));
+      // Also if the caller has left: this may be what gives up its place in a line.
+      return this.node.read(serializable, timeoutOf(call), steps, call.source, this.#sharing);
+    }
+    const check = (rows: ReadableRows): void => {
+      admit(readHead(rows), request, this.permitsOf(rows, call));
+    };
+    if (!serializable) return this.look(call, false, check);
+    // The renewal of a lease must not wait behind its caller's reads and writes.
+    const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
+    // In a turn, because a user may have tens of thousands of permissions.
+    return this.#slices.get(line, () => {
+      this.node.view(check);
+    });
   }
 
   /** Whether the store would reach its quota with so many more bytes, or the disk has room for little more than deletions. */
@@ -296,13 +311,22 @@ export class ServedStore {
   }
 }
 
-/** The same steps, until the caller leaves. */
+function* admitWithinLimit(head: Head, request: TxnRequest, permits: Permits): Steps<void> {
+  for (const pause of admitTxn(head, request, permits)) {
+    if (permits.searches > SEARCHES_MAX) throw new Refusal('request is too large');
+    yield pause;
+  }
+  // One that names no key needs no permission, and would still take space and time at all learners.
+  permits.identify();
+}
+
+/** The same steps, until the caller leaves. The first is taken in any case: to give up a place in line takes a read. */
 function* whileWanted<T>(call: CallContext, steps: Steps<T>): Steps<T> {
   for (;;) {
-    const error = whyAbandoned(call);
-    if (error !== undefined) throw error;
     const step = steps.next();
     if (step.done === true) return step.value;
+    const error = whyAbandoned(call);
+    if (error !== undefined) throw error;
     yield;
   }
 }

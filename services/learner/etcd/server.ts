@@ -21,7 +21,7 @@ import type { LearnerConfig } from '../config.ts';
 import { gateway } from './gateway.ts';
 import { OwnMember } from './own-member.ts';
 import { pagesOf } from './pages.ts';
-import { numberOf, ServedStore } from './served-store.ts';
+import { numberOf, ServedStore, watchPlaces } from './served-store.ts';
 import type { Renewing, StoreSettings } from './served-store.ts';
 import { storeServing } from './services.ts';
 
@@ -51,8 +51,8 @@ export interface VirtualTime {
 
 /** The values of one answer may take this part of the memory that Node may use: it is copied several times before it is sent. */
 const MEMORY_PART = 8;
-/** The part for the watches of a store. */
-const WATCHES_PART = 4;
+/** The watches of all stores share a quarter of the heap. One stream can hold thousands, so its last defence would blame nobody for them. */
+const watches = watchPlaces(heapLimit() / 4);
 /** How long calls may take to end when a store is deleted. Milliseconds. */
 const END_MS = 1_000;
 const LIMITS_MS = 5_000;
@@ -257,7 +257,7 @@ export class StoreServer {
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
       answerBytesMax: heapLimit() / MEMORY_PART,
-      watchBytesMax: heapLimit() / WATCHES_PART,
+      watches,
     };
   }
 }

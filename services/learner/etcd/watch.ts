@@ -45,8 +45,8 @@ const SHARED_BYTES_MAX = 64 * 1024;
 /** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
 
-/** A watch with long keys takes a place more for each so many bytes that are kept of them. */
-const PLACE_BYTES = 1_024;
+/** A watch with long keys takes a place more for each so many bytes that are kept of them: once as they are, and once as texts. */
+const PLACE_BYTES = 512;
 
 /** A stream looks at so many of its watches at once to tell of progress. With more, it takes turns with other work. */
 const AT_ONCE = 100;

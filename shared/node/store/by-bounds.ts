@@ -21,7 +21,8 @@ const ABOVE_ALL = '\u0100';
 /** The items with equal bounds. */
 interface Node<T> {
   readonly span: Span;
-  readonly items: Set<T>;
+  /** With the number of their arrival. */
+  readonly items: Map<T, number>;
   left: Tree<T>;
   right: Tree<T>;
   height: number;
@@ -32,8 +33,7 @@ type Tree<T> = Node<T> | undefined;
 
 export class ByBounds<T> {
   readonly #boundsOf: (item: T) => Bounds;
-  /** With the number of their arrival. */
-  readonly #items = new Map<T, number>();
+  readonly #items = new Map<T, Node<T>>();
   #arrivals = 0;
   #root: Tree<T>;
 
@@ -67,8 +67,7 @@ export class ByBounds<T> {
       if (node === undefined || !reaches(node.reach, first)) return;
       visit(node.left, first);
       const at = partitionPoint(sorted, (key) => compareBytes(key, node.span.from) < 0, first);
-      if (reaches(node.span, at))
-        for (const item of node.items) found.push({ item, arrival: this.#items.get(item) ?? 0 });
+      if (reaches(node.span, at)) for (const [item, arrival] of node.items) found.push({ item, arrival });
       visit(node.right, at);
     };
     visit(this.#root, 0);
@@ -77,12 +76,16 @@ export class ByBounds<T> {
 
   add(item: T): void {
     if (this.#items.has(item)) return;
-    this.#items.set(item, this.#arrivals++);
-    this.#change(item, (items) => items.add(item));
+    this.#change(spanOf(this.#boundsOf(item)), (node) => {
+      node.items.set(item, this.#arrivals++);
+      this.#items.set(item, node);
+    });
   }
 
   delete(item: T): void {
-    if (this.#items.delete(item)) this.#change(item, (items) => items.delete(item));
+    const node = this.#items.get(item);
+    this.#items.delete(item);
+    if (node !== undefined) this.#change(node.span, ({ items }) => items.delete(item));
   }
 
   clear(): void {
@@ -90,13 +93,12 @@ export class ByBounds<T> {
     this.#root = undefined;
   }
 
-  #change(item: T, change: (items: Set<T>) => void): void {
-    const span = spanOf(this.#boundsOf(item));
+  #change(span: Span, change: (node: Node<T>) => void): void {
     const changed = (tree: Tree<T>): Tree<T> => {
-      const node = tree ?? { span, items: new Set(), left: undefined, right: undefined, height: 1, reach: span };
+      const node = tree ?? { span, items: new Map(), left: undefined, right: undefined, height: 1, reach: span };
       const order =
         compareTexts(span.fromText, node.span.fromText) || compareTexts(span.belowText, node.span.belowText);
-      if (order === 0) change(node.items);
+      if (order === 0) change(node);
       else if (order < 0) node.left = changed(node.left);
       else node.right = changed(node.right);
       return node.items.size === 0 ? withoutRoot(node) : balanced(node);

@@ -190,10 +190,11 @@ export class Watches {
     const all = isAll ? step : eventsFrom(rows, from, revision, SEARCHED_MAX, size);
     let given = 0;
     // This runs for every command, so it must not look at watches of other keys, nor at those whose filters leave its events out.
-    for (const watch of all.upTo === revision ? this.#synced.wanting(all.events) : this.#synced.all()) {
+    const wanting = new Set(this.#synced.wanting(all.events));
+    for (const watch of all.upTo === revision ? wanting : this.#synced.all()) {
       watch.next = Math.max(watch.next, from);
       if (watch.next > revision) continue;
-      if (all.eventsIn(watch.watcher.bounds).count === 0) watch.next = Math.max(watch.next, all.upTo + 1);
+      if (!wanting.has(watch)) watch.next = Math.max(watch.next, all.upTo + 1);
       else if (given < GIVEN_MAX) given += this.#give(watch, step, rows);
       if (watch.next <= revision) this.#queue(watch);
     }

@@ -691,6 +691,27 @@ describe('a lease with very many keys', () => {
     expect(() => hang('a', as)).toThrow('permission denied');
   });
 
+  test('is searched with pauses, if a transaction or a list names many such leases', () => {
+    const store = new TestStore();
+    const names = Array.from({ length: 60 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
+    const asker = addAnn(
+      store,
+      names.map((name) => [name, `${name}x`]),
+    );
+    const as = { user: asker.user, authRevision: BigInt(asker.revision) };
+    const ids = [1n, 2n, 3n];
+    const put = (name: string, lease: bigint): PutRequest =>
+      PutRequest.fromPartial({ key: utf8(`${name}${lease}`), lease });
+    for (const ID of ids) {
+      store.run({ $case: 'leaseGrant', value: { ID, TTL: 60n } }, as);
+      for (const name of names) store.run({ $case: 'put', value: put(name, ID) }, as);
+    }
+    const failure = ids.map((id) => ({ request: { $case: 'requestPut', value: put('k000/', id) } }) as const);
+    const permits = (): Permits => new Permits(store.rows, asker);
+    expect([...permits().txn({ compare: [], success: [], failure })]).toHaveLength(3);
+    expect([...permits().seeLeases(ids)]).toHaveLength(3);
+  });
+
   test('is looked through once for all changes of one caller, however many permissions there are', () => {
     const store = new TestStore();
     const names = Array.from({ length: 200 }, (_, i) => `k${String(i).padStart(3, '0')}/`);

@@ -434,3 +434,21 @@ test('an item comes and goes without a look at the bytes of the bounds of others
   expect(index.containing([new Uint8Array(1_000)])).toHaveLength(1);
   expect(looks).toBeGreaterThan(0);
 });
+
+test('the bounds of a watch are not looked at in a turn that has no time for it', () => {
+  const world = new World();
+  let looks = 0;
+  const from = new Proxy(utf8('a'), {
+    get: (bytes, name): unknown => {
+      looks++;
+      return Reflect.get(bytes, name);
+    },
+  });
+  for (let i = 0; i < 2_000; i++) world.watch();
+  const { heard } = world.watch(0, { bounds: { from, below: utf8('a\0') } });
+  looks = 0;
+  world.put('1');
+  expect([looks, heard]).toEqual([0, []]);
+  world.settle();
+  expect([looks > 0, heard]).toEqual([true, [2]]);
+});

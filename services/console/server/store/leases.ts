@@ -48,15 +48,13 @@ export function followLeases(
     // A link may name a lease that is newer than the list.
     const named = wish.from === '' ? undefined : BigInt.asIntN(64, readLease(wish.from));
     const ids = named === undefined ? listed : [named, ...listed.filter((id) => id !== named)];
-    const rows = (await leasesOf(client, ids.slice(0, LEASE_ROWS), signal)).map(
-      ({ ID, TTL, grantedTTL, keys, hasTooMany }) => ({
-        id: leaseText(ID),
-        left: Number(TTL),
-        granted: Number(grantedTTL),
-        keys: keys.slice(0, KEYS_SHOWN).map(keyText),
-        keyCount: hasTooMany ? null : keys.length,
-      }),
-    );
+    const rows = await leasesOf(client, ids.slice(0, LEASE_ROWS), signal, (lease) => ({
+      id: leaseText(lease.ID),
+      left: Number(lease.TTL),
+      granted: Number(lease.grantedTTL),
+      keys: lease.keys.slice(0, KEYS_SHOWN).map(keyText),
+      keyCount: lease.hasTooMany ? null : lease.keys.length,
+    }));
     return { rows, total, next: textAt(ids, LEASE_ROWS) };
   };
   return live({ stamp: () => Promise.resolve(performance.now()), look, everyMs: 1_000 }, signal);
@@ -108,12 +106,17 @@ function textAt(ids: readonly bigint[], at: number): string | undefined {
 /** `hasTooMany`: the names of its keys do not fit into one message, so `keys` is empty. */
 type Lease = LeaseTimeToLiveResponse & { readonly hasTooMany: boolean };
 
-/** Without those that have ended meanwhile. */
-async function leasesOf(client: StoreClient, ids: readonly bigint[], signal: AbortSignal): Promise<Lease[]> {
-  const ask = async (ID: bigint, keys: boolean): Promise<Lease> => ({
-    ...(await client.ask(LeaseService.leaseTimeToLive, { ID, keys }, { effect: 'none', signal })),
-    hasTooMany: !keys,
-  });
+/** Without those that have ended meanwhile. Only what `shown` makes of a lease waits for the others: its keys may take megabytes. */
+async function leasesOf<T>(
+  client: StoreClient,
+  ids: readonly bigint[],
+  signal: AbortSignal,
+  shown: (lease: Lease) => T,
+): Promise<T[]> {
+  const ask = async (ID: bigint, keys: boolean): Promise<T[]> => {
+    const lease = await client.ask(LeaseService.leaseTimeToLive, { ID, keys }, { effect: 'none', signal });
+    return lease.TTL >= 0n ? [shown({ ...lease, hasTooMany: !keys })] : [];
+  };
   const asked = ids.map((ID) =>
     ask(ID, true).catch((error: unknown) => {
       // Its code is that of an overloaded store, too.
@@ -121,10 +124,16 @@ async function leasesOf(client: StoreClient, ids: readonly bigint[], signal: Abo
       return ask(ID, false);
     }),
   );
-  return (await Promise.all(asked)).filter(({ TTL }) => TTL >= 0n);
+  return (await Promise.all(asked)).flat();
 }
 
-/** Whoever holds or waits has the key `NAME/LEASE` on that lease. */
+/** The first lines in which a lease has a key: whoever holds or waits has the key `NAME/LEASE` on that lease. */
+function linesOf({ ID, keys }: Lease): { readonly ID: bigint; readonly lines: readonly string[] } {
+  const ending = Buffer.from(`/${ID.toString(16)}`);
+  const own = keys.filter((key) => ending.equals(key.subarray(-ending.length)));
+  return { ID, lines: own.slice(0, LINE_ROWS).map((key) => keyText(key.subarray(0, -ending.length))) };
+}
+
 async function namesAmong(
   client: StoreClient,
   ids: readonly bigint[],
@@ -133,10 +142,8 @@ async function namesAmong(
   const names = new Set<string>();
   const upTo = (examined: number): { names: string[]; examined: number } => ({ names: [...names].sort(), examined });
   for (let at = 0; at < ids.length; at += LEASE_ROWS)
-    for (const { ID, keys } of await leasesOf(client, ids.slice(at, at + LEASE_ROWS), signal)) {
-      const ending = Buffer.from(`/${ID.toString(16)}`);
-      const own = keys.filter((key) => ending.equals(key.subarray(-ending.length)));
-      for (const key of own.slice(0, LINE_ROWS)) names.add(keyText(key.subarray(0, -ending.length)));
+    for (const { ID, lines } of await leasesOf(client, ids.slice(at, at + LEASE_ROWS), signal, linesOf)) {
+      for (const name of lines) names.add(name);
       if (names.size >= LINE_ROWS) return upTo(ids.indexOf(ID) + 1);
     }
   return upTo(ids.length);
