@@ -32,8 +32,8 @@ export interface Asker {
 }
 
 const NOTHING = new Uint8Array(0);
-/** Searches for keys of leases between two pauses. */
-const PAUSE_SEARCHES = 50;
+/** Searches for keys of leases after which there is a pause, before the next lease. */
+const PAUSE_SEARCHES = 250;
 
 export function readRights(rows: ReadableRows): Rights {
   const row = rows.get(rowKeys.rights);

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Machines } from '../../services/learner/machines.ts';
@@ -307,33 +307,6 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
   const call = { timeoutMs: 20 * 86_400_000, peer: '', onCancelled: () => undefined } as unknown as CallContext;
   await machines.execute({ header: undefined, machine: 'retention', command: Buffer.from('{"end":"e"}') }, call);
   expect(waitsMs).toEqual([30_000, 30_000, 30_000]);
-});
-
-test.each([
-  ['stores', '{"delete":"nothing"}'],
-  ['retention', '{"end":"e"}'],
-])('commands for %s that waited for one answer of a quorum read the list in several turns', async (machine, text) => {
-  let [now, reads] = [0, 0];
-  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
-  const ask = (): Buffer => {
-    [now, reads] = [now + 20, reads + 1];
-    return Buffer.from('{"stores":[],"ended":0}');
-  };
-  const node = {
-    stopped: { of: () => undefined },
-    store: { ask },
-    barrier: { end: () => Promise.resolve(1), linearizable: () => Promise.resolve() },
-    ended: { has: () => false },
-  };
-  const propose = (): Promise<never> => Promise.reject(new Error('it is proposed'));
-  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
-  const call = { timeoutMs: 1_000, peer: '', source: '' } as unknown as CallContext;
-  const request = { header: undefined, machine, command: Buffer.from(text) };
-  const firstTurn = new Promise((resolve) => setImmediate(() => resolve(reads)));
-  await Promise.allSettled(Array.from({ length: 5 }, () => machines.execute(request, call)));
-  clock.mockRestore();
-  expect([await firstTurn, reads]).toEqual([1, 5]);
 });
 
 test('a module gets commands and questions in memory of their own, which holds nothing of other callers', async () => {

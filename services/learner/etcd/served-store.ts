@@ -58,7 +58,7 @@ const WATCHES_MAX = 200_000;
 /** Of a store at one learner (R14). */
 const SNAPSHOTS_MAX = 8;
 const RENEWALS_MAX = 10_000;
-/** Of one transaction (`Permits.searches`). Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
+/** Of one transaction (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
 
@@ -254,12 +254,8 @@ export class ServedStore {
   }
 
   #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
-    if (request.$case === 'txn') {
-      const steps = (rows: ReadableRows, head: Head): Steps<void> =>
-        admitWithinLimit(head, request.value, this.permitsOf(rows, call));
-      // Also if the caller has left: this may be what gives up its place in a line.
-      return this.node.read(serializable, timeoutOf(call), steps, call.source, this.#sharing);
-    }
+    if (request.$case === 'txn')
+      return this.read(call, serializable, (_rows, head, permits) => admitWithinLimit(head, request.value, permits));
     const check = (rows: ReadableRows): void => {
       admit(readHead(rows), request, this.permitsOf(rows, call));
     };

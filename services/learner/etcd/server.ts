@@ -51,7 +51,7 @@ export interface VirtualTime {
 
 /** The values of one answer may take this part of the memory that Node may use: it is copied several times before it is sent. */
 const MEMORY_PART = 8;
-/** The watches of all stores share a quarter of the heap. One stream can hold thousands, so its last defence would blame nobody for them. */
+/** The watches of all stores share a quarter of the heap. */
 const watches = watchPlaces(heapLimit() / 4);
 /** How long calls may take to end when a store is deleted. Milliseconds. */
 const END_MS = 1_000;

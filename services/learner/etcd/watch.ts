@@ -45,8 +45,8 @@ const SHARED_BYTES_MAX = 64 * 1024;
 /** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
 
-/** A watch with long keys takes a place more for each so many bytes that are kept of them: once as they are, and once as texts. */
-const PLACE_BYTES = 512;
+/** A watch takes one more place for each so many bytes of its longer bound. Both bounds are kept as bytes and as texts. */
+const PLACE_BYTES = 256;
 
 /** A stream looks at so many of its watches at once to tell of progress. With more, it takes turns with other work. */
 const AT_ONCE = 100;
@@ -54,7 +54,7 @@ const AT_ONCE = 100;
 interface Open {
   readonly id: bigint;
   readonly watcher: Watcher;
-  /** Of those that the store has for watches. */
+  /** Of those that the learner has for watches. */
   readonly places: number;
   readonly wantsProgress: boolean;
   /** It heard something since the last look. */
@@ -368,7 +368,7 @@ class WatchStream {
 
 function placesOf({ key, rangeEnd }: WatchCreateRequest): number {
   const longest = Math.min(Math.max(key.length, rangeEnd.length), STORE_KEY_BYTES_MAX);
-  return 1 + Math.floor((2 * longest) / PLACE_BYTES);
+  return 1 + Math.floor(longest / PLACE_BYTES);
 }
 
 /** A copy, because the bytes are part of the request. Keys have a greatest length, so what follows it makes no difference. */

@@ -9,7 +9,7 @@ import type { AcceptorRecord } from '../../paxos/messages.ts';
 
 /** The size of a journal limits the number of records with so many bytes well enough. */
 const RECORD_BYTES = 4_096;
-/** Small records that any log may have, so that a faulty one does not keep out the others. */
+/** Small records that any log may have, so that a faulty one does not keep out the others. They take less of the heap than the log itself. */
 const FREE = 16;
 
 type Kept = Pick<Acceptor, 'names' | 'kept'>;
@@ -32,11 +32,13 @@ export class ScatteredVotes {
     for (const log of this.#machine.names) this.count(log);
   }
 
-  /** Call it when votes of this log were stored. */
+  /** Call it when records of this log were stored. */
   count(log: string): void {
     const small = smallIn(this.#machine.kept(log));
+    this.#all -= this.#byLog.get(log) ?? 0;
+    this.#byLog.delete(log);
     if (small <= FREE) return;
-    this.#all += small - (this.#byLog.get(log) ?? 0);
+    this.#all += small;
     this.#byLog.set(log, small);
   }
 

@@ -124,9 +124,10 @@ export class Sources {
       (answers) => isEnough(answers.filter(([, answer]) => isGood(answer))),
     );
     const good = given.filter(([, answer]) => isGood(answer));
-    const answers = isEnough(good) ? good : given;
+    // If only one was asked, the next attempt asks the others.
+    const answers = isEnough(good) || asked.length < all.size ? good : given;
     const complete = answers.find(([position]) => position === COMPLETE);
-    this.#complete = complete?.[2];
+    this.#complete = answers === good ? complete?.[2] : undefined;
     if (isEnough(answers)) return new Map((complete ? [complete] : answers).map(([at, answer]) => [at, answer]));
     throw new SynodError(
       'UNAVAILABLE',

@@ -115,8 +115,6 @@ export class Guard {
   readonly #slices = new Slices();
   /** The unary calls of members, so that a faulty one does not keep the others waiting. */
   readonly #memberSlices = new Slices();
-  /** Streams with a message that waits for its turn, and the line in which it does. */
-  readonly #lines = new Map<StreamContext, string>();
   readonly #memory: Shares;
   #draining = false;
 
@@ -214,9 +212,10 @@ export class Guard {
         context.fail(error);
         return;
       }
-      this.#lines.set(context, line);
+      // A message in line keeps its stream in memory.
+      const release = context.hold();
       this.#slices.do(line, () => {
-        this.#lines.delete(context);
+        release();
         memory.giveBack();
         take();
       });
@@ -296,7 +295,7 @@ export class Guard {
     // As for unary calls, the place is given back when all work has ended: a flood of streams that are given up is held too.
     const hold = untilReleased(() => {
       memory.giveBack();
-      if (place !== undefined) this.#leave(context, place);
+      if (place !== undefined) this.#places.streams.giveBack(place);
     });
     const [onClosed, onHandled] = [hold(), hold()];
     const context: StreamContext = new StreamContext(stream, Number(stream.getDeadline()), caller, fail, hold);
@@ -329,16 +328,6 @@ export class Guard {
     if (this.#options.cluster !== undefined) headers.set(CLUSTER_HEADER, this.#options.cluster);
     if (origin !== undefined) headers.set(ORIGIN_HEADER, origin);
     return headers;
-  }
-
-  /** A message in line keeps its stream in memory, and so its place: otherwise streams that are given up at once could fill the line. */
-  #leave(context: StreamContext, place: string): void {
-    const giveBack = (): void => {
-      this.#places.streams.giveBack(place);
-    };
-    const line = this.#lines.get(context);
-    if (line === undefined) giveBack();
-    else this.#slices.do(line, giveBack);
   }
 
   /** Ends a stream that is old with a status, which a connection that is cut off for its age does not give. */

@@ -4,6 +4,7 @@ import { describe, expect, jest, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
+import { ScatteredVotes } from '../../../shared/node/configurations/scattered-votes.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
@@ -343,4 +344,24 @@ describe('what a complete member hands over', () => {
     ]);
     expect(next).toBe(3);
   });
+});
+
+test('at the limit of votes with holes, a log with a few is still inherited, and one with more once another has ended', () => {
+  const kept = new Map([['holes', { records: LIMITS.scatteredVotesMax, bytes: 0 }]]);
+  const machine = {
+    get names() {
+      return kept.keys();
+    },
+    kept: (log: string) => kept.get(log) ?? { records: 0, bytes: 0 },
+  };
+  const [byCount, byRecount] = [new ScatteredVotes(machine), new ScatteredVotes(machine)];
+  const takes = (scattered: ScatteredVotes, count: number): boolean => {
+    const votes = Array.from({ length: count }, (_, at) => vote(2 * at, classic(1), 'x'));
+    return scattered.whyNot(LOG, fromComplete(promised(classic(1), { votes }), 0, 1_000).records) === undefined;
+  };
+  expect([takes(byCount, 16), takes(byCount, 17)]).toEqual([true, false]);
+  kept.clear();
+  byCount.count('holes');
+  byRecount.recount();
+  expect([takes(byCount, 17), takes(byRecount, 17)]).toEqual([true, true]);
 });

@@ -771,3 +771,29 @@ test.each([
   });
   expect((await sources.windows([{ log: LOG, from: 0 }], 1_000)).get(LOG)).toHaveProperty(field);
 });
+
+test('a complete member whose votes reach further than any can is no longer the only one that is asked', async () => {
+  const first = firstOf([1, 2, 3], 'majority');
+  const second = nextOf(first, [5, 6, 7]);
+  let highest = 0;
+  const sources = new Sources(first, second, ({ acceptor, disk }) => {
+    const answer = (of: string, page: object): object => ({
+      source: { disk, configuration: of },
+      ended: [],
+      logs: 1,
+      pages: [page],
+    });
+    const handOver = async (): Promise<unknown> => {
+      if (acceptor === 5)
+        return answer(second.id, promised(classic(1), { highest, votes: [vote(0, classic(1), 'lie')] }));
+      await new Promise(setImmediate);
+      return acceptor <= 3 ? answer(first.id, promised(classic(1))) : refuse();
+    };
+    return { handOver } as unknown as Peer;
+  });
+  const records = async (): Promise<unknown> => (await sources.windows([{ log: LOG, from: 0 }], 1_000)).get(LOG);
+  expect(await records()).toMatchObject({ records: [{ kind: 'log' }, { kind: 'vote' }] });
+  highest = 70_000;
+  await expect(records()).rejects.toThrow('too few acceptors');
+  expect(await records()).toMatchObject({ records: [] });
+});

@@ -735,3 +735,30 @@ test.each([
     { first: 1_000 },
   ]);
 });
+
+test.each([
+  ['stores', '{"delete":"nothing"}'],
+  ['retention', '{"end":"e"}'],
+])('commands for %s that waited for one answer of a quorum read the list in several turns', async (machine, text) => {
+  let [now, reads] = [0, 0];
+  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const ask = (): Buffer => {
+    [now, reads] = [now + 20, reads + 1];
+    return Buffer.from('{"stores":[],"ended":0}');
+  };
+  const node = {
+    stopped: { of: () => undefined },
+    store: { ask },
+    barrier: { end: () => Promise.resolve(1), linearizable: () => Promise.resolve() },
+    ended: { has: () => false },
+  };
+  const propose = (): Promise<never> => Promise.reject(new Error('it is proposed'));
+  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+  const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
+  const call = { timeoutMs: 1_000, peer: '', source: '' } as unknown as CallContext;
+  const request = { header: undefined, machine, command: Buffer.from(text) };
+  const firstTurn = new Promise((resolve) => setImmediate(() => resolve(reads)));
+  await Promise.allSettled(Array.from({ length: 5 }, () => machines.execute(request, call)));
+  clock.mockRestore();
+  expect([await firstTurn, reads]).toEqual([1, 5]);
+});

@@ -693,7 +693,7 @@ describe('a lease with very many keys', () => {
 
   test('is searched with pauses, if a transaction or a list names many such leases', () => {
     const store = new TestStore();
-    const names = Array.from({ length: 60 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
+    const names = Array.from({ length: 250 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
     const asker = addAnn(
       store,
       names.map((name) => [name, `${name}x`]),
