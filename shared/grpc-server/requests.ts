@@ -11,6 +11,7 @@ import { HeaderDecoder } from './hpack.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
 import { MessageReader } from './message-reader.ts';
 import type { Output } from './output.ts';
+import { RecentStreams } from './recent-streams.ts';
 import { STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import type { Sending } from './sending.ts';
@@ -63,6 +64,8 @@ const FREE = { calls: 8, headerBytes: 1024 };
 /** Characters of a caller's text that a refusal repeats: a field from the table costs the caller one byte, however long it is. */
 const QUOTED_MAX = 128;
 
+const AUTHORITY_MAX = 300;
+
 const GRPC = /^application\/grpc($|[+;])/;
 /** Of a call that is refused at once. */
 const NO_ROUTE: Route = { kind: 'single', handle: () => undefined };
@@ -77,7 +80,7 @@ export class Requests {
   isTaking = true;
   /** What `admit` said. */
   isTrusted = false;
-  /** Of the first call. */
+  /** Of the first call, unless it is too long to be a host and a port. */
   authority = '';
   /** Bytes of requests that are not complete. */
   heldBytes = 0;
@@ -88,7 +91,7 @@ export class Requests {
   #window: number;
   #owedBytes = 0;
   /** Calls that ended here before their callers had sent everything: their frames may still come. */
-  readonly #early = new Set<number>();
+  readonly #early: RecentStreams;
   /** Bytes of answers that wait, and the requests that wait for them to leave. */
   queuedBytes = 0;
   #waiting = new Set<Call>();
@@ -98,7 +101,8 @@ export class Requests {
   constructor(ports: RequestPorts) {
     this.#ports = ports;
     this.#hub = ports.hub;
-    const { headerBytesMax, headersMax, connectionWindowBytes } = ports.hub.limits;
+    const { headerBytesMax, headersMax, connectionWindowBytes, callsPerConnectionMax } = ports.hub.limits;
+    this.#early = new RecentStreams(2 * callsPerConnectionMax);
     this.#decoder = new HeaderDecoder({ bytesMax: headerBytesMax, fieldsMax: headersMax });
     this.#window = Math.max(WINDOW_BYTES, connectionWindowBytes);
   }
@@ -128,7 +132,7 @@ export class Requests {
 
   /** The first call may show that there is a place for its connection. If there is none, the caller hears that the call was not begun. */
   #admit(stream: number, headers: RequestHeaders): void {
-    this.authority = headers.authority;
+    if (headers.authority.length <= AUTHORITY_MAX) this.authority = headers.authority;
     try {
       this.isTrusted = this.#hub.admit(this.#ports.carrier.peer, headers);
     } catch (error) {
@@ -193,9 +197,6 @@ export class Requests {
   reset(stream: number, code: ErrorCode): void {
     this.#ports.output.reset(stream, code);
     this.#early.add(stream);
-    if (this.#early.size <= 2 * this.#hub.limits.callsPerConnectionMax) return;
-    const [oldest] = this.#early;
-    if (oldest !== undefined) this.#early.delete(oldest);
   }
 
   /** A frame came for a call that is over. Only a caller that did not know that may send one. */

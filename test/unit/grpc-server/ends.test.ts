@@ -6,6 +6,7 @@ import { expect, test } from '@jest/globals';
 import type { Route, ServedCall } from '../../../shared/grpc-server/call.ts';
 import { CODE, FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { framed } from '../../../shared/grpc-server/output.ts';
+import { RecentStreams } from '../../../shared/grpc-server/recent-streams.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
 import type { FakeHub } from './fake-caller.ts';
 import { call, frame, request, uint32 } from './raw-client.ts';
@@ -105,4 +106,12 @@ test('so does a refusal of what cannot be a request', async () => {
   caller.send(call(1, '/t/One'), frame(FRAME.data, FLAG.endStream, 1, compressed));
   await turn();
   expect(caller.received(FRAME.headers)[0]?.payload.includes('outcome\u0004none')).toBe(true);
+});
+
+test('a connection remembers only its last streams that it has reset, until their callers have ended them', () => {
+  const recent = new RecentStreams(3);
+  expect(recent.has(1)).toBe(false);
+  for (const stream of [1, 3, 5, 7]) recent.add(stream);
+  for (const stream of [5, 9]) recent.delete(stream);
+  expect([1, 3, 5, 7].filter((stream) => recent.has(stream))).toEqual([3, 7]);
 });
