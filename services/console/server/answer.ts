@@ -1,9 +1,10 @@
 /** Runs the routes: checks the right and the input, bounds the work, logs acts, and writes answers as fast as they are read. */
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { json } from 'node:stream/consumers';
+import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SynodError, shortened } from '../../../shared/base/errors.ts';
+import { marksIn } from '../../../shared/base/json-marks.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import { setBounded } from './bounded.ts';
@@ -27,7 +28,7 @@ export interface Limits {
 
 export const LIMITS: Limits = {
   running: { query: 64, feed: 128, act: 8 },
-  bytes: { query: 256 * 1024, feed: 256 * 1024, act: 8 * 1024 * 1024 },
+  bytes: { query: 256 * 1024, feed: 256 * 1024, act: 512 * 1024 },
   beatMs: 4_000,
   readMs: 30_000,
 };
@@ -173,10 +174,23 @@ function requireLength({ headers }: IncomingMessage, max: number): void {
     throw new Refusal(413, 'INVALID_ARGUMENT', `the request has ${given} bytes, and the limit is ${sizeText(max)}`);
 }
 
-async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unknown> {
-  const body = await json(request).catch(() => {
+/** Strings, commas and brackets of one request. Far more than any route takes. */
+const MARKS_MAX = 1_000;
+
+function parsed(body: string): unknown {
+  let marks = 0;
+  for (const _ of marksIn(body))
+    if (++marks > MARKS_MAX)
+      throw new SynodError('INVALID_ARGUMENT', `the body of the request has more than ${String(MARKS_MAX)} parts`);
+  try {
+    return JSON.parse(body);
+  } catch {
     throw new SynodError('INVALID_ARGUMENT', 'the body of the request is not JSON');
-  });
+  }
+}
+
+async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unknown> {
+  const body = parsed(await text(request).catch(() => ''));
   const result = route.input.safeParse(body);
   if (result.success) return result.data;
   const faults = result.error.issues.slice(0, 3).map(({ path, message }) => `${path.join('.') || 'input'}: ${message}`);

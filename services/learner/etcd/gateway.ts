@@ -5,6 +5,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Metadata } from '@grpc/grpc-js';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { marksIn } from '../../../shared/base/json-marks.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { Slices } from '../../../shared/platform/shared-work.ts';
 import { peerOf } from '../../../shared/grpc-server/peer.ts';
@@ -154,9 +155,6 @@ function startCall(
   call.deliver(route.open(call), messages);
 }
 
-/** Finds strings, and the commas and brackets outside them. */
-const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[,]/g;
-
 /** Undefined if too many bodies wait for their turns. */
 async function readInTurn(method: JsonMethod, body: string, source: string): Promise<Buffer[] | undefined> {
   const bytes = REQUEST_BYTES + body.length;
@@ -178,7 +176,7 @@ function valuesIn(body: string): string[] {
   let begin = 0;
   let depth = 0;
   let marks = 0;
-  for (const { 0: found, index } of body.matchAll(STRING_OR_MARK)) {
+  for (const { 0: found, index } of marksIn(body)) {
     if (++marks > MARKS_MAX) throw new Error('the body has too many fields');
     if (found === '{') depth++;
     else if (found === '}') depth--;

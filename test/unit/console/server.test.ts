@@ -218,6 +218,13 @@ test('an act that comes again with its idempotency key runs once, and gets the f
 
 describe('errors', () => {
   test.each([
+    ['['.repeat(1_001), 'more than 1000 parts'],
+    [JSON.stringify({ more: '['.repeat(1_001) }), 'Unrecognized key'],
+  ])('the parts of body %# are counted before it is parsed, but not those within strings', async (body, why) => {
+    expect((await send((await start()).url, 'api/session', { body })).error?.message).toContain(why);
+  });
+
+  test.each([
     ['api/session', { body: '{' }, 400],
     ['api/session', { body: '{"more":1}' }, 400],
     ['api/session', { body: `${'['.repeat(50_000)}${']'.repeat(50_000)}` }, 400],
