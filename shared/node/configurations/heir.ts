@@ -71,6 +71,8 @@ export class Heir {
   #urgentRounds = 0;
   #urgentLogs = 0;
   #trouble: { readonly since: number; why: string; isLogged: boolean } | undefined;
+  /** The broken log that was logged last. */
+  #warnedOf: string | undefined;
   #isStopped = false;
 
   /** Puts its gate before the core. */
@@ -182,11 +184,13 @@ export class Heir {
     this.#broken.clear();
     if (logs.length > 0) this.#scattered.recount();
     await this.#copy(logs, false);
-    for (const [log, why] of this.#broken)
-      throw new SynodError(
-        'DATA_LOSS',
-        `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`,
-      );
+    for (const [log, why] of this.#broken) {
+      const message = `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`;
+      // The rounds of each attempt succeed, so this never lasts as `#onTrouble` sees it.
+      if (log !== this.#warnedOf) this.#ports.log.warn({ error: message }, 'a log cannot be inherited');
+      this.#warnedOf = log;
+      throw new SynodError('DATA_LOSS', message);
+    }
   }
 
   async #bury(pages: readonly Uint8Array[]): Promise<true> {

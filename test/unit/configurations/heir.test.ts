@@ -290,6 +290,8 @@ describe('while a member copies', () => {
     await cluster.run(1_000);
     expect(core!.machine.isWhole(LOG)).toBe(true);
     expect(cluster.own(3).standing.trouble).toMatch(/^log "broken" cannot be inherited: R8: two values/);
+    // Once by each heir, however often it has tried.
+    expect(cluster.warnings.filter((each) => JSON.stringify(each).includes('R8: two values'))).toHaveLength(3);
     for (const id of [1, 2, 3]) await cluster.end(id, 'broken');
     await cluster.complete(second);
   });
