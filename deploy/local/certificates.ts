@@ -87,6 +87,15 @@ export function filesFor(folder: string, who: Pick<Member, 'role' | 'id'> | Pers
   return { ca: fileOf(dir, AUTHORITY, 'crt'), cert: fileOf(dir, name, 'crt'), key: fileOf(dir, name, 'key') };
 }
 
+/** What to print if a cluster that has had TLS runs without it. */
+export function withoutTlsLines(folder: string): string[] {
+  if (!existsSync(join(folder, 'tls'))) return [];
+  return [
+    '  TLS IS OFF, although this cluster has certificates: no rights are checked. Give --tls at every start.',
+    '',
+  ];
+}
+
 /** The same as variables, which roles and `synodctl` read. */
 export function tlsVariables({ ca, cert, key }: Required<TlsFiles>): Readonly<Record<string, string>> {
   return { SYNOD_TLS_CA: ca, SYNOD_TLS_CERT: cert, SYNOD_TLS_KEY: key };

@@ -15,7 +15,7 @@ import { Endpoints } from '../../shared/view/endpoints.ts';
 import { gather } from '../../shared/view/gather.ts';
 import { KEEP_FOLDERS, missingValues } from '../../shared/view/missing-values.ts';
 import { table } from '../../shared/view/table.ts';
-import { exportLine } from './certificates.ts';
+import { exportLine, withoutTlsLines } from './certificates.ts';
 import { startCluster } from './cluster.ts';
 import type { Cluster } from './cluster.ts';
 import { LocalConsole } from './console.ts';
@@ -211,7 +211,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
     '',
     ...(consoleUrl === undefined ? [] : [`  Open the console, and watch the cluster decide: ${consoleUrl}`, '']),
-    ...exportLine(cluster.tls),
+    ...(tls ? exportLine(cluster.tls) : withoutTlsLines(data)),
     ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),
     '',
     'Press Ctrl-C to stop the cluster.',

@@ -113,9 +113,11 @@ export class Machines {
         ? await checkRetention(this.#node, listOf, command, endsEmpty(request.command), checkMs)
         : undefined;
     // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
-    const audit = { audit: true, by: call.caller?.name, peer: call.peer };
-    if (machine === retention) this.#log.info(audit, 'an operator changes how much of logs is kept');
-    if (machine === stores) this.#log.info(audit, 'an operator changes the stores');
+    if (isOfOperators)
+      this.#log.info(
+        { audit: true, by: call.caller?.name, peer: call.peer, command: decodeJson(command) },
+        machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
+      );
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
     const { slot } = await this.#client
       .propose(log, command, {

@@ -11,7 +11,7 @@ import { isFree } from '../../deploy/local/layout.ts';
 import { send } from '../console/http.ts';
 import { eventually, isAlive, runToEnd, synodctl } from './cluster.ts';
 import type { Ended } from './cluster.ts';
-import { SCRIPT, flags, folder, portBase, ready, start } from './started.ts';
+import { SCRIPT, data, flags, folder, portBase, ready, start } from './started.ts';
 
 jest.setTimeout(120_000);
 
@@ -52,7 +52,7 @@ describe('npm start', () => {
     expect(await run.ended).toMatchObject({ code: 0, err: '' });
     expect(run.out()).toContain('Stopped. The data is kept.');
     await expect(send(url, 'healthz')).rejects.toThrow('ECONNREFUSED');
-    expect(run.out()).not.toContain('starting it again');
+    expect(run.out()).not.toMatch(/starting it again|TLS IS OFF/);
     expect(pids.filter(isAlive)).toEqual([]);
   });
 
@@ -66,8 +66,11 @@ describe('npm start', () => {
   });
 
   test('goes on with the same data after that, and stops all on Ctrl-C', async () => {
+    mkdirSync(join(data, 'tls'));
     const run = start('--no-console');
     const pids = await ready(run);
+    await eventually('the last line', () => run.out().includes('Press Ctrl-C'));
+    expect(run.out()).toContain('TLS IS OFF');
     expect(await synodctl(portBase, ['propose', 'again'])).toMatchObject({ err: '', code: 0 });
     const [hello, again, ...more] = await logged();
     expect([hello?.value, again?.value, more]).toEqual(['hello', 'again', []]);

@@ -284,7 +284,7 @@ test('limits for logs that do not exist are refused where there are as many as a
   expect(await keep('nowhere')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
   expect(lines).toEqual([]);
   expect(String(await keep('here'))).toContain('it is proposed');
-  expect(lines).toMatchObject([{ audit: true }]);
+  expect(lines).toMatchObject([{ audit: true, command: { keep: 'here', slots: 1 } }]);
 });
 
 test('a command that ends a log waits 30 s at a time, also if its caller allows days (R14)', async () => {

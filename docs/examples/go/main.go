@@ -98,6 +98,9 @@ func transport(ca, cert, key string) (grpc.DialOption, error) {
 	if ca+cert+key == "" {
 		return grpc.WithInsecure(), nil
 	}
+	if ca == "" || cert == "" || key == "" {
+		return nil, errors.New("not all three are set")
+	}
 	authorities, err := os.ReadFile(ca)
 	if err != nil {
 		return nil, err

@@ -100,6 +100,9 @@ def tls():
     names = ["SYNOD_TLS_CA", "SYNOD_TLS_KEY", "SYNOD_TLS_CERT"]
     if not any(map(os.environ.get, names)):
         return None
+    for name in names:
+        if not os.environ.get(name):
+            raise OSError(f"{name} is not set")
     return grpc.ssl_channel_credentials(*(Path(os.environ[name]).read_bytes() for name in names))
 
 
@@ -147,7 +150,7 @@ def main(argv):
     args = parse(argv)
     try:
         credentials = tls()
-    except (OSError, KeyError) as error:
+    except OSError as error:
         print(f"example.py: SYNOD_TLS_CA, SYNOD_TLS_CERT and SYNOD_TLS_KEY must name PEM files: {error}", file=sys.stderr)
         return USAGE
     client = Client(args.proposers, args.learners, args.timeout, args.attempt, credentials)

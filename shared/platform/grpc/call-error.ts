@@ -157,6 +157,8 @@ function notSent(address: string, details: string, tlsSetting: string): string {
   const [, last = details] = LAST_ERROR.exec(details) ?? [];
   if (/alert protocol version|unsupported protocol/.test(details))
     return `no TLS connection to ${address}: it does not speak TLS 1.3; if it is a proxy, turn that version on there`;
+  if (details.includes('wrong version number'))
+    return `no TLS connection to ${address}: it does not speak TLS; turn TLS on there, or connect without ${tlsSetting} and the other settings for TLS`;
   if (/self-signed certificate|unable to (verify the first|get local issuer) certificate/.test(last))
     return `no TLS connection to ${address}: its certificate is from another authority (${shortened(last.replace(/^Error: /, ''), 200)}); check that ${tlsSetting} is of this cluster`;
   if (/certificate|expected, and/.test(last))

@@ -121,6 +121,11 @@ test('a server without TLS 1.3 is reported as such', async () => {
   await expect(askStatus(connection)).rejects.toThrow('does not speak TLS 1.3');
 });
 
+test('a server without any TLS is reported as such', async () => {
+  const connection = await connectTo(answering([], {}, { 'grpc-status': 0 }), { secured: securedBy({}) });
+  await expect(askStatus(connection)).rejects.toThrow('does not speak TLS; turn TLS on there');
+});
+
 test('the outcome of a call is unknown if its answer has the status OK and no message', async () => {
   const connection = await connectTo(answering([], {}, { 'grpc-status': 0 }));
   await expect(askStatus(connection)).rejects.toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
