@@ -130,6 +130,9 @@ export const LONG = {
   'test/integration/module-errors.test.ts': 3,
   'test/unit/learner-store/full-disk.test.ts': 5,
   'test/unit/platform/output.test.ts': 5,
+  'test/unit/grpc-server/handshakes.test.ts': 4,
+  'test/unit/learner/catching-up.test.ts': 8,
+  'test/unit/paxos/acceptor-memory.test.ts': 8,
 };
 
 /** Files of `npm test` that take more than a few seconds. */
@@ -181,7 +184,6 @@ export const USUAL = {
   'test/unit/console/store.test.ts': 1,
   'test/unit/grpc-server/abuse.test.ts': 3,
   'test/unit/grpc-server/fuzz.test.ts': 4,
-  'test/unit/grpc-server/handshakes.test.ts': 1,
   'test/unit/journal/crash.test.ts': 9,
   'test/unit/journal/restored.test.ts': 1,
   'test/unit/journal/scan.test.ts': 1,
@@ -192,7 +194,6 @@ export const USUAL = {
   'test/unit/learner-store/machine.test.ts': 2,
   'test/unit/learner-store/repairs.test.ts': 4,
   'test/unit/learner/applier.test.ts': 3,
-  'test/unit/learner/catching-up.test.ts': 8,
   'test/unit/learner/copy-streams.test.ts': 1,
   'test/unit/learner/kept.test.ts': 2,
   'test/unit/learner/patience.test.ts': 1,

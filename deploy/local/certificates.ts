@@ -90,10 +90,7 @@ export function filesFor(folder: string, who: Pick<Member, 'role' | 'id'> | Pers
 /** What to print if a cluster that has had TLS runs without it. */
 export function withoutTlsLines(folder: string): string[] {
   if (!existsSync(join(folder, 'tls'))) return [];
-  return [
-    '  TLS IS OFF, although this cluster has certificates: no rights are checked. Give --tls at every start.',
-    '',
-  ];
+  return ['  TLS IS OFF, although this cluster has certificates: no caller needs one. Give --tls at every start.', ''];
 }
 
 /** The same as variables, which roles and `synodctl` read. */
