@@ -196,7 +196,7 @@ export class Phase1 {
   }
 }
 
-/** No acceptor votes so far above its watermark, or puts so many votes into a page. A leader would make a no-op for every slot up to there, all at once. */
+/** False if a page has more votes, or higher ones above its watermark, than a sound acceptor's. A leader would fill every slot up to the highest, all at once. */
 export function isPlausible({ highest, watermark, floor, votes }: Promised): boolean {
   return highest < Math.max(watermark, floor) + LIMITS.slotsAheadMax && votes.length <= LIMITS.slotsAheadMax;
 }

@@ -519,7 +519,7 @@ describe('with users', () => {
     expect(change).toHaveBeenCalledTimes(times);
   });
 
-  test('a caller that has left still gives up its place in a line', async () => {
+  test('a short transaction is proposed although its caller has left, as one that gives up a place in line must be', async () => {
     await put('l/1');
     await enable();
     const caller = { role: 'client', id: undefined, name: 'client root' } as const;

@@ -14,7 +14,7 @@ describe('whole clusters under faults', () => {
     expect(await run(8)).not.toEqual({ ...a, seed: 8 });
   }, 600_000);
 
-  test('have clocks of the same rates on every version of Node, to the last bit', () => {
+  test('have clocks whose rates match a fixed checksum on the version of Node that runs this', () => {
     const rates = Float64Array.from({ length: 1_000 }, (_, at) => rateOf(1.1, at / 1_000));
     expect(crc32(new Uint8Array(rates.buffer))).toBe(2_221_665_425);
   });

@@ -292,7 +292,7 @@ export class Guard {
       hasFailed = true;
       this.#endWith(stream, error);
     };
-    // As for unary calls, the place is given back when all work has ended: a flood of streams that are given up is held too.
+    // As for unary calls, the place is given back when all work has ended. So the limit also counts streams whose callers have left.
     const hold = untilReleased(() => {
       memory.giveBack();
       if (place !== undefined) this.#places.streams.giveBack(place);

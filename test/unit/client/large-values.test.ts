@@ -62,7 +62,7 @@ test('a value whose time ends or whose caller gives up before its turn is never 
   expect(await names()).toBe('ad');
 });
 
-describe('a call that has given up is not kept', () => {
+describe('calls that have given up do not pile up', () => {
   /** The error of a call that is aborted while it waits. */
   async function givenUp(wait: (signal: AbortSignal) => Promise<unknown>): Promise<WeakRef<object>> {
     const abort = new AbortController();
@@ -71,7 +71,7 @@ describe('a call that has given up is not kept', () => {
     return (await failed) as WeakRef<object>;
   }
 
-  test('by a session whose oldest proposal has no answer', async () => {
+  test('in a session whose oldest proposal has no answer', async () => {
     const session = new Session(0, Buffer.alloc(16), 1, 10);
     const oldest = session.tryBegin()!;
     const errors = [];
@@ -85,7 +85,7 @@ describe('a call that has given up is not kept', () => {
     expect(await staying).toBe(2);
   });
 
-  test('by the opening of a session that takes long', async () => {
+  test('at the opening of a session that takes long', async () => {
     const [opening, session] = [new Opening(Buffer.alloc(16)), new Session(0, Buffer.alloc(16), 1, 10)];
     let answer: (session: Session) => void;
     const open = (): Promise<Session> => new Promise((resolve) => (answer = resolve));
