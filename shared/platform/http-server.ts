@@ -15,7 +15,7 @@ const unanswered = new WeakMap<Socket, number>();
 const PIECES = { free: 1_100, bytes: 256 };
 
 interface Parsed {
-  readonly parser?: { onIncoming: () => number } | null;
+  readonly parser?: { onIncoming: (request: { upgrade: boolean }) => number } | null;
 }
 /** Tells Node's parser that what follows is no HTTP. */
 const UPGRADE = 2;
@@ -23,7 +23,12 @@ const UPGRADE = 2;
 /** Ends a connection. Node would still make requests of everything that came with the last read, which may be thousands. */
 function cutOff(socket: Socket): void {
   const { parser } = socket as Parsed;
-  if (parser !== undefined && parser !== null) parser.onIncoming = () => UPGRADE;
+  if (parser !== undefined && parser !== null)
+    parser.onIncoming = (request) => {
+      // Node stops watching a socket that it takes for upgraded, and would never end the requests that came before.
+      request.upgrade = false;
+      return UPGRADE;
+    };
   socket.destroy();
 }
 

@@ -75,6 +75,20 @@ test('many fields after a body end the connection', async () => {
   await until(() => caller.closed);
 });
 
+test.each([
+  ['nothing (control)', ''],
+  ['CONNECT', 'CONNECT a:1 HTTP/1.1\r\n\r\n'],
+  ['an upgrade', 'GET / HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: a\r\n\r\n'],
+])('a request whose connection is cut off ends, also if it is followed by %s', async (_, next) => {
+  const closed = new Promise((resolve) => server.once('connection', (socket) => socket.once('close', resolve)));
+  caller.write(
+    `POST / HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n0\r\n${'a: b\r\n'.repeat(9)}\r\n${next}`,
+  );
+  await closed;
+  await nextTurn();
+  expect(answers.map(({ req }) => req.destroyed)).toEqual([true]);
+});
+
 test('the fields of a request no longer count once it has its answer (control)', async () => {
   for (let count = 1; count <= 5; count++) {
     caller.write(withFields(100));
