@@ -3,14 +3,12 @@
  * above it form the window, which needs memory only for those that took effect.
  */
 import { briefBytes, putUint32 } from '../base/bytes.ts';
-import { partitionPoint } from '../base/search.ts';
 import { ByteWriter } from './bytes.ts';
 import type { ByteReader } from './bytes.ts';
 import { NO_SUM, SUM_BYTES } from './sum.ts';
+import { Window } from './window.ts';
 
 const FREE = -1;
-/** So many forgotten numbers are removed from a window at once. */
-const FORGOTTEN_MAX = 32;
 /** Odd multipliers of the two words of a mark. */
 const A = 0x85ebca6b;
 const B = 0x27d4eb2f;
@@ -36,17 +34,11 @@ export class Session {
   /** What this session adds to the fingerprint of the table, as two 32-bit words; zero until it is first added. */
   mark0 = 0;
   mark1 = 0;
-  /** The numbers that took effect, ascending. Those before position `#from` are forgotten. */
-  #numbers: number[] = [];
-  /** At the same positions, the slot of each number, and the checksum of its value. Checksums are not part of the state: see `Sessions`. */
-  #slots: number[] = [];
-  #sums: number[] = [];
-  #from = 0;
-  /** Whether the arrays have grown since they were made. V8 then gives them half as much again, and 16 more places. */
-  #hasGrown = false;
+  /** Its checksums are not part of the state: see `Sessions`. */
+  readonly #window = new Window();
   /** Sums over the (number, slot) pairs of the window, updated with every change so that a mark costs the same for any window. */
-  #window0 = 0;
-  #window1 = 0;
+  #pairs0 = 0;
+  #pairs1 = 0;
 
   constructor(client: string, number: number, used: number) {
     this.client = client;
@@ -56,32 +48,19 @@ export class Session {
 
   /** The slot where this number took effect; −1 if it did not, or is at or below the floor. */
   slotOf(sequence: number): number {
-    const at = this.#at(sequence);
-    return this.#numbers[at] === sequence ? (this.#slots[at] ?? FREE) : FREE;
+    const at = this.#window.find(sequence);
+    return at === undefined ? FREE : this.#window.slotAt(at);
   }
 
   /** The checksum of the value with which this number took effect; `NO_SUM` if it did not, or if an older version saved it. */
   sumOf(sequence: number): number {
-    const at = this.#at(sequence);
-    return this.#numbers[at] === sequence ? (this.#sums[at] ?? NO_SUM) : NO_SUM;
+    const at = this.#window.find(sequence);
+    return at === undefined ? NO_SUM : this.#window.sumAt(at);
   }
 
   /** Records that a number above the floor took effect in this slot, with a value that has this checksum. */
   record(sequence: number, slot: number, sum: number): void {
-    const at = this.#at(sequence);
-    this.#hasGrown = this.#numbers.length > 0;
-    if (!this.#hasGrown) {
-      // Most sessions have one number, and `push` would make room for seventeen.
-      [this.#numbers, this.#slots, this.#sums] = [[sequence], [slot], [sum]];
-    } else if (at === this.#numbers.length) {
-      this.#numbers.push(sequence);
-      this.#slots.push(slot);
-      this.#sums.push(sum);
-    } else {
-      this.#numbers.splice(at, 0, sequence);
-      this.#slots.splice(at, 0, slot);
-      this.#sums.splice(at, 0, sum);
-    }
+    this.#window.add(sequence, slot, sum);
     this.#count(1, sequence, slot);
   }
 
@@ -89,39 +68,26 @@ export class Session {
   raise(floor: number): void {
     if (floor <= this.floor) return;
     this.floor = floor;
-    for (;;) {
-      const sequence = this.#numbers[this.#from];
-      if (sequence === undefined || sequence > floor) break;
-      this.#count(-1, sequence, this.#slots[this.#from] ?? FREE);
-      this.#from++;
-    }
-    if (this.#from < FORGOTTEN_MAX && this.#from < this.#numbers.length) return;
-    this.#shrink();
-  }
-
-  /** Frees the memory of forgotten numbers, and spare places. `splice` would keep both. */
-  #shrink(): void {
-    this.#numbers = this.#numbers.slice(this.#from);
-    this.#slots = this.#slots.slice(this.#from);
-    this.#sums = this.#sums.slice(this.#from);
-    this.#from = 0;
-    this.#hasGrown = false;
+    const window = this.#window;
+    let at = 0;
+    for (; at < window.size && window.sequenceAt(at) <= floor; at++)
+      this.#count(-1, window.sequenceAt(at), window.slotAt(at));
+    window.drop(at);
   }
 
   /** Calls `visit` for every recorded number, in ascending order. */
   each(visit: (sequence: number, slot: number) => void): void {
-    for (let at = this.#from; at < this.#numbers.length; at++) visit(this.#numbers[at] ?? 0, this.#slots[at] ?? FREE);
+    for (let at = 0; at < this.size; at++) visit(this.#window.sequenceAt(at), this.#window.slotAt(at));
   }
 
   /** How many numbers the window holds. */
   get size(): number {
-    return this.#numbers.length - this.#from;
+    return this.#window.size;
   }
 
   /** Approximate memory of this session in bytes. */
   get bytes(): number {
-    const { length } = this.#numbers;
-    return 400 + 24 * (this.#hasGrown ? length + (length >> 1) + 16 : length);
+    return 400 + this.#window.bytes;
   }
 
   /** Updates `mark0` and `mark1`: two 32-bit words that cover everything this session has recorded. */
@@ -137,8 +103,8 @@ export class Session {
       a = mix(a, n, A);
       b = mix(b, n, B);
     }
-    this.mark0 = mix(a, this.#window0, A);
-    this.mark1 = mix(b, this.#window1, B);
+    this.mark0 = mix(a, this.#pairs0, A);
+    this.mark1 = mix(b, this.#pairs1, B);
   }
 
   /** Client, number, last use, floor and window. Slots are stored as distances below the last use, which keeps them short. */
@@ -160,17 +126,16 @@ export class Session {
 
   /** The checksums of the window's values, which `write` leaves out. */
   writeSums(to: ByteWriter): void {
-    const sums = this.#sums.slice(this.#from);
-    const bytes = briefBytes(SUM_BYTES * sums.length);
-    for (const [at, sum] of sums.entries()) putUint32(bytes, SUM_BYTES * at, sum);
+    const bytes = briefBytes(SUM_BYTES * this.size);
+    for (let at = 0; at < this.size; at++) putUint32(bytes, SUM_BYTES * at, this.#window.sumAt(at));
     to.raw(bytes);
   }
 
   readSums(from: ByteReader): void {
-    const count = this.#numbers.length - this.#from;
+    const count = this.size;
     const bytes = from.raw(SUM_BYTES * count);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    for (let at = 0; at < count; at++) this.#sums[this.#from + at] = view.getUint32(SUM_BYTES * at);
+    for (let at = 0; at < count; at++) this.#window.setSumAt(at, view.getUint32(SUM_BYTES * at));
   }
 
   /** Throws if it has more than `window` numbers. */
@@ -181,25 +146,18 @@ export class Session {
     session.floor = from.varint();
     const count = from.varint();
     if (count > window) throw from.fault(`has a window of ${String(count)} numbers; the limit is ${String(window)}`);
+    session.#window.resize(count);
     let sequence = session.floor;
     for (let i = 0; i < count; i++) {
       sequence += from.varint();
       session.record(writable(sequence, from), writable(used - from.varint(), from), NO_SUM);
     }
-    session.#shrink();
     return session;
   }
 
   #count(sign: 1 | -1, sequence: number, slot: number): void {
-    this.#window0 = (this.#window0 + sign * mix(mix(A, sequence, A), slot, A)) >>> 0;
-    this.#window1 = (this.#window1 + sign * mix(mix(B, sequence, B), slot, B)) >>> 0;
-  }
-
-  /** The position of a number in the window, or where it belongs. Numbers mostly come in order, so the end is looked at first. */
-  #at(sequence: number): number {
-    const numbers = this.#numbers;
-    if (sequence > (numbers.at(-1) ?? this.floor)) return numbers.length;
-    return partitionPoint(numbers, (number) => number < sequence, this.#from);
+    this.#pairs0 = (this.#pairs0 + sign * mix(mix(A, sequence, A), slot, A)) >>> 0;
+    this.#pairs1 = (this.#pairs1 + sign * mix(mix(B, sequence, B), slot, B)) >>> 0;
   }
 }
 

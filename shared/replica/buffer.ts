@@ -6,12 +6,15 @@ import { after } from '../base/bytes.ts';
 import { textOfKey } from '../base/key-text.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, merge } from './changes.ts';
+import type { Hidden } from './changes.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
 
 /** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
 const KEPT = { rows: 8_192, bytes: 1_024 };
 
 export class RowBuffer {
+  /** Of all ranges so far. Whoever goes through a range does not see this work. */
+  readonly hidden: Hidden = { count: 0 };
   readonly #rows: Rows;
   /** Changes since the last transaction began. */
   #fresh = new Changes();
@@ -70,7 +73,8 @@ export class RowBuffer {
 
   /** Rows with from ≤ key < below, ascending. Finish or leave the loop before anything else reads or writes. */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row> {
-    return this.#fresh.over(this.#leaving.over(this.#rows.range(from, below), from, below), from, below);
+    const leaving = this.#leaving.over(this.#rows.range(from, below), from, below, this.hidden);
+    return this.#fresh.over(leaving, from, below, this.hidden);
   }
 
   /** Passes over up to `most` rows on disk, and counts what is there now in their place. */

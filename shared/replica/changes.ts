@@ -21,6 +21,11 @@ interface Entry extends TextChange {
   isSorted: boolean;
 }
 
+/** Counts the rows that were read in vain, because a change hides them. */
+export interface Hidden {
+  count: number;
+}
+
 /** How much longer than the next one a run is at least. */
 const LONGER = 4;
 
@@ -72,8 +77,8 @@ export class Changes {
   }
 
   /** These rows with the changes of from ≤ key < below as they are now, ascending. Without `below`, to the last one. */
-  over(rows: Iterable<Row>, from: Uint8Array, below?: Uint8Array): Iterable<Row> {
-    return this.#between(from, below).reduce((all, run) => merge(run, all), rows);
+  over(rows: Iterable<Row>, from: Uint8Array, below?: Uint8Array, hidden?: Hidden): Iterable<Row> {
+    return this.#between(from, below).reduce<Iterable<Row>>((all, run) => merged(run, all, 1, hidden), rows);
   }
 
   /** The changes with from ≤ key < below, ascending. */
@@ -139,11 +144,11 @@ function lowerBound(run: readonly Entry[], bound: KeyText): number {
 }
 
 /** The rows with the changes applied to them. Both are sorted: ascending for a `direction` of 1, descending for −1. */
-export function merge(changes: readonly Change[], rows: Iterable<Row>, direction: 1 | -1 = 1): Iterable<Row> {
+export function merge(changes: readonly Change[], rows: Iterable<Row>, direction: 1 | -1): Iterable<Row> {
   return changes.length === 0 ? rows : merged(changes, rows, direction);
 }
 
-function* merged(changes: readonly Change[], rows: Iterable<Row>, direction: 1 | -1): Iterable<Row> {
+function* merged(changes: readonly Change[], rows: Iterable<Row>, direction: 1 | -1, hidden?: Hidden): Iterable<Row> {
   let at = 0;
   for (const row of rows) {
     let change = changes[at];
@@ -153,6 +158,7 @@ function* merged(changes: readonly Change[], rows: Iterable<Row>, direction: 1 |
       change = changes[++at];
     }
     if (change === undefined || order > 0) yield row;
+    else if (hidden !== undefined) hidden.count++;
   }
   for (const { key, value } of changes.slice(at)) if (value !== undefined) yield { key, value };
 }

@@ -20,6 +20,8 @@ const KEPT_BYTES_MAX = 1_024;
 const KEPT_ROWS_MAX = 10_000;
 /** After commands have changed this much, the next one begins with a pause, in which it can be made to wait for a save (R14). */
 const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
+/** The same after they have read so many rows that unsaved changes hide. A command that finds nothing has no reason to pause itself. */
+const HIDDEN_AT_ONCE = 10_000;
 /** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
 const SAVING_BYTES = 800;
 /** What a row that a command has read and kept needs beyond its key and value. */
@@ -38,6 +40,7 @@ export class MachineState {
   readonly #entry: LogEntry;
   readonly #commandBytesMax: number;
   #changedBytes = 0;
+  #hiddenRows = 0;
   /** The command that has paused. Nothing else refers to it, so that `rewind` frees all that it holds. */
   #run: Generator<void, Uint8Array> | undefined;
 
@@ -60,7 +63,9 @@ export class MachineState {
   step(command: Uint8Array): Uint8Array | undefined {
     const run = this.#run ?? this.#apply(command);
     this.#run = undefined;
+    const before = this.#buffer.hidden.count;
     const step = run.next();
+    this.#hiddenRows += this.#buffer.hidden.count - before;
     if (step.done === true) return step.value;
     this.#run = run;
     return undefined;
@@ -75,8 +80,8 @@ export class MachineState {
   }
 
   *#apply(command: Uint8Array): Generator<void, Uint8Array> {
-    if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE) {
-      this.#changedBytes = 0;
+    if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE || this.#hiddenRows >= HIDDEN_AT_ONCE) {
+      this.#changedBytes = this.#hiddenRows = 0;
       yield;
     }
     const draft = new Draft(this.#rows, this.#commandBytesMax);

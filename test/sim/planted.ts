@@ -242,8 +242,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     find: 'to.varint(count).raw(window.done());',
     replace: 'to.varint(0);',
     also: {
-      find: 'const sums = this.#sums.slice(this.#from);',
-      replace: 'const sums = this.#sums.slice(0, 0);',
+      find: 'to.raw(bytes);',
+      replace: '',
     },
   },
   {

@@ -29,15 +29,15 @@ import { BALLOT, EVERYTHING, IDENTITY, batchesOf, clientOf, open, someLog } from
 const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
   openMemoryStore(disk, { identity: IDENTITY, machineOf: (log) => (log === 'counters' ? counters() : undefined) });
 
-/** Commands that add one to each of these counters, in one batch, after a session was opened. */
-function adding(names: readonly string[], first = 0) {
+/** Commands that add one to each of these counters, or clear them, in one batch, after a session was opened. */
+function adding(names: readonly string[], first = 0, field = 'add') {
   const entries = names.map((name, i) => ({
     kind: 'command' as const,
     client: clientOf(1),
     session: 0,
     sequence: first + i + 1,
     acknowledged: first + i,
-    payload: Buffer.from(JSON.stringify({ add: name })),
+    payload: Buffer.from(JSON.stringify({ [field]: name })),
   }));
   const all = first === 0 ? [open(1), ...entries] : entries;
   const slot = first === 0 ? 0 : first + 1;
@@ -518,6 +518,19 @@ test('rows are counted with what is not on disk yet, a few changes at a time', a
     expect(looked).toBeLessThan(1_001);
   }
   expect(count).toBe([...buffer.range(key(0), key(9_999))].length);
+});
+
+test.each([
+  ['pause if they pass over many rows whose deletion is not saved (R14)', false, 4],
+  ['need no pause once it is saved (control)', true, 0],
+])('commands that find nothing %s', async (_, isSaved, pauses) => {
+  const store = await openOn(new MemoryDisk());
+  await applyAll(store, [adding(Array.from({ length: 2_000 }, (_, i) => `a${String(i)}`))]);
+  await store.save();
+  Array.from(store.apply(adding(['a'], 2_000, 'clear')));
+  if (isSaved) await store.save();
+  expect([...store.apply(adding(new Array<string>(22).fill('a'), 2_001, 'clear'))]).toHaveLength(pauses);
+  await store.close();
 });
 
 test('clearing counters looks at each of them about once', () => {

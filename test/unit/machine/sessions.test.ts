@@ -274,6 +274,18 @@ describe('a session table', () => {
     expect(heap() - before).toBeLessThan(1.1 * sessions.bytes + 1_000_000);
   });
 
+  test('keeps full windows outside the heap (R14)', () => {
+    const heap = (): number => (collectGarbage(), process.memoryUsage().heapUsed);
+    const [sessions, before] = [new Sessions(), heap()];
+    for (let i = 0; i < 300; i++) {
+      const [client, session] = [i.toString(16).padStart(32, '0'), sessions.next];
+      applyAll(sessions, open(client));
+      for (let sequence = 1; sequence <= 1_024; sequence++)
+        sessions.apply(sessions.next, command(client, session, sequence));
+    }
+    expect(heap() - before).toBeLessThan(sessions.bytes / 4);
+  });
+
   test('needs memory for the numbers that took effect, not for those between them', () => {
     const sessions = withA();
     const before = sessions.bytes;
