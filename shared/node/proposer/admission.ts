@@ -9,15 +9,16 @@ import type { Admission, Verdict } from '../../paxos/proposer/types.ts';
 
 const NEW: Verdict = { kind: 'new' };
 
+/** One for all logs: otherwise each would keep its last value, which no limit counts. */
+let last: { readonly bytes: Uint8Array; readonly entry: Entry | UnknownEntry } | undefined;
+
+/** What is checked and found new is fed right after: it is read once. */
+function read(bytes: Uint8Array): Entry | UnknownEntry {
+  if (last?.bytes !== bytes) last = { bytes, entry: decodeEntry(bytes) };
+  return last.entry;
+}
+
 export function createAdmission(sessions: Sessions): Admission {
-  // What is checked and found new is fed right after: it is read once.
-  let lastBytes: Uint8Array | undefined;
-  let last: Entry | UnknownEntry | undefined;
-  const read = (bytes: Uint8Array): Entry | UnknownEntry => {
-    if (last === undefined || bytes !== lastBytes) last = decodeEntry(bytes);
-    lastBytes = bytes;
-    return last;
-  };
   return {
     get bytes() {
       return sessions.bytes;

@@ -3,7 +3,7 @@
  * it is first needed. When it has expired, the proposer opens another one under a new client id.
  *
  * Proposals get sequence numbers as their callers take turns, and at most a window of numbers is in use. A number is acknowledged as soon
- * as its proposal is answered, because it is never retried.
+ * as its proposal is answered, because it is never retried. If one slow proposal keeps the window full, the others go on in a new session.
  */
 import { assert } from '../../base/assert.ts';
 import { SESSION_OVER } from '../../base/errors.ts';
@@ -37,6 +37,8 @@ export interface OwnSessionPorts {
 const LOGS_MAX = 10_000;
 /** How often a proposal may meet an expired session before it is refused. */
 const TRIES_MAX = 3;
+/** How long an unanswered number may keep the window full while later ones are answered. Milliseconds. */
+const HELD_UP_MS = 1_000;
 
 interface Job {
   readonly payload: Uint8Array;
@@ -77,9 +79,9 @@ export class OwnSessions {
     });
   }
 
-  /** Refuses waiting proposals whose deadline has passed. To be called regularly. */
+  /** Refuses waiting proposals whose deadline has passed, and ends sessions that hold them up. To be called regularly. */
   tick(): void {
-    for (const session of this.#byLog.values()) session.expire();
+    for (const session of this.#byLog.values()) session.tick();
   }
 
   #give(log: string, job: Job): void {
@@ -134,6 +136,8 @@ class OwnSession {
   #floor = 0;
   /** Answered numbers above the floor. */
   readonly #answered = new Set<number>();
+  /** The last number that had been given at that time. */
+  #mark = { sequence: 0, at: 0 };
 
   constructor(log: string, first: Job, ports: OwnSessionPorts, owner: Owner) {
     this.#log = log;
@@ -165,7 +169,7 @@ class OwnSession {
     this.#owner.counted(1);
   }
 
-  expire(): void {
+  tick(): void {
     const now = this.#ports.clock.now();
     // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those of its caller before it have ended.
     for (const job of this.#waiting.drain(({ deadline }) => deadline <= now)) {
@@ -176,6 +180,9 @@ class OwnSession {
           : 'no number of its session became free';
       finish(job, refused('DEADLINE_EXCEEDED', `not proposed in time: ${what}`));
     }
+    if (this.#floor >= this.#mark.sequence) this.#mark = { sequence: this.#next - 1, at: now };
+    // A proposal can wait long behind the large values of its own caller. Later answers show that the log itself goes on.
+    if (now - this.#mark.at >= HELD_UP_MS && this.#answered.size > 0 && this.#waiting.length > 0) this.#end([]);
   }
 
   #onOpened(answer: Answer, opener: string | undefined): void {

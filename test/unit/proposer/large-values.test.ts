@@ -1,4 +1,5 @@
 /** Large values that are on their way are not sent twice, and never fill a stream. They and late answers give every round more time. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, jest, test } from '@jest/globals';
 import { LargeAccepts } from '../../../services/proposer/large-accepts.ts';
 import { Batch } from '../../../shared/base/batch.ts';
@@ -12,6 +13,7 @@ import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Accepted, FromAcceptor, Prepare } from '../../../shared/paxos/messages.ts';
 import { leadPrepare } from '../../../shared/paxos/proposer/campaign.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
@@ -211,4 +213,16 @@ test('a peer that has used up its time loses its changes of the led logs, but no
   node.post({ kind: 'peer', from: 2, message: { kind: 'led?' } });
   pass(REQUEST_MS);
   expect(handled).toEqual([...Array<string>(50).fill('led-change'), 'led?']);
+});
+
+test('the session tables of led logs do not each keep the value that they saw last (R14)', async () => {
+  const logs = MANY.map(() => {
+    const admission = createAdmission(new Sessions());
+    const entry = encodeEntry({ kind: 'decree', client: 'ab'.repeat(16), payload: new Uint8Array(MIB) });
+    admission.check(entry);
+    return { admission, entry: new WeakRef(entry) };
+  });
+  await nextTurn();
+  collectGarbage();
+  expect(logs.filter(({ entry }) => entry.deref() !== undefined)).toHaveLength(1);
 });

@@ -1,6 +1,6 @@
 /** Goal: opening a session counts for its caller, like any proposal (R14). Method: the handlers, before a machine that the test plays. */
 import { EventEmitter } from 'node:events';
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { ProposeStreams } from '../../../services/proposer/propose-stream.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
@@ -71,6 +71,25 @@ test('callers take turns for the numbers of that session, and the time of each r
   expect(await hasty).toMatchObject({ answer: { code: 'DEADLINE_EXCEEDED', outcome: 'none' } });
   for (const token of [2, 3, 4]) intake.settle(token, CHOSEN);
   expect(callers.slice(-3)).toEqual(['greedy', 'modest', 'greedy']);
+});
+
+test.each([
+  ['a slow proposal keeps the window of that session full for a second, the others go on in a new one', 1_000, 3, 2],
+  ['it does so for less, they wait (control)', 999, 3, 1],
+  ['nothing is answered at all, they wait (control)', 1_000, -1, 1],
+])('if %s', (_, ms, answered, opened) => {
+  const { intake } = rig();
+  const clock = new ManualClock();
+  const newId = jest.fn(() => CLIENT);
+  const sessions = new OwnSessions({ intake, clock, newId, openMs: 1, waitingMax: 9_999 });
+  for (let i = 0; i <= LIMITS.sessionWindow; i++) void sessions.propose('a', Uint8Array.of(1), 5_000);
+  for (const token of [1, answered]) intake.settle(token, CHOSEN);
+  sessions.tick();
+  clock.advance(ms);
+  sessions.tick();
+  expect(newId).toHaveBeenCalledTimes(opened);
+  intake.settle(LIMITS.sessionWindow + 2, CHOSEN);
+  expect(sessions.waiting).toBe(2 - opened);
 });
 
 test.each(['FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const)(
