@@ -5,19 +5,28 @@
 import { SynodError } from '../../shared/base/errors.ts';
 
 const HEADS_A_SECOND = 100_000;
+/** How many learners can have a share in use. Without `--learners`, a faulty one can greet under any number of ids. */
+const SHARES_MAX = 8;
 
 export class Joins {
   /** By learner: the time until which its hellos have used up its share. */
   readonly #usedUntil = new Map<number | undefined, number>();
 
-  /** Throws UNAVAILABLE. `learner`: undefined if it is not confirmed; all such learners have one share. */
+  /** Throws UNAVAILABLE. `learner`: undefined if it is not confirmed; all such learners have one share, together with those that find no other. */
   admit(learner: number | undefined, logs: number, now: number): void {
-    const usedUntil = Math.max(now, this.#usedUntil.get(learner) ?? now);
+    for (const [each, until] of this.#usedUntil) if (until <= now) this.#usedUntil.delete(each);
+    const share = this.#usedUntil.has(learner) || this.#usedUntil.size < SHARES_MAX ? learner : undefined;
+    const usedUntil = this.#usedUntil.get(share) ?? now;
     if (usedUntil - now >= 1_000)
       throw new SynodError(
         'UNAVAILABLE',
-        `${learner === undefined ? 'learners that are not confirmed have' : `learner ${String(learner)} has`} connected too often for ${String(logs)} logs; try again in a second`,
+        `${who(learner, share)} connected too often for ${String(logs)} logs; try again in a second`,
       );
-    this.#usedUntil.set(learner, usedUntil + (1_000 * logs) / HEADS_A_SECOND);
+    this.#usedUntil.set(share, usedUntil + (1_000 * logs) / HEADS_A_SECOND);
   }
+}
+
+function who(learner: number | undefined, share: number | undefined): string {
+  if (learner === undefined) return 'learners that are not confirmed have';
+  return share === undefined ? 'learners have' : `learner ${String(learner)} has`;
 }

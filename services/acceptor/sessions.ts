@@ -4,6 +4,7 @@
  */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
+import { SMALL_VALUE_BYTES } from '../../shared/base/limits.ts';
 import type { Core } from '../../shared/node/acceptor/core.ts';
 import { BALLOT_ZERO, formatBallot, isFast, ownedBy, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
@@ -76,6 +77,8 @@ export interface SessionStatus {
 const SESSION = 's';
 /** A proposer whose last frame is this recent is running: an idle one sends empty frames. Milliseconds. */
 const HEARD_MS = 1_000;
+/** The part of a session's queue that answers with large values may fill. The rest is for all other answers. */
+const LARGE_PART = 0.75;
 
 export class Sessions {
   readonly #ports: StreamPorts;
@@ -161,8 +164,13 @@ export class Sessions {
   }
 
   reply(token: string, message: FromAcceptor): void {
+    const writer = this.#byToken.get(token)?.writer;
     // An answer to a session that has ended is lost, like any message.
-    this.#byToken.get(token)?.writer.write(message);
+    if (writer === undefined) return;
+    // A few small requests can bring back many large votes at once. Losing some is better than ending the session for all logs.
+    const bytes = bytesOf(message);
+    const isTooMuch = writer.queuedBytes > 0 && writer.queuedBytes + bytes > LARGE_PART * this.#ports.queueBytesMax;
+    if (bytes <= SMALL_VALUE_BYTES || !isTooMuch) writer.write(message);
   }
 
   #onFrame(session: Session, bytes: Buffer): void {

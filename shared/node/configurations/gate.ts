@@ -9,6 +9,8 @@ import { PROBE } from '../learner/acceptors.ts';
 
 /** R14: what may wait, over all logs. What is dropped is sent again, like any lost message. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** Anybody who may read can call `Tip` for any name, so these calls wait only while less than this does. */
+const TIPS_BYTES_MAX = WAITING_BYTES_MAX / 8;
 const EVENT_BYTES = 512;
 /** Logs of which something is remembered here. */
 const LOGS_MAX = allLogsMax();
@@ -81,6 +83,7 @@ export class InheritanceGate implements Gate {
   #hold(log: string, event: AcceptorEvent): void {
     // A learner's stream has few fetches at a time, and counts on an answer to each.
     const isCounted = event.kind === 'learner' && !event.from.startsWith(CALL);
+    if (event.kind === 'learner' && !isCounted && this.#waitingBytes >= TIPS_BYTES_MAX) return;
     const others = this.#waiting.get(log);
     const isKept = isCounted || this.#waitingBytes < WAITING_BYTES_MAX;
     if (isKept) this.#waitingBytes += bytesOf(event);

@@ -121,7 +121,7 @@ export class Heir {
     this.#urgentRounds--;
   }
 
-  /** The first of these logs that no round is copying. Those that are begun come last, so that a long log holds up no others. */
+  /** The first of these logs that no round is copying. Those that are begun have half of the places if others wait: so long logs hold up no others, and a flood of new names holds up no long log. */
   #free(logs: Iterable<string>): string[] {
     const most = Math.min(LOGS_AT_ONCE, FIRST_LOGS + Math.floor(this.#urgentLogs / FIRST_LOGS));
     const fresh: string[] = [];
@@ -130,7 +130,8 @@ export class Heir {
       if (!this.#busy.has(log) && !this.#broken.has(log)) (this.#next.has(log) ? begun : fresh).push(log);
       if (fresh.length === most) break;
     }
-    return [...fresh, ...begun].slice(0, most);
+    const kept = Math.min(begun.length, Math.floor(most / 2));
+    return [...fresh.slice(0, most - kept), ...begun].slice(0, most);
   }
 
   // ── all logs ─────────────────────────────────────────────────────────────────────────────────────────────────────────

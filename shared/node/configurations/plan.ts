@@ -60,7 +60,13 @@ function idsOfAll(newcomers: readonly Newcomer[]): number[] {
 function checkIds(present: Configuration, replace: number[], add: number[], remove: readonly number[]): void {
   const ids = idsOf(present);
   const members = `configuration ${String(present.number)} has acceptors ${ids.join(', ')}`;
-  const twice = [...replace, ...add, ...remove].find((id, at, all) => all.indexOf(id) !== at);
+  const named = [...replace, ...add, ...remove];
+  if (named.length > 2 * ACCEPTORS_MAX)
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `the change names ${String(named.length)} acceptors, and a cluster has at most ${String(ACCEPTORS_MAX)}: ${members}`,
+    );
+  const twice = named.find((id, at) => named.indexOf(id) !== at);
   if (twice !== undefined) throw new SynodError('INVALID_ARGUMENT', `acceptor ${String(twice)} is named twice`);
   const unknown = [...replace, ...remove].find((id) => !ids.includes(id));
   if (unknown !== undefined) throw new SynodError('NOT_FOUND', `acceptor ${String(unknown)} is no member: ${members}`);

@@ -247,3 +247,13 @@ test('the hellos of a learner get about 100,000 heads a second, and other learne
   expect(greet(1, 0)).toThrow('learner 1 has connected too often for 5000 logs');
   for (const again of [greet(2, 0), greet(undefined, 0), greet(1, 50)]) expect(again).not.toThrow();
 });
+
+test('hellos under ever new ids get no share each (R14)', () => {
+  const joins = new Joins();
+  const greet = (from: number, apartMs: number) => () => {
+    for (let learner = 1; learner <= 1_000; learner++) joins.admit(learner, 5_000, from + learner * apartMs);
+  };
+  expect(greet(0, 0)).toThrow('learners have connected too often');
+  // The control: the same hellos at the pace of one share.
+  expect(greet(1_000, 50)).not.toThrow();
+});

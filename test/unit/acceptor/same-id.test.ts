@@ -1,11 +1,12 @@
 /**
- * Goal: of two proposers with one id, the first keeps its session for as long as it is heard, also while it leads nothing.
+ * Goal: of two proposers with one id, the first keeps its session for as long as it is heard, also while it leads nothing,
+ * and while large answers wait for it.
  * Method: the real two ends of a session over gRPC, with a clock that is moved by hand; no machine runs behind them.
  */
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
-import { Sessions } from '../../../services/acceptor/sessions.ts';
+import { busy, Sessions } from '../../../services/acceptor/sessions.ts';
 import type { StreamPorts } from '../../../services/acceptor/sessions.ts';
 import { AcceptorLinks } from '../../../services/proposer/acceptors.ts';
 import type { LinkPorts } from '../../../services/proposer/acceptors.ts';
@@ -18,13 +19,14 @@ import { cleanUp, cleanups, openSession, proposer, start, to } from '../../integ
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
+import { accept, classic } from '../paxos/support.ts';
 
 afterEach(cleanUp);
 
-async function acceptor() {
+async function acceptor(queueBytesMax = 1_000) {
   const clock = new ManualClock();
   const { core } = (await start()).acceptor;
-  const ports = { expected: proposer(), core: () => core, queueBytesMax: 1_000, log: silentLog, clock };
+  const ports = { expected: proposer(), core: () => core, queueBytesMax, log: silentLog, clock };
   const sessions = new Sessions(ports as unknown as StreamPorts);
   const seen = { frames: 0 };
   const server = new Server();
@@ -86,4 +88,15 @@ test('the same start, and the next one after a session ended, do not wait (negat
   again.end();
   await until(() => sessions.size === 0);
   expect((await hello('b')).welcomes).toHaveLength(1);
+});
+
+test('large answers that would fill the queue of a session are lost, and only too many small ones end it (R14)', async () => {
+  const { sessions, hello } = await acceptor(100_000);
+  await hello('a');
+  const small = busy(accept(classic(1), 0, 'v'));
+  for (let i = 0; i < 20; i++) sessions.reply('s0', { ...small, reason: 'conflict', voted: new Uint8Array(9_872) });
+  sessions.reply('s0', small);
+  expect([...sessions.status()]).toMatchObject([{ queuedBytes: 70_128 }]);
+  for (let i = 0; i < 300; i++) sessions.reply('s0', small);
+  expect(sessions.size).toBe(0);
 });

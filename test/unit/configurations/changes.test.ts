@@ -44,6 +44,7 @@ describe('a plan', () => {
 
   test.each<[string, Wish, Record<number, number>?]>([
     ['acceptor 2 is named twice', { replace: [{ acceptor: 2 }], remove: [2] }],
+    ['the change names 5000 acceptors', { remove: Array.from({ length: 5_000 }, (_, id) => id) }],
     ['acceptor 9 is no member', { remove: [9] }],
     ['acceptor 1 is a member', { add: [{ acceptor: 1 }] }],
     ['the cluster would have 2 acceptors', { remove: [1] }],

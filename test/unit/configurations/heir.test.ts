@@ -3,6 +3,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
+import { CALL } from '../../../shared/node/acceptor/calls.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
 import { ScatteredVotes } from '../../../shared/node/configurations/scattered-votes.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
@@ -236,6 +237,17 @@ describe('while a member copies', () => {
     for (let i = 0; i < 140_000; i++) ask('broken');
     ask('new');
     expect(wanted).toContain('new');
+  });
+
+  test('calls for the ends of made-up logs leave room for other requests', () => {
+    const post = jest.fn();
+    const gate = new InheritanceGate({ machine: new Acceptor(0), post }, () => undefined);
+    const fetch = { kind: 'fetch', from: 0, to: 0, values: false } as const;
+    for (let i = 0; i < 140_000; i++)
+      gate.passes({ kind: 'learner', from: CALL, disk: '', message: { ...fetch, log: String(i) } });
+    gate.passes({ kind: 'question', from: 'l', message: { kind: 'tip?', log: 'used', id: 1 } });
+    for (const log of ['0', 'used']) gate.open(log, false);
+    expect(post).toHaveBeenCalledTimes(2);
   });
 
   test('a source that deletes its closed journal ends the calls that wait for it', async () => {
