@@ -85,11 +85,17 @@ const LARGE = 'the large read';
 
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
-const allSnapshots = new WeakMap<LearnerStore, Turns>();
 
-function snapshotsOf(store: LearnerStore): Turns {
-  const turns = allSnapshots.get(store) ?? new Turns(ALL_SNAPSHOTS_MAX);
-  allSnapshots.set(store, turns);
+/** What all stores of a learner share. They have one heap, too, so only one of them does a large read. */
+interface CommonTurns {
+  readonly snapshots: Turns;
+  readonly large: Turns;
+}
+const commonTurns = new WeakMap<LearnerStore, CommonTurns>();
+
+function commonTurnsOf(store: LearnerStore): CommonTurns {
+  const turns = commonTurns.get(store) ?? { snapshots: new Turns(ALL_SNAPSHOTS_MAX), large: new Turns(1) };
+  commonTurns.set(store, turns);
   return turns;
 }
 
@@ -118,7 +124,7 @@ export class StoreNode {
   /** Callers with long reads have their turns one after the other: many reads delay everything else no more than one does. */
   readonly #steps = new Turns(1);
   readonly #snapshots = new Turns(LONG_READS_MAX);
-  readonly #large = new Turns(1);
+  readonly #common: CommonTurns;
   readonly #beginnings = new Turns(BEGINNINGS_MAX);
   #stops: (() => void)[] = [];
 
@@ -128,6 +134,7 @@ export class StoreNode {
     this.log = log;
     this.#ports = ports;
     this.#id = id;
+    this.#common = commonTurnsOf(ports.learner.store);
     this.#proposals = new Proposals({
       clock,
       soon,
@@ -247,7 +254,6 @@ export class StoreNode {
     caller = '',
     sharing = ALONE,
   ): Promise<T> {
-    const { learner } = this.#ports;
     await this.#arrive(serializable, timeoutMs);
     // Even the beginnings of long reads keep others waiting, if there are thousands. Short ones have no need to wait for each of them.
     if (this.#snapshots.hasWaiting(caller)) await this.#pause(caller, this.#beginnings);
@@ -265,7 +271,7 @@ export class StoreNode {
     });
     if (done !== undefined) return done.value;
     return this.#snapshots.run(caller, () =>
-      snapshotsOf(learner.store).run(caller, () => this.#readSnapshot(work, caller, sharing)),
+      this.#common.snapshots.run(caller, () => this.#readSnapshot(work, caller, sharing)),
     );
   }
 
@@ -283,7 +289,11 @@ export class StoreNode {
         if (step.done === true) return step.value;
         await this.#pause(caller);
         if (sharing.isLarge(rows))
-          return await this.#large.run(caller, () => this.#readLarge(run, caller, sharing), sharing.whyAbandoned);
+          return await this.#common.large.run(
+            caller,
+            () => this.#readLarge(run, caller, sharing),
+            sharing.whyAbandoned,
+          );
       }
     } catch (error) {
       throw failed(error);
@@ -299,8 +309,8 @@ export class StoreNode {
       const step = run.next();
       if (step.done === true) return step.value;
       // Each one that waits holds a snapshot.
-      this.#large.sweep();
-      if (!this.#large.hasOthersWaiting(caller)) aloneAt = clock.now();
+      this.#common.large.sweep();
+      if (!this.#common.large.hasOthersWaiting(caller)) aloneAt = clock.now();
       else if (isDivisible && clock.now() - aloneAt > LARGE_MS_MAX)
         throw new SynodError(
           'RESOURCE_EXHAUSTED',

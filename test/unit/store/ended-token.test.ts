@@ -1,10 +1,10 @@
 /**
  * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
- * between its check and the log.
+ * between its check and the log. Also: passwords that wait for their hashes are bounded.
  */
 import { afterEach, expect, test } from '@jest/globals';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
-import { makeToken } from '../../../services/learner/etcd/tokens.ts';
+import { hashPassword, makeToken } from '../../../services/learner/etcd/tokens.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { readRights, userOf } from '../../../shared/store/rights.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -90,4 +90,12 @@ test('commands of version 2 keep their meaning: learners of that version do not 
   for (const change of BEGINNING) store.run(change);
   const requests = [{ user: 'ann', authRevision: 1n, login: utf8('ended'), request: add('eve', 'e') }];
   expect([3, 2].map((version) => store.apply({ version, requests })[0]?.error)).toEqual([OLD, '']);
+});
+
+test.each([
+  ['long passwords wait for their hashes only a few at a time (R14)', 2_000_000, 3],
+  ['short ones all do (control)', 10, 4],
+])('%s', async (_, length, expected) => {
+  const hashes = await Promise.allSettled([1, 2, 3, 4].map(() => hashPassword('x'.repeat(length), 'one')));
+  expect(hashes.filter(({ status }) => status === 'fulfilled')).toHaveLength(expected);
 });

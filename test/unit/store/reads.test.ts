@@ -58,17 +58,8 @@ test('however many long reads there are, few have a snapshot at a time, and all 
   node.stop();
 });
 
-test.each([
-  ['have fewer snapshots than LMDB has readers', 10, 64],
-  ['leave half of these to others if they are of one caller', 1, 32],
-])('long reads of many stores together %s', async (_, callers, expected) => {
+async function tenStores() {
   const learner = await new StoreLog(realClock).join(1);
-  let open = 0;
-  let most = 0;
-  learner.store.snapshotOf = () => {
-    most = Math.max(most, ++open);
-    return { rows: new TestStore().rows, failed: (error) => error, close: () => open-- };
-  };
   const ports = {
     learner,
     clock: realClock,
@@ -77,7 +68,38 @@ test.each([
     others: () => [],
     propose: () => Promise.resolve({ slot: 0 }),
   };
-  const nodes = Array.from({ length: 10 }, (_, i) => new StoreNode(storeLog(i + 1), 1, ports));
+  return { learner, nodes: Array.from({ length: 10 }, (_, i) => new StoreNode(storeLog(i + 1), 1, ports)) };
+}
+
+test.each([
+  ['large reads of many stores go on one at a time, because these have one heap', true, 1],
+  ['other long ones go on together (control)', false, 10],
+])('%s', async (_, isLarge, expected) => {
+  const { learner, nodes } = await tenStores();
+  learner.store.snapshotOf = () => ({ rows: new TestStore().rows, failed: (error) => error, close: () => undefined });
+  let [growing, most] = [0, 0];
+  function* work(): Generator<void, void> {
+    for (let step = 0; step < 3; step++) yield;
+    most = Math.max(most, ++growing);
+    for (let step = 0; step < 10; step++) yield;
+    growing--;
+  }
+  const sharing: Sharing = { inTurn: (_caller, run) => run(), isLarge: () => isLarge };
+  await Promise.all(nodes.map((node, i) => node.read(true, 1_000, work, String(i), sharing)));
+  expect(most).toBe(expected);
+});
+
+test.each([
+  ['have fewer snapshots than LMDB has readers', 10, 64],
+  ['leave half of these to others if they are of one caller', 1, 32],
+])('long reads of many stores together %s', async (_, callers, expected) => {
+  const { learner, nodes } = await tenStores();
+  let open = 0;
+  let most = 0;
+  learner.store.snapshotOf = () => {
+    most = Math.max(most, ++open);
+    return { rows: new TestStore().rows, failed: (error) => error, close: () => open-- };
+  };
   function* work(): Generator<void, void> {
     for (let step = 0; step < 10; step++) yield;
   }
