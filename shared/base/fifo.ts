@@ -21,7 +21,9 @@ export class Fifo<T> {
     if (this.#head === this.#items.length) return undefined;
     const item = this.#items[this.#head];
     this.#items[this.#head++] = undefined;
-    if (this.#head > 1024 && this.#head * 2 > this.#items.length) {
+    // A queue that has run empty may stay so for long, and there may be one for each log.
+    const takenMax = this.#head === this.#items.length ? 16 : 1024;
+    if (this.#head > takenMax && this.#head * 2 > this.#items.length) {
       this.#items = this.#items.slice(this.#head);
       this.#head = 0;
     }

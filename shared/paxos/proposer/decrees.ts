@@ -1,6 +1,7 @@
 /** The decrees of a proposer: one attempt for each log, and the proposals that wait for what it chooses. */
 import { assertNever } from '../../base/assert.ts';
 import { bytesEqual } from '../../base/batch.ts';
+import { SMALL_VALUE_BYTES } from '../../base/limits.ts';
 import { deliver, type Attempt, type AttemptResult } from './attempt.ts';
 import type { Ballot } from '../ballot.ts';
 import { FastDecree } from '../fast/decree.ts';
@@ -108,8 +109,11 @@ export class Decrees {
     for (const [log, { waiting }] of this.#decrees) {
       // R15: a proposal that was refused with outcome none must not be sent later, when the attempt goes on for others.
       const left = waiting.filter((proposal) => proposal.deadline > now);
-      waiting.splice(0, waiting.length, ...left);
-      if (waiting.length === 0) this.#decrees.delete(log);
+      const [first] = waiting.splice(0, waiting.length, ...left);
+      // R14: the attempt holds the value of the first, which no limit counts any more. So the others begin anew if it is large.
+      if (left.length > 0 && (first === left[0] || (first?.entry.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
+      this.#decrees.delete(log);
+      for (const proposal of left) this.propose(proposal, proposal.protocol === 'fast' ? 'fast' : 'basic');
     }
     // A read for which nobody waits may never be answered.
     dropDone(this.#awaitingSlot);

@@ -115,6 +115,11 @@ export interface LeaderFlight extends Flight {
 /** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
 const OPEN_BYTES_MAX = 128 * 1024 * 1024;
 
+/** What a proposal needs of the memory beside its entry, roughly. */
+const PROPOSAL_BYTES = 512;
+/** What all leaders may keep for proposals that have expired (R14). */
+const EXPIRED_BYTES_MAX = 64 * 1024 * 1024;
+
 /** What a leader has in flight: every slot from the first that is not known to be chosen up to the next free one. */
 export class LeaderFlights {
   readonly #ctx: Context;
@@ -160,6 +165,19 @@ export class LeaderFlights {
   /** For how long nothing was chosen, although something is in flight. Milliseconds. */
   get stuckMs(): number {
     return this.isEmpty ? 0 : this.#ctx.now - this.#progressAt;
+  }
+
+  /**
+   * Whether its own batches may go on waiting for space, beside those of the leaders that have asked before in this tick. Once their
+   * proposals have expired, no other limit counts them.
+   */
+  mayWait(): boolean {
+    const ctx = this.#ctx;
+    const own = this.#all.filter(({ proposals }) => proposals !== undefined);
+    const bytes = own.reduce((sum, { batch }) => sum + batch.bytes.length + PROPOSAL_BYTES * batch.count, 0);
+    if (ctx.stuckBytes + bytes > EXPIRED_BYTES_MAX + ctx.pendingBytes + PROPOSAL_BYTES * ctx.pending.size) return false;
+    ctx.stuckBytes += bytes;
+    return true;
   }
 
   /** Gives the next free slots to a batch. No slot of this ballot ever gets another value (R2). */

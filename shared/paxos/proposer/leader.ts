@@ -192,6 +192,8 @@ export class Leader {
     const full = this.#leadership?.fullFor;
     if (full !== undefined) this.#refuseAll(full);
     else this.#leadership?.pump(this.#queue);
+    // R14: what was answered without a vote may be followed by no tick.
+    if (!this.needsTick) this.#watched.dropDone();
   }
 
   #refuseAll(reason: 'logs' | 'space'): void {

@@ -114,6 +114,7 @@ export class Leaders {
   }
 
   onTick(act: (leader: Leader) => void): void {
+    this.#ctx.stuckBytes = 0;
     for (const leader of this.#active) {
       leader.onTick();
       act(leader);

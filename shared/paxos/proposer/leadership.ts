@@ -402,6 +402,10 @@ export class Leadership {
       this.#lostBecause = this.#rejected !== 0 ? 'acceptors refused its ballot' : 'no phase-2 quorum answered';
       return;
     }
+    if (this.#flights.stuckMs >= patienceMs && !this.#flights.mayWait()) {
+      this.#lostBecause = 'too many expired proposals wait for space in the journals';
+      return;
+    }
     for (const flight of this.#flights.all) {
       if (now - flight.sentAt < resendMs) continue;
       flight.sentAt = now;

@@ -263,6 +263,8 @@ export interface Context {
   readonly promiseRoom: PromiseRoom;
   /** By acceptor, the memory of its votes in the undecided slots of all openers. Counted anew at each tick. */
   readonly openSlotBytes: Map<number, number>;
+  /** The memory of the batches that leaders keep while they wait for space. Counted anew at each tick. */
+  stuckBytes: number;
   /** When an acceptor last refused something for lack of space. For people: it decides nothing. */
   refusedForSpaceAt?: number;
   /** The effects of the present step. */
@@ -296,6 +298,7 @@ export function createContext(
       out.push({ kind: 'note', note: n });
     }),
     openSlotBytes: new Map(),
+    stuckBytes: 0,
     out,
   };
 }

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, jest, test } from '@jest/globals';
 import { LargeAccepts } from '../../../services/proposer/large-accepts.ts';
 import { Batch } from '../../../shared/base/batch.ts';
+import { Fifo } from '../../../shared/base/fifo.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { createAdmission } from '../../../shared/node/proposer/admission.ts';
@@ -16,6 +17,8 @@ import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
+import { Acceptors, converse, ProposerRig } from '../paxos/hearts.ts';
+import { LOG, owner, rejected } from '../paxos/support.ts';
 
 const MIB = 1024 * 1024;
 const ballot = { ...BALLOT_ZERO, round: 1 };
@@ -225,4 +228,77 @@ test('the session tables of led logs do not each keep the value that they saw la
   await nextTurn();
   collectGarbage();
   expect(logs.filter(({ entry }) => entry.deref() !== undefined)).toHaveLength(1);
+});
+
+describe('what is answered is not kept (R14)', () => {
+  async function isKept(value: WeakRef<object>): Promise<boolean> {
+    await nextTurn();
+    collectGarbage();
+    return value.deref() !== undefined;
+  }
+
+  test.each([
+    ['leaders that wait for space give their logs up once they hold too much for expired proposals', 100, 63],
+    ['they keep them while the proposals wait (control)', 60_000, 70],
+  ])('%s', (_, timeoutMs, kept) => {
+    const rig = new ProposerRig();
+    const logs = Array.from({ length: 70 }, (_, i) => `log-${String(i)}`);
+    for (const log of logs) rig.propose('first', { log });
+    converse(rig, owner(1), new Acceptors());
+    rig.out.length = 0;
+    const entry = new Uint8Array(MIB);
+    for (const log of logs) rig.propose('', { log, entry, timeoutMs });
+    const accepts = rig.take('accept').filter(({ first }) => first === 1);
+    for (let i = 0; i < 3; i++) {
+      for (const { log, ballot } of accepts)
+        for (const from of [0, 1]) rig.from(from, rejected(ballot, ballot, { log, first: 1, reason: 'space' }));
+      rig.tick(500);
+    }
+    expect(rig.machine.ledCount).toBe(kept);
+  });
+
+  test.each(['basic', 'fast'] as const)(
+    'a %s decree goes on without the large value that has expired',
+    async (protocol) => {
+      const rig = new ProposerRig();
+      const value = new WeakRef(new Uint8Array(MIB));
+      rig.propose('', { entry: value.deref()!, protocol, decree: true, timeoutMs: 100 });
+      const token = rig.propose('small', { protocol, decree: true });
+      expect(await isKept(value)).toBe(true);
+      rig.tick(200);
+      rig.out.length = 0;
+      expect(await isKept(value)).toBe(false);
+      const acceptors = new Acceptors();
+      for (let i = 0; i < 20 && rig.answerTo(token) === undefined; i++) {
+        rig.tick(100);
+        converse(rig, owner(1), acceptors);
+      }
+      expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen' });
+    },
+  );
+
+  test('a watched retry that is answered without a vote, after the last tick of its leader', async () => {
+    const rig = new ProposerRig();
+    rig.propose('first');
+    converse(rig, owner(1), new Acceptors());
+    rig.tick(100);
+    const value = new WeakRef(new TextEncoder().encode('first'));
+    const demand = { token: 9, log: LOG, protocol: 'multi', retry: true, timeoutMs: 5_000, progress: true } as const;
+    rig.machine.step({ kind: 'propose', ...demand, entry: value.deref()! }, rig);
+    rig.step({ kind: 'tick' });
+    expect(rig.answerTo(9)).toMatchObject({ kind: 'chosen' });
+    rig.out.length = 0;
+    expect(await isKept(value)).toBe(false);
+  });
+
+  test('the places of a queue that has run empty', () => {
+    const heap = (): number => (collectGarbage(), process.memoryUsage().heapUsed);
+    const before = heap();
+    const queues = Array.from({ length: 500 }, () => new Fifo<number>());
+    for (const queue of queues) {
+      for (let i = 0; i < 1_000; i++) queue.push(i);
+      while (queue.length > 0) queue.shift();
+    }
+    expect((heap() - before) / queues.length).toBeLessThan(4_000);
+  });
 });
