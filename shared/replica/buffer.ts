@@ -5,16 +5,15 @@
 import { after } from '../base/bytes.ts';
 import { textOfKey } from '../base/key-text.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
-import { Changes, merge } from './changes.ts';
-import type { Hidden } from './changes.ts';
+import { Changes, Hidden, merge } from './changes.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
 
 /** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
 const KEPT = { rows: 8_192, bytes: 1_024 };
 
 export class RowBuffer {
-  /** Of all ranges so far. Whoever goes through a range does not see this work. */
-  readonly hidden: Hidden = { count: 0 };
+  /** Of all ranges, also those of snapshots. Work that goes on without a pause meets its own count. */
+  readonly hidden = new Hidden();
   readonly #rows: Rows;
   /** Changes since the last transaction began. */
   #fresh = new Changes();
@@ -27,7 +26,8 @@ export class RowBuffer {
    * The same rows for whoever only reads, and asks for the same ones again and again: small rows that `get` finds on disk are kept in
    * memory. Only for rows that change through `put` alone. Commands read the disk, and so notice damage to it.
    */
-  readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass'> = {
+  readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass' | 'hidden'> = {
+    hidden: this.hidden,
     get: (key) => this.#getAndKeep(key),
     range: (from, below) => this.range(from, below),
     pass: (from, below, most) => this.pass(from, below, most),
@@ -97,7 +97,8 @@ export class RowBuffer {
     // The changes that are leaving may be on disk already: they do not change it again.
     const [leaving, fresh] = [this.#leaving, this.#fresh.copy()];
     return {
-      range: (from, below) => fresh.over(leaving.over(disk.range(from, below), from, below), from, below),
+      range: (from, below) =>
+        fresh.over(leaving.over(disk.range(from, below), from, below, this.hidden), from, below, this.hidden),
       pass: (from, below, most) =>
         passed(
           (end) => disk.pass(from, end, most),

@@ -21,9 +21,19 @@ interface Entry extends TextChange {
   isSorted: boolean;
 }
 
-/** Counts the rows that were read in vain, because a change hides them. */
-export interface Hidden {
-  count: number;
+/** So many rows take about 20 ms to read. */
+const HIDDEN_AT_ONCE = 10_000;
+
+/** Counts the rows that were read in vain, because a change hides them. Whoever goes through a range does not see this work. */
+export class Hidden {
+  count = 0;
+
+  /** Whether there were many since this was last true. */
+  areMany(): boolean {
+    if (this.count < HIDDEN_AT_ONCE) return false;
+    this.count = 0;
+    return true;
+  }
 }
 
 /** How much longer than the next one a run is at least. */

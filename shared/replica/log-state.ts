@@ -152,6 +152,7 @@ export class LogState {
       }
       slot++;
     }
+    this.#chain.hashPending();
   }
 
   /** The digest over all slots below `next`, also between two checkpoints. */

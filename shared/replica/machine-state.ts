@@ -7,7 +7,7 @@ import { RowSum } from '../machine/row-sum.ts';
 import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
-import { Changes } from './changes.ts';
+import { Changes, Hidden } from './changes.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
@@ -20,8 +20,6 @@ const KEPT_BYTES_MAX = 1_024;
 const KEPT_ROWS_MAX = 10_000;
 /** After commands have changed this much, the next one begins with a pause, in which it can be made to wait for a save (R14). */
 const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
-/** The same after they have read so many rows that unsaved changes hide. A command that finds nothing has no reason to pause itself. */
-const HIDDEN_AT_ONCE = 10_000;
 /** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
 const SAVING_BYTES = 800;
 /** What a row that a command has read and kept needs beyond its key and value. */
@@ -40,7 +38,6 @@ export class MachineState {
   readonly #entry: LogEntry;
   readonly #commandBytesMax: number;
   #changedBytes = 0;
-  #hiddenRows = 0;
   /** The command that has paused. Nothing else refers to it, so that `rewind` frees all that it holds. */
   #run: Generator<void, Uint8Array> | undefined;
 
@@ -63,9 +60,7 @@ export class MachineState {
   step(command: Uint8Array): Uint8Array | undefined {
     const run = this.#run ?? this.#apply(command);
     this.#run = undefined;
-    const before = this.#buffer.hidden.count;
     const step = run.next();
-    this.#hiddenRows += this.#buffer.hidden.count - before;
     if (step.done === true) return step.value;
     this.#run = run;
     return undefined;
@@ -80,8 +75,9 @@ export class MachineState {
   }
 
   *#apply(command: Uint8Array): Generator<void, Uint8Array> {
-    if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE || this.#hiddenRows >= HIDDEN_AT_ONCE) {
-      this.#changedBytes = this.#hiddenRows = 0;
+    // A command that finds no rows has seen no reason to pause.
+    if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE || this.#rows.isTimeToPause()) {
+      this.#changedBytes = 0;
       yield;
     }
     const draft = new Draft(this.#rows, this.#commandBytesMax);
@@ -147,7 +143,7 @@ function isGenerator(given: unknown): given is Generator<void, unknown> {
   return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
 }
 
-type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass'>;
+type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass' | 'hidden'>;
 
 /**
  * The rows of a log, by the keys that its state machine uses. No row has a longer key than `KEY_BYTES_MAX`. What it returns belongs to the
@@ -183,6 +179,10 @@ export class LogRows implements ReadableRows {
     return { count, next: next?.subarray(PREFIX_BYTES) };
   }
 
+  isTimeToPause(): boolean {
+    return this.#buffer.hidden.areMany();
+  }
+
   *#between(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
     const end = below === undefined ? keys.machines(this.#log)[1] : keys.machine(this.#log, boundOf(below));
     for (const row of this.#buffer.range(keys.machine(this.#log, boundOf(from)), end)) {
@@ -209,7 +209,7 @@ export interface LogSnapshot {
 export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<LogSnapshot, 'failed'> {
   const snapshot = buffer.snapshot();
   return {
-    rows: new LogRows(lookup(snapshot), name, log),
+    rows: new LogRows({ ...lookup(snapshot), hidden: buffer.hidden }, name, log),
     close: () => {
       snapshot.close();
     },
@@ -217,7 +217,7 @@ export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<L
 }
 
 /** The rows of a snapshot one by one as well. */
-function lookup(snapshot: RowSnapshot): Readable {
+function lookup(snapshot: RowSnapshot): Omit<Readable, 'hidden'> {
   return {
     range: (from, below) => snapshot.range(from, below),
     pass: (from, below, most) => snapshot.pass(from, below, most),
@@ -248,8 +248,9 @@ function boundOf(key: Uint8Array): Uint8Array {
  * changes nothing.
  */
 class Draft implements WritableRows {
-  readonly #rows: ReadableRows;
+  readonly #rows: LogRows;
   #changes = new Changes();
+  readonly #hidden = new Hidden();
   /** Rows that were looked up, as they were before the command, by the texts of their keys. */
   readonly #read = new Map<string, Uint8Array | undefined>();
   /** The ranges of the store that the module has begun and not finished. Each holds one of the few readers of LMDB. */
@@ -260,7 +261,7 @@ class Draft implements WritableRows {
   #isLent = false;
   #damage: Error | undefined;
 
-  constructor(rows: ReadableRows, bytesMax = Infinity) {
+  constructor(rows: LogRows, bytesMax = Infinity) {
     this.#rows = rows;
     this.#bytesMax = bytesMax;
   }
@@ -363,10 +364,14 @@ class Draft implements WritableRows {
     requireKey(from);
     if (below !== undefined) requireKey(below);
     // The module may change rows while it goes through them, and sees them as they were.
-    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below)) {
+    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below, this.#hidden)) {
       this.#count(key, value);
       yield { key: copyOf(key), value: copyOf(value) };
     }
+  }
+
+  isTimeToPause(): boolean {
+    return this.#hidden.areMany() || this.#rows.isTimeToPause();
   }
 
   #count(key: Uint8Array, value: Uint8Array): void {

@@ -106,6 +106,7 @@ export class Answers {
       if (this.#rows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     };
     return {
+      isTimeToPause: () => rows.isTimeToPause?.() === true,
       expectValue: (bytes) => {
         this.#work.expectValue(bytes);
       },
@@ -140,6 +141,7 @@ export class Answers {
     };
     return {
       get: (key) => rows.get(key),
+      isTimeToPause: () => rows.isTimeToPause?.() === true,
       *range(from, below) {
         for (const row of rows.range(from, below)) {
           look();

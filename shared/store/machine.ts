@@ -86,7 +86,7 @@ export const store: StateMachine = {
       const result = yield* one(state, request, results.length);
       results.push(result);
       const isLong = lists.check(request, result) || answers.isTimeToPause() || work.read >= pauseAt;
-      if (!isLong && results.length % PAUSE !== 0) continue;
+      if (!isLong && results.length % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
       pauseAt = work.read + PAUSE_WORK;
       yield;
     }

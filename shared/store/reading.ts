@@ -108,7 +108,7 @@ export function* eachRow(
       break;
     }
     next = last === undefined ? undefined : after(last);
-    if (next !== undefined) yield;
+    if (next !== undefined || rows.isTimeToPause?.() === true) yield;
   }
 }
 
@@ -135,7 +135,7 @@ export function* eachKey(
       if (then !== undefined && then.version > 0) visit({ key, state: then });
     }
     next = last === undefined || page.length < PAGE ? undefined : rowKeys.key(after(last.key));
-    if (next !== undefined) yield;
+    if (next !== undefined || rows.isTimeToPause?.() === true) yield;
   }
 }
 

@@ -113,6 +113,7 @@ export class Work {
         read(LOOKUP, key, value?.length);
         return value;
       },
+      isTimeToPause: () => rows.isTimeToPause?.() === true,
       *range(from, below) {
         read(LOOKUP, from);
         for (const row of rows.range(from, below)) {

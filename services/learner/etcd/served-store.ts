@@ -207,6 +207,7 @@ export class ServedStore {
         take(Math.max(KEY_BYTES, bytes));
       },
       range: (from, below) => rows.range(from, below),
+      isTimeToPause: () => rows.isTimeToPause?.() === true,
       ...(rows.pass === undefined ? {} : { pass: rows.pass.bind(rows) }),
       get: (key) => {
         const value = rows.get(key);

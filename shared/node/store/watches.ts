@@ -79,6 +79,10 @@ export class Watches {
   readonly #watches = new Map<Watcher, Watch>();
   /** Those that have had everything up to `#revision`. */
   readonly #synced = new ByWishes<Watch>(({ watcher }) => watcher);
+  /** Those that begin after the next revision. No event concerns them yet, so commands do not look for them. */
+  readonly #later = new Set<Watch>();
+  /** None of them begins before this revision. */
+  #laterFrom = Infinity;
   /** Those that are behind and have room, by caller. Callers and their watches stand in the order of their turns, so a turn need not look at all. */
   readonly #reading = new Map<string, Set<Watch>>();
   #revision: number | undefined;
@@ -97,7 +101,7 @@ export class Watches {
 
   /** Watches that have not had everything. */
   get behind(): number {
-    return this.#watches.size - this.#synced.size;
+    return this.#watches.size - this.#synced.size - this.#later.size;
   }
 
   /** Calls `listener` whenever watches have had more. Call the returned function to end this. */
@@ -114,7 +118,10 @@ export class Watches {
     const next = from === 0 ? revision + 1 : from;
     const watch: Watch = { watcher, from, next, isFull: false };
     this.#watches.set(watcher, watch);
-    if (next > revision) this.#synced.add(watch);
+    if (next > revision + 1) {
+      this.#later.add(watch);
+      this.#laterFrom = Math.min(this.#laterFrom, next);
+    } else if (next > revision) this.#synced.add(watch);
     else this.#queue(watch);
   }
 
@@ -123,6 +130,7 @@ export class Watches {
     if (watch === undefined) return;
     this.#watches.delete(watcher);
     this.#synced.delete(watch);
+    this.#later.delete(watch);
     this.#unqueue(watch);
   }
 
@@ -154,6 +162,7 @@ export class Watches {
       const { revision, compacted } = readHead(rows);
       if (revision === before) return;
       this.#revision = revision;
+      if (this.#laterFrom <= revision) this.#beginUpTo(revision);
       // A copy took the place of the log, and what happened meanwhile is compacted.
       if (before + 1 < compacted) {
         for (const watch of this.#synced.all()) {
@@ -177,9 +186,22 @@ export class Watches {
   close(): void {
     this.#watches.clear();
     this.#synced.clear();
+    this.#later.clear();
     this.#reading.clear();
     this.#large = undefined;
     this.#revision = undefined;
+  }
+
+  #beginUpTo(revision: number): void {
+    this.#laterFrom = Infinity;
+    for (const watch of this.#later) {
+      if (watch.next > revision) {
+        this.#laterFrom = Math.min(this.#laterFrom, watch.next);
+        continue;
+      }
+      this.#later.delete(watch);
+      this.#synced.add(watch);
+    }
   }
 
   /** A watch whose range has no event moves on, however much the others take: if it fell behind, a compaction could end it for nothing. */

@@ -10,8 +10,9 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { ByteReader, ByteWriter } from '../../../shared/machine/bytes.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import type { Entry } from '../../../shared/machine/entry.ts';
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
-import type { Passed, Row, WritableRows } from '../../../shared/machine/state-machine.ts';
+import type { Passed, ReadableRows, Row, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
@@ -22,9 +23,14 @@ import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
 import { Saver } from '../../../shared/replica/saver.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { store as storeMachine, STORE_VERSION } from '../../../shared/store/machine.ts';
+import { readHead } from '../../../shared/store/head.ts';
+import { txn } from '../../../shared/store/txn.ts';
+import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { Prng } from '../../support/prng.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
-import { BALLOT, EVERYTHING, IDENTITY, batchesOf, clientOf, open, someLog } from './support.ts';
+import { BALLOT, EVERYTHING, IDENTITY, batchesOf, clientOf, command, open, someLog } from './support.ts';
 
 const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
   openMemoryStore(disk, { identity: IDENTITY, machineOf: (log) => (log === 'counters' ? counters() : undefined) });
@@ -530,6 +536,38 @@ test.each([
   Array.from(store.apply(adding(['a'], 2_000, 'clear')));
   if (isSaved) await store.save();
   expect([...store.apply(adding(new Array<string>(22).fill('a'), 2_001, 'clear'))]).toHaveLength(pauses);
+  await store.close();
+});
+
+test.each([
+  ['pauses if it passes over many rows whose deletion is not saved (R14)', false, 4],
+  ['needs no pause once it is saved (control)', true, 0],
+])('a transaction that finds nothing, in a command or as a read, %s', async (_, isSaved, pauses) => {
+  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => storeMachine });
+  await applyAll(
+    store,
+    batchesOf('s', [open(1)], () => 1),
+  );
+  const pausesOf = (...requests: [string, object][]): number => {
+    const first = store.progress('s')!.next;
+    const all = requests.map(([$case, value]) => ({ request: { $case, value } as never }));
+    const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests: all })).finish();
+    const batch = Batch.of([encodeEntry({ ...command(1, 0, first), payload } as Entry)]);
+    return [...store.apply({ log: 's', first, ballot: BALLOT, batch })].length;
+  };
+  const range = { key: Buffer.from('a'), rangeEnd: Buffer.from('b') };
+  pausesOf(...Array.from({ length: 2_000 }, (_, i): [string, object] => ['put', { key: Buffer.from(`a${i}`) }]));
+  pausesOf(['deleteRange', range], ['put', { key: Buffer.from('z') }], ['compaction', { revision: 2_003n }]);
+  await store.save();
+  pausesOf(['sweep', { events: 16_000 }]);
+  if (isSaved) await store.save();
+  const request = TxnRequest.fromPartial({ compare: new Array<object>(20).fill(range) });
+  const read = (rows: ReadableRows): number => [...txn(rows, readHead(rows), request, undefined)].length;
+  expect([pausesOf(['txn', request]), store.view('s', read), read(store.snapshotOf('s').rows)]).toEqual([
+    pauses,
+    pauses,
+    pauses,
+  ]);
   await store.close();
 });
 

@@ -1,11 +1,14 @@
 // Goal: what the learner keeps is a function of the log alone, comes back after any restart, and is reported as held only when
 // it is durable. Method: the same logs through stores on disk and in memory, cut and restarted in different ways.
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { DigestChain } from '../../../shared/replica/digest.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 import { Session } from '../../../shared/machine/session.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
@@ -260,6 +263,23 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     expect(loading.next().done).toBe(isAtOnce);
     atOnce(loading);
     expect([store.digestAt('x', 5), store.sessionCount('x')]).toEqual([digest, 1]);
+  });
+
+  test('a log that is read again keeps none of its values (R14)', async () => {
+    const value = { ...command(0, 0, 1), payload: new Uint8Array(100_000) };
+    await applyAll(
+      store,
+      batchesOf('x', [open(0), value], () => 2),
+    );
+    await store.close();
+    store = await home.open();
+    const add = jest.spyOn(DigestChain.prototype, 'add');
+    atOnce(store.sessionsAtLeast('x', 0));
+    const bytes = new WeakRef(add.mock.calls.at(-1)![0]);
+    add.mockRestore();
+    await nextTurn();
+    collectGarbage();
+    expect(bytes.deref()).toBeUndefined();
   });
 
   describe('a large session table', () => {

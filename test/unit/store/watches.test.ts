@@ -2,6 +2,7 @@
 import { expect, jest, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ByBounds } from '../../../shared/node/store/by-bounds.ts';
+import { ByWishes } from '../../../shared/node/store/by-wishes.ts';
 import { Watches } from '../../../shared/node/store/watches.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
 import { Damage } from '../../../shared/replica/damage.ts';
@@ -59,6 +60,16 @@ test('a watch whose caller reads too slowly falls behind, and has everything lat
   world.put('3');
   world.settle();
   expect([heard, world.watches.behind]).toEqual([[2, 3, 4, 5, 6, 7, 8], 0]);
+});
+
+test('a watch that begins later is not looked for until then, and has everything from there', () => {
+  const world = new World();
+  const { heard } = world.watch(5);
+  const wanting = jest.spyOn(ByWishes.prototype, 'wanting');
+  for (let i = 0; i < 5; i++) world.put('1');
+  const found = wanting.mock.results.map(({ value }) => (value as unknown[]).length);
+  wanting.mockRestore();
+  expect([found, heard, world.watches.behind]).toEqual([[0, 0, 0, 1, 1], [5, 6], 0]);
 });
 
 test('a watch that is behind has its turn soon, however many watches of another caller are behind', () => {
