@@ -37,6 +37,11 @@ const RECONNECT_MS = 1_000;
 const COPY_MS = 3_000;
 /** The longest wait for the last votes of a configuration that is closed. Milliseconds. */
 const LAST_VOTES_MS = 100;
+/**
+ * A learner's queue also holds the journal position of each acceptor until it is saved. Even the smallest queue must have room beside
+ * these, as `apply.queue.max` has: positions come in the frames that bring the votes.
+ */
+const POSITION_BYTES = 250;
 
 /** It pauses after every two counters that it clears, so that much happens meanwhile. */
 const MACHINES = new Map([
@@ -226,7 +231,7 @@ export class SimLearner extends SimNode {
         waitingMax: 1_000,
         saveMs: prng.pick([1, 5, 20, 100]),
         checkMs: 500,
-        queueBytesMax: prng.pick([500, 1_000_000]),
+        queueBytesMax: prng.pick([POSITION_BYTES * world.acceptors.length, 1_000_000]),
         compareMs: 200,
         machine: { windowSlots: 60, fetchSlots: 25 },
         copies: { nearSlots: 20, aheadSlots: 30, partBytes: 500 },

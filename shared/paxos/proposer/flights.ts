@@ -191,6 +191,14 @@ export class LeaderFlights {
     return flight;
   }
 
+  /** The batches that were last sent `resendMs` ago or earlier. They count as sent now. */
+  dueAgain(resendMs: number): LeaderFlight[] {
+    const { now } = this.#ctx;
+    const due = this.#all.filter(({ sentAt }) => now - sentAt >= resendMs);
+    for (const flight of due) flight.sentAt = now;
+    return due;
+  }
+
   /** Takes the lowest batch if it is chosen; all slots below are (R9). */
   takeChosen(): LeaderFlight | undefined {
     const lowest = this.#all[0];

@@ -406,11 +406,7 @@ export class Leadership {
       this.#lostBecause = 'too many expired proposals wait for space in the journals';
       return;
     }
-    for (const flight of this.#flights.all) {
-      if (now - flight.sentAt < resendMs) continue;
-      flight.sentAt = now;
-      this.#resend(flight);
-    }
+    for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
     // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
     if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();
     if (this.#finishing !== undefined && now - this.#finishing.since >= 2 * options.timeoutMs) this.#endFinishing();
