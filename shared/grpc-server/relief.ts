@@ -1,11 +1,14 @@
 /** What a server does when callers leave too much of its memory in use. */
 import { Answers } from './answers.ts';
 import { Backlog } from './backlog.ts';
+import { Budget } from './budget.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import { whoGivesWay } from './giving-way.ts';
 import type { Held, RequestHub } from './requests.ts';
 import { TRUSTED_SLICE_MS, Turns } from './turns.ts';
+
+const HTTP1_CONNECTIONS_BYTES_MAX = 64 * 1024 * 1024;
 
 /** What callers hold of the memory at all servers that share this: their limits count for all ports together. */
 export class Room implements Held, Iterable<Connection> {
@@ -19,6 +22,8 @@ export class Room implements Held, Iterable<Connection> {
   /** Answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
   readonly http1Answers = new Answers();
   http1Refusals = 0;
+  /** Connections by HTTP/1, with the header fields of their requests. */
+  readonly http1Connections = new Budget(HTTP1_CONNECTIONS_BYTES_MAX);
   /** The open connections of each server. */
   readonly servers = new Set<Iterable<Connection>>();
 

@@ -9,13 +9,23 @@ const AHEAD_MAX = 10;
 const FIELDS_EACH = 32;
 /** Fields after a body. Nothing here reads them, and they come too late for that count. */
 const TRAILERS_MAX = 8;
-const unanswered = new WeakMap<Socket, number>();
+/** The requests of each connection that have no answer yet. */
+const unanswered = new WeakMap<Socket, Set<IncomingMessage>>();
+
+/** Approximate memory of a connection, of a request with its response, and of a header field's name or value besides its text. */
+const BYTES = { connection: 8_192, request: 4_096, text: 40 };
 
 /** A body may come in so many pieces, which is one for each message of a stream; and in one more for every so many bytes. */
 const PIECES = { free: 1_100, bytes: 256 };
 
 interface Parsed {
-  readonly parser?: { onIncoming: (request: { upgrade: boolean }) => number } | null;
+  readonly parser?: Parser | null;
+}
+interface Parser {
+  onIncoming: (request: { upgrade: boolean }) => number;
+  /** What has come of a head, or of the fields after a body, that is not complete. */
+  readonly _url: string;
+  readonly _headers: readonly string[];
 }
 /** Tells Node's parser that what follows is no HTTP. */
 const UPGRADE = 2;
@@ -32,14 +42,30 @@ function cutOff(socket: Socket): void {
   socket.destroy();
 }
 
+/** Approximate memory of a connection in bytes, without bodies and answers. */
+export function memoryOf(socket: Socket): number {
+  const { parser } = socket as Parsed;
+  let bytes = BYTES.connection + (parser?._url.length ?? 0) + bytesOf(parser?._headers ?? []);
+  // A request has its fields as a list and as an object.
+  for (const { url = '', rawHeaders, rawTrailers } of unanswered.get(socket) ?? [])
+    bytes += BYTES.request + url.length + 2 * bytesOf(rawHeaders) + bytesOf(rawTrailers);
+  return bytes;
+}
+
+function bytesOf(texts: readonly string[]): number {
+  return texts.reduce((sum, { length }) => sum + BYTES.text + length, 0);
+}
+
 /** Ends a connection whose body comes in very many tiny pieces, or is followed by many fields. Each piece is a buffer, and a call from the parser. */
 class BoundedRequest extends IncomingMessage {
+  /** Node clears `socket` when a reader gives the body up, and goes on parsing. */
+  readonly #socket = this.socket;
   #piecesLeft = PIECES.free;
 
   override push(piece: Buffer | null): boolean {
     this.#piecesLeft += (piece?.length ?? 0) / PIECES.bytes - 1;
     if (this.#piecesLeft >= 0 && this.rawTrailers.length <= 2 * TRAILERS_MAX) return super.push(piece);
-    cutOff(this.socket);
+    cutOff(this.#socket);
     return false;
   }
 
@@ -54,15 +80,17 @@ class BoundedResponse<Request extends IncomingMessage = IncomingMessage> extends
   // Node passes options as well.
   constructor(...given: [Request]) {
     super(...given);
-    const { socket, rawHeaders } = this.req;
-    const weight = Math.max(1, Math.ceil(rawHeaders.length / 2 / FIELDS_EACH));
-    const count = (unanswered.get(socket) ?? 0) + weight;
-    unanswered.set(socket, count);
-    if (count > AHEAD_MAX) cutOff(socket);
-    this.once('close', () => {
-      unanswered.set(socket, (unanswered.get(socket) ?? weight) - weight);
-    });
+    const { req: request } = this;
+    const { socket } = request;
+    const requests = unanswered.get(socket) ?? new Set();
+    unanswered.set(socket, requests.add(request));
+    if ([...requests].reduce((sum, each) => sum + weightOf(each), 0) > AHEAD_MAX) cutOff(socket);
+    this.once('close', () => requests.delete(request));
   }
+}
+
+function weightOf({ rawHeaders }: IncomingMessage): number {
+  return Math.max(1, Math.ceil(rawHeaders.length / 2 / FIELDS_EACH));
 }
 
 /** Options for `createServer`. */

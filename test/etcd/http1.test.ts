@@ -1,9 +1,11 @@
-/** Goal: callers by HTTP/1 that do not take their answers leave others their room. Method: real sockets, and time that the test says. */
+/** Goal: callers by HTTP/1 that do not finish their requests or take their answers leave others their room. Method: real sockets, and time that the test says. */
 import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { ServerResponse } from 'node:http';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
+import { Budget } from '../../shared/grpc-server/budget.ts';
+import { Room } from '../../shared/grpc-server/relief.ts';
 import { Http1 } from '../../shared/platform/grpc/http1.ts';
 import type { Unread } from '../../shared/platform/grpc/http1.ts';
 import { until } from '../support/until.ts';
@@ -136,4 +138,30 @@ test('what comes at once is parsed over several turns, and nothing of it is lost
   }
   expect(most).toBeLessThan(65_000);
   expect(Buffer.concat(pieces).equals(body)).toBe(true);
+});
+
+const FIELDS = 'abcde:fghij\r\n'.repeat(1_000);
+const WAITING = `GET /endless HTTP/1.1\r\nhost: x\r\n${'abcde:fghij\r\n'.repeat(30)}\r\n`;
+
+test.each([
+  ['unfinished heads', `GET / HTTP/1.1\r\n${FIELDS}`, true],
+  [
+    'unfinished trailers',
+    `POST /endless HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n0\r\n${FIELDS}`,
+    true,
+  ],
+  ['requests that wait', WAITING.repeat(9), true],
+  ['one ordinary request each (control)', WAITING, false],
+])('connections share one limit on their memory: %s', async (_, sent, areEnded) => {
+  const room = Object.assign(new Room(), { http1Connections: new Budget(500_000) });
+  const counted = jest.spyOn(room.http1Connections, 'hold');
+  http1 = new Http1(() => undefined, { requestMsMax: 60_000, stallMsMax: 20_000, answerBytesMax: 100 }, room);
+  for (let i = 0; i < 10; i++) {
+    const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+    callers.push(socket.resume());
+    socket.write(sent);
+  }
+  if (areEnded) await until(() => callers.some(({ closed }) => closed));
+  else await until(() => counted.mock.calls.length === 20);
+  expect(callers.filter(({ closed }) => closed).length > 0).toBe(areEnded);
 });

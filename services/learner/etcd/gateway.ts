@@ -8,6 +8,7 @@ import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { marksIn } from '../../../shared/base/json-marks.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { Slices } from '../../../shared/platform/shared-work.ts';
+import { Budget } from '../../../shared/grpc-server/budget.ts';
 import { peerOf } from '../../../shared/grpc-server/peer.ts';
 import { sourceOf } from '../../../shared/platform/grpc/context.ts';
 import type { Caller } from '../../../shared/wire/codec/header.ts';
@@ -17,7 +18,6 @@ import { codeNumber } from '../../../shared/wire/status.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import type { Route } from '../../../shared/grpc-server/call.ts';
 import type { Http1Listener, Unread } from '../../../shared/platform/grpc/http1.ts';
-import { Bodies } from './bodies.ts';
 import { HttpCall, refuse } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';
@@ -41,7 +41,7 @@ const FREE_PAGE_BYTES = 4_096;
 const BODY_BYTES_MAX = 2.25 * 1024 * 1024;
 const BODIES_BYTES_MAX = 64 * 1024 * 1024;
 /** Of all stores. */
-const bodies = new Bodies(BODIES_BYTES_MAX);
+const bodies = new Budget(BODIES_BYTES_MAX);
 /** What each piece of a body counts beyond its bytes: it is a buffer of its own. */
 const PIECE_BYTES = 256;
 /** Of one body. */

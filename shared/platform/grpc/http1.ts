@@ -7,7 +7,7 @@ import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
 import { peerOf } from '../../grpc-server/peer.ts';
 import type { Hub } from '../../grpc-server/connection.ts';
-import { BOUNDED, inOrder } from '../http-server.ts';
+import { BOUNDED, inOrder, memoryOf } from '../http-server.ts';
 import { PacedSocket } from './paced-socket.ts';
 
 /** `identity`: what the connection says of its caller. */
@@ -104,7 +104,8 @@ export class Http1 {
   }
 
   take(accepted: Socket, identity: unknown): void {
-    const name = this.#callerOf?.(identity) ?? peerOf(accepted);
+    const certified = this.#callerOf?.(identity);
+    const name = certified ?? peerOf(accepted);
     // The server takes any duplex stream.
     const socket = new PacedSocket(accepted, this.#room.turns, name) as unknown as Socket;
     // Not before: a server that cannot listen is never closed.
@@ -124,6 +125,20 @@ export class Http1 {
       this.#readers.delete(socket);
     });
     this.#server.emit('connection', socket);
+    this.#count(socket, certified);
+  }
+
+  /** Measures the connection after each piece that was parsed. `name`: in the certificate of the caller. */
+  #count(socket: Socket, name: string | undefined): void {
+    const budget = this.#room.http1Connections;
+    const share = { name, address: socket.remoteAddress ?? '', end: () => void socket.destroy() };
+    const measure = (): void => {
+      if (!socket.destroyed) budget.hold(share, memoryOf(socket));
+    };
+    socket.on('data', measure).once('close', () => {
+      budget.forget(share);
+    });
+    measure();
   }
 
   /** Cuts off callers that take nothing of their answers; and if others find no room for theirs, who has let most of them wait for long. */

@@ -1,6 +1,6 @@
 /** Goal: who has most gives way, and callers without a certificate before all. Method: holders without a network. */
 import { expect, test } from '@jest/globals';
-import { Bodies } from '../../../services/learner/etcd/bodies.ts';
+import { Budget } from '../../../shared/grpc-server/budget.ts';
 import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
 import { relieveHeap } from '../../../shared/grpc-server/relief.ts';
 import { heapAlarm, heapLimit } from '../../../shared/platform/heap.ts';
@@ -33,7 +33,7 @@ test.each([
   ['another certificate', 'eve', 'first'],
   ['its own certificate (control)', 'ann', 'slow'],
 ])('a slow body by HTTP/1 meets many faster ones of %s', (_, name, loser) => {
-  const bodies = new Bodies(100);
+  const bodies = new Budget(100);
   const ended: string[] = [];
   const body = (label: string, of: string | undefined) => ({ name: of, address: 'a', end: () => ended.push(label) });
   bodies.hold(body('slow', 'ann'), 40);

@@ -79,7 +79,7 @@ test.each([
   ['nothing (control)', ''],
   ['CONNECT', 'CONNECT a:1 HTTP/1.1\r\n\r\n'],
   ['an upgrade', 'GET / HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: a\r\n\r\n'],
-])('a request whose connection is cut off ends, also if it is followed by %s', async (_, next) => {
+])('a request whose connection is cut off ends, even if it is followed by %s', async (_, next) => {
   const closed = new Promise((resolve) => server.once('connection', (socket) => socket.once('close', resolve)));
   caller.write(
     `POST / HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n0\r\n${'a: b\r\n'.repeat(9)}\r\n${next}`,
@@ -87,6 +87,16 @@ test.each([
   await closed;
   await nextTurn();
   expect(answers.map(({ req }) => req.destroyed)).toEqual([true]);
+});
+
+test('many fields after a body end the connection even if its reader has given the body up', async () => {
+  caller.write('POST / HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n');
+  await until(() => answers.length === 1);
+  const pieces = answers[0]!.req[Symbol.asyncIterator]();
+  await pieces.next();
+  await pieces.return?.();
+  caller.write(`0\r\n${'a: b\r\n'.repeat(9)}\r\n`);
+  await until(() => caller.closed);
 });
 
 test('the fields of a request no longer count once it has its answer (control)', async () => {
