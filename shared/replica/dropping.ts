@@ -10,6 +10,9 @@ import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { keys, KINDS } from './rows.ts';
 
+/** While this much is unsaved, no further session rows are written just so that entries can go (R14). */
+export const UNSAVED_SESSIONS_BYTES = 4 * 1024 * 1024;
+
 export interface DroppingPorts {
   readonly rows: RowBuffer;
   /** Slots between two digests. */
@@ -18,8 +21,8 @@ export interface DroppingPorts {
   readonly unswept: Set<LogEntry>;
   /** Writes the session rows of a log as of its end. Throws `Damage`. */
   readonly saveSessions: (entry: LogEntry) => void;
-  /** Whether its session table is in memory, or quick to load. */
-  readonly isAtHand: (entry: LogEntry) => boolean;
+  /** Whether its session table is in memory, and there is room for its rows. */
+  readonly maySaveNow: (entry: LogEntry) => boolean;
   /** Whether the log is still in the store, and has only probes, or rows of a state machine, which say all that its entries said. */
   readonly needsNoEntries: (entry: LogEntry) => boolean;
   /** Damage took the entries below this slot. */
@@ -34,8 +37,13 @@ export class Dropping {
   }
 
   /** See `LearnerStore.keep`. Throws `Damage`. */
-  keep(entry: LogEntry, { below, slots = Infinity, bytes = Infinity }: Retention, from: number): boolean {
-    const { rows, unswept, isAtHand } = this.#ports;
+  keep(
+    entry: LogEntry,
+    { below, slots = Infinity, bytes = Infinity }: Retention,
+    from: number,
+    mustBeQuick: boolean,
+  ): boolean {
+    const { rows, unswept, maySaveNow } = this.#ports;
     const firstMax = this.#firstMax(entry);
     if (Math.min(firstMax, from) <= entry.first) return true;
     let first = Math.max(below, entry.next - slots);
@@ -43,7 +51,7 @@ export class Dropping {
     if (entry.bytes > bytes && !unswept.has(entry))
       first = Math.max(first, slotAfter(rows, entry, entry.bytes - bytes));
     first = Math.min(first, firstMax, from);
-    const possible = first <= entry.saved || isAtHand(entry) ? first : entry.saved;
+    const possible = first <= entry.saved || !mustBeQuick || maySaveNow(entry) ? first : entry.saved;
     if (possible > entry.first) this.#drop(entry, possible);
     return possible === first;
   }

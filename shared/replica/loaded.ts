@@ -84,7 +84,7 @@ export class LoadedLogs {
   }
 
   /** Whether `of` is quick without `prepare`. */
-  isAtHand(entry: LogEntry): boolean {
+  #isAtHand(entry: LogEntry): boolean {
     return this.#logs.has(entry) || (entry.bytes <= STEP_BYTES && this.isSmall(entry));
   }
 
@@ -93,7 +93,7 @@ export class LoadedLogs {
    * or the end of the log meanwhile, because that takes `of` or `drop`, which end this. `isWanted`: the entry is still that of a log.
    */
   *prepare(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
-    if (this.isAtHand(entry)) return;
+    if (this.#isAtHand(entry)) return;
     const isSmall = this.isSmall(entry);
     let own: Loading | undefined;
     const isOver = (): boolean => own !== undefined && own !== this.#loading.get(entry);

@@ -23,7 +23,7 @@ import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, HalfApplied, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
 import { checkAtRest, checkKeys, checkLog } from './disk-check.ts';
-import { Dropping } from './dropping.ts';
+import { Dropping, UNSAVED_SESSIONS_BYTES } from './dropping.ts';
 import { batchAt, countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -148,7 +148,7 @@ export class LearnerStore {
       block: this.checkpointSlots,
       unswept: this.#unswept,
       saveSessions: (entry) => void this.#withSavedSessions(entry),
-      isAtHand: (entry) => this.#loaded.isAtHand(entry),
+      maySaveNow: (entry) => this.#loaded.peek(entry) !== undefined && this.unsavedBytes < UNSAVED_SESSIONS_BYTES,
       // A restore knows no state machines.
       needsNoEntries: (entry) =>
         this.#logs.get(entry.name) === entry &&
@@ -524,11 +524,11 @@ export class LearnerStore {
    * Drops the oldest entries of a log until only these are left: the slots from `below` on, and of these the latest so many slots and bytes.
    * The last few hundred slots always stay, because the learner needs them to load the log. The rows are removed later, by `sweep`. Throws
    * FAILED_PRECONDITION if the log turns out to be damaged, which stops it. `from`: the slots from here on stay in any case.
-   * Returns false if more could go after `saveSessions`, which a large session table would take too long for here.
+   * `mustBeQuick`: no session table is loaded, and none is saved while much is unsaved. It then returns false if more could go after `saveSessions`.
    */
-  keep(log: string, limits: Retention, from = Infinity): boolean {
+  keep(log: string, limits: Retention, from = Infinity, mustBeQuick = false): boolean {
     const entry = this.#atRest(log);
-    return entry === undefined || this.#of(entry, () => this.#dropping.keep(entry, limits, from));
+    return entry === undefined || this.#of(entry, () => this.#dropping.keep(entry, limits, from, mustBeQuick));
   }
 
   /** Writes the session rows of a log as of its end, so that the table no longer needs its entries. It pauses as `load`. Errors as `keep`. */

@@ -47,6 +47,8 @@ const IDLE_LOGS_A_TICK = { large: 100, open: 100, agreed: 20 };
 const LARGE_BYTES = 64 * 1024;
 /** Idle logs that are looked at for each kind. */
 const LOOKED_AT_A_TICK = 5_000;
+/** Time in one tick for the digests at the ends of logs, whose session tables may have to be loaded. Milliseconds. */
+const AT_REST_MS = 50;
 const DIGEST_BYTES = 32;
 
 type IdleKind = keyof typeof IDLE_LOGS_A_TICK;
@@ -146,6 +148,7 @@ export class Comparison {
     const rested = this.#someRested();
     const disputed = this.#someDisputed();
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
+    const atRest = this.#digestsAtRest(this.#changed.size > 0 ? [...rested, ...idle] : []);
     for (const [learner, changed] of this.#changed) {
       // Disputes come first: a learner that runs out of time skips the last digests.
       const out: Gathered = { digests: [...disputed], learned: [] };
@@ -156,10 +159,19 @@ export class Comparison {
         moved.add(log);
         this.#add(out, log, this.#newest(log));
       }
-      for (const log of idle) if (!moved.has(log) && !rested.has(log)) this.#add(out, log, this.#atRest(log));
-      for (const log of rested) this.#add(out, log, this.#atRest(log));
+      for (const [log, digest] of atRest) if (!moved.has(log) || rested.has(log)) this.#add(out, log, digest);
       if (out.learned.length + out.digests.length > 0) send(learner, out);
     }
+  }
+
+  /** By log. Those for which there is no time left wait for a later tick. */
+  #digestsAtRest(logs: readonly string[]): Map<string, Digest | undefined> {
+    const digests = new Map<string, Digest | undefined>();
+    const until = this.#ports.now() + AT_REST_MS;
+    for (const log of new Set(logs))
+      if (digests.size === 0 || this.#ports.now() < until) digests.set(log, this.#atRest(log));
+      else this.#rested.add(log);
+    return digests;
   }
 
   /** Takes in what another learner tells, and returns this learner's digests at the same slots, as long as it `hasTime`. Throws INVALID_ARGUMENT. */

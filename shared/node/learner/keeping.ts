@@ -5,6 +5,7 @@ import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { RETENTION_LOG } from '../../machine/machines.ts';
 import { changeOf, endedBy, hasLimits } from '../../machine/retention.ts';
 import type { Retention, RetentionList } from '../../machine/retention.ts';
+import { UNSAVED_SESSIONS_BYTES } from '../../replica/dropping.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { Agreement } from './agreement.ts';
 import type { Barrier } from './barrier.ts';
@@ -45,7 +46,7 @@ export class Keeping {
   readonly #options: KeepingOptions;
   /** What is kept of logs, by name. Undefined: to be read, which takes long where there are very many. */
   #retention: Map<string, Retention> | undefined;
-  /** Logs whose session tables are to be loaded, one after the other. Their entries go the next time. */
+  /** Logs whose session tables are to be saved, one after the other. Their entries go the next time. */
   readonly #unloaded = new Set<string>();
   #isStopped = false;
 
@@ -103,7 +104,7 @@ export class Keeping {
 
   #keep(log: string, limits: Retention, from?: number): void {
     this.#unlessStopped(log, () => {
-      if (this.#parts.store.keep(log, limits, from) || this.#unloaded.has(log)) return;
+      if (this.#parts.store.keep(log, limits, from, true) || this.#unloaded.has(log)) return;
       if (this.#unloaded.add(log).size === 1) this.#saveSessions().catch(this.#options.onFatal);
     });
   }
@@ -112,6 +113,7 @@ export class Keeping {
     const { store, stopped } = this.#parts;
     for (const log of this.#unloaded) {
       try {
+        if (!this.#isStopped && store.unsavedBytes >= UNSAVED_SESSIONS_BYTES) await store.save();
         const steps = store.saveSessions(log);
         do await new Promise<void>(this.#options.soon);
         while (!this.#isStopped && steps.next().done !== true);

@@ -496,17 +496,21 @@ describe('a log that has come to rest', () => {
   const digest = Buffer.alloc(32, 1);
 
   /** A learner with logs of five slots. The turns of idle logs reach none of them. `tick` returns those whose end it asks about. */
-  function resting(): { readonly comparison: Comparison; readonly agreement: Agreement; tick(): string[] } {
+  function resting(digestMs = 0): { readonly comparison: Comparison; readonly agreement: Agreement; tick(): string[] } {
     const agreement = new Agreement(2);
     const asked: string[] = [];
+    let now = 0;
     const comparison = new Comparison({
-      now: () => 0,
+      now: () => now,
       store: {
         checkpointSlots: 256,
         logs: () => [],
         names: () => [],
         progress: () => ({ next: 5, held: 5 }),
-        digestAt: () => digest,
+        digestAt: () => {
+          now += digestMs;
+          return digest;
+        },
         load: () => [].values(),
       },
       stopped: { of: () => undefined },
@@ -529,6 +533,13 @@ describe('a log that has come to rest', () => {
       return learner.tick().length;
     });
     expect(counts).toEqual([0, 2_000, 1_000, 0]);
+  });
+
+  test('waits for a later tick while the session tables of others take long to load (R14)', () => {
+    const learner = resting(30);
+    learner.comparison.up(3);
+    for (const log of 'abcde') learner.comparison.changed(log);
+    expect([1, 2, 3, 4].map(() => learner.tick().join(''))).toEqual(['', 'abab', 'cdcd', 'ee']);
   });
 
   test('is compared again when a learner that was behind gets to the same end', () => {

@@ -17,6 +17,7 @@ import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { LearnerNodePorts } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
+import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -204,6 +205,32 @@ describe('a session table that is not in memory', () => {
     expect(turns.length).toBeGreaterThan(1);
     keeping.dropEntries();
     expect(store.progress('large')?.first).toBe(next - (next % store.checkpointSlots));
+    await store.close();
+  });
+
+  test('of many small logs is loaded one at a time to drop entries, and its rows do not pile up (R14)', async () => {
+    const [small, logs] = [new MemoryDisk(), Array.from({ length: 12 }, (_, i) => `small-${String(i)}`)];
+    const opens = Array.from({ length: 3_000 }, (_, i) => open(i));
+    let store = await started(small);
+    for (const log of logs)
+      await applyAll(
+        store,
+        batchesOf(log, opens, () => 3_000),
+      );
+    await store.close();
+    store = await started(small);
+    const node = nodeOn(store, new ManualClock());
+    const keeping = new Keeping(node, { nearSlots: 1, soon: setImmediate, onFatal: () => undefined });
+    jest.spyOn(store, 'hasMachine').mockReturnValue(true);
+    jest.spyOn(node.agreement, 'secured').mockReturnValue(3_000);
+    keeping.dropEntries();
+    expect(logs.filter((log) => store.sessionCount(log) !== undefined)).toEqual([]);
+    let unsaved = 0;
+    while (logs.some((log) => store.sessionCount(log) === undefined)) {
+      await new Promise(setImmediate);
+      unsaved = Math.max(unsaved, store.unsavedBytes);
+    }
+    expect(unsaved).toBeLessThan(1.25 * UNSAVED_SESSIONS_BYTES);
     await store.close();
   });
 
