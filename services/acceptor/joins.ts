@@ -5,14 +5,14 @@
 import { SynodError } from '../../shared/base/errors.ts';
 
 const HEADS_A_SECOND = 100_000;
-/** How many learners can have a share in use. Without `--learners`, a faulty one can greet under any number of ids. */
+/** How many learners can have a share in use. Without `--learners`, a faulty one can say hello under any number of ids. */
 const SHARES_MAX = 8;
 
 export class Joins {
   /** By learner: the time until which its hellos have used up its share. */
   readonly #usedUntil = new Map<number | undefined, number>();
 
-  /** Throws UNAVAILABLE. `learner`: undefined if it is not confirmed; all such learners have one share, together with those that find no other. */
+  /** Throws UNAVAILABLE. `learner`: undefined if it is not confirmed; all such learners have one share, together with those for which no share is left. */
   admit(learner: number | undefined, logs: number, now: number): void {
     for (const [each, until] of this.#usedUntil) if (until <= now) this.#usedUntil.delete(each);
     const share = this.#usedUntil.has(learner) || this.#usedUntil.size < SHARES_MAX ? learner : undefined;

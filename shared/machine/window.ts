@@ -3,7 +3,7 @@ import { partitionPoint } from '../base/search.ts';
 
 /** A place has three cells: number, slot and checksum. */
 const CELLS = 3;
-/** Larger windows lie outside the heap: the full ones of one log would fill a small heap. Small ones are cheaper inside. */
+/** Larger windows are kept off the heap: the full ones of one log would fill a small heap. Small ones are cheaper inside. */
 const HEAP_PLACES_MAX = 32;
 
 export class Window {
@@ -56,14 +56,14 @@ export class Window {
     this.#end++;
   }
 
-  /** Removes so many of the lowest numbers, and frees the memory if little of it is still needed. */
+  /** Removes this many of the lowest numbers, and frees the memory if little of it is still needed. */
   drop(count: number): void {
     this.#from += count;
     if (this.size === 0) this.#from = this.#end = 0;
     if (this.#cells.length > CELLS * 4 * (this.size + 1)) this.resize(2 * this.size);
   }
 
-  /** Makes room for exactly so many numbers, which is at least `size`. */
+  /** Makes room for exactly this many numbers, which is at least `size`. */
   resize(places: number): void {
     const [old, first, count] = [this.#cells, CELLS * this.#from, CELLS * this.size];
     const length = CELLS * places;

@@ -12,7 +12,7 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
 const KEPT = { rows: 8_192, bytes: 1_024 };
 
 export class RowBuffer {
-  /** Of all ranges, also those of snapshots. Work that goes on without a pause meets its own count. */
+  /** Shared by all ranges, snapshots included. Nobody else can reset it between two pauses. */
   readonly hidden = new Hidden();
   readonly #rows: Rows;
   /** Changes since the last transaction began. */

@@ -21,10 +21,10 @@ interface Entry extends TextChange {
   isSorted: boolean;
 }
 
-/** So many rows take about 20 ms to read. */
+/** This many rows take about 20 ms to read. */
 const HIDDEN_AT_ONCE = 10_000;
 
-/** Counts the rows that were read in vain, because a change hides them. Whoever goes through a range does not see this work. */
+/** Counts the unsaved deletions that ranges have passed over. Whoever goes through a range does not see this work. */
 export class Hidden {
   count = 0;
 
@@ -165,10 +165,12 @@ function* merged(changes: readonly Change[], rows: Iterable<Row>, direction: 1 |
     let order = -1;
     while (change !== undefined && (order = direction * compareBytes(change.key, row.key)) < 0) {
       if (change.value !== undefined) yield { key: change.key, value: change.value };
+      else if (hidden !== undefined) hidden.count++;
       change = changes[++at];
     }
     if (change === undefined || order > 0) yield row;
-    else if (hidden !== undefined) hidden.count++;
   }
-  for (const { key, value } of changes.slice(at)) if (value !== undefined) yield { key, value };
+  for (const { key, value } of changes.slice(at))
+    if (value !== undefined) yield { key, value };
+    else if (hidden !== undefined) hidden.count++;
 }

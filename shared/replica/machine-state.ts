@@ -75,7 +75,7 @@ export class MachineState {
   }
 
   *#apply(command: Uint8Array): Generator<void, Uint8Array> {
-    // A command that finds no rows has seen no reason to pause.
+    // Earlier commands may have passed over many deleted rows without pausing.
     if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE || this.#rows.isTimeToPause()) {
       this.#changedBytes = 0;
       yield;

@@ -9,7 +9,7 @@ import { PROBE } from '../learner/acceptors.ts';
 
 /** R14: what may wait, over all logs. What is dropped is sent again, like any lost message. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
-/** Anybody who may read can call `Tip` for any name, so these calls wait only while less than this does. */
+/** Anybody who may read can call `Tip` for any name, so these calls have only a part of that room. */
 const TIPS_BYTES_MAX = WAITING_BYTES_MAX / 8;
 const EVENT_BYTES = 512;
 /** Logs of which something is remembered here. */
@@ -21,6 +21,7 @@ export class InheritanceGate implements Gate {
   /** By log, the one that was wanted first at the head. */
   readonly #waiting = new Map<string, AcceptorEvent[]>();
   #waitingBytes = 0;
+  #tipsBytes = 0;
   /** Logs in which there is nothing to inherit. They get no record, or every read of an unknown name would make a log. */
   readonly #empty = new Set<string>();
   /** What learners hold, by log and `keyOf`. They say it once, and it is no reason to hurry. */
@@ -71,7 +72,7 @@ export class InheritanceGate implements Gate {
     const reports = this.#reports.get(log)?.values() ?? [];
     this.#waiting.delete(log);
     this.#reports.delete(log);
-    for (const event of waiting) this.#waitingBytes -= bytesOf(event);
+    for (const event of waiting) this.#count(event, -1);
     for (const event of [...waiting, ...reports]) this.#core.post(event);
   }
 
@@ -81,17 +82,22 @@ export class InheritanceGate implements Gate {
   }
 
   #hold(log: string, event: AcceptorEvent): void {
+    if (isTip(event) && this.#tipsBytes >= TIPS_BYTES_MAX) return;
     // A learner's stream has few fetches at a time, and counts on an answer to each.
-    const isCounted = event.kind === 'learner' && !event.from.startsWith(CALL);
-    if (event.kind === 'learner' && !isCounted && this.#waitingBytes >= TIPS_BYTES_MAX) return;
+    const isCounted = event.kind === 'learner' && !isTip(event);
     const others = this.#waiting.get(log);
     const isKept = isCounted || this.#waitingBytes < WAITING_BYTES_MAX;
-    if (isKept) this.#waitingBytes += bytesOf(event);
+    if (isKept) this.#count(event, 1);
     if (isKept && others !== undefined) others.push(event);
     if (others !== undefined || (!isKept && this.#waiting.size >= LOGS_MAX)) return;
     // Also for a request that is dropped: requests for a log that cannot be inherited may have taken all room.
     this.#waiting.set(log, isKept ? [event] : []);
     this.#onWanted();
+  }
+
+  #count(event: AcceptorEvent, sign: 1 | -1): void {
+    this.#waitingBytes += sign * bytesOf(event);
+    if (isTip(event)) this.#tipsBytes += sign * bytesOf(event);
   }
 
   #report(log: string, holder: string, event: AcceptorEvent): void {
@@ -118,6 +124,10 @@ function logOf(event: AcceptorEvent): string | undefined {
     default:
       return undefined;
   }
+}
+
+function isTip(event: AcceptorEvent): boolean {
+  return event.kind === 'learner' && event.from.startsWith(CALL);
 }
 
 function bytesOf(event: AcceptorEvent): number {

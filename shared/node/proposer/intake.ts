@@ -37,6 +37,8 @@ export interface Demand {
   readonly timeoutMs: number;
   /** Report what happens to the proposal to the caller's `onProgress`. Default false. */
   readonly progress?: boolean;
+  /** Whether it waits behind the large values of its caller. Default true. */
+  readonly isPaced?: boolean;
   /** Default: it counts for no caller, and is never abandoned. */
   readonly origin?: Origin | undefined;
 }
@@ -116,7 +118,7 @@ export class Intake {
     const token = this.#next++;
     this.#callers.add(token, caller);
     const source = demand.origin?.source ?? '';
-    if (pacing?.holds(log, source, entry.length) === true)
+    if (demand.isPaced !== false && pacing?.holds(log, source, entry.length) === true)
       pacing.add({
         token,
         log,

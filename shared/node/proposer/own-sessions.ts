@@ -37,7 +37,7 @@ export interface OwnSessionPorts {
 const LOGS_MAX = 10_000;
 /** How often a proposal may meet an expired session before it is refused. */
 const TRIES_MAX = 3;
-/** How long an unanswered number may keep the window full while later ones are answered. Milliseconds. */
+/** A session ends if its window is full while a number has been unanswered for this long, and later ones are chosen. Milliseconds. */
 const HELD_UP_MS = 1_000;
 
 interface Job {
@@ -138,6 +138,8 @@ class OwnSession {
   readonly #answered = new Set<number>();
   /** The last number that had been given at that time. */
   #mark = { sequence: 0, at: 0 };
+  /** The greatest number that was chosen. */
+  #chosen = 0;
 
   constructor(log: string, first: Job, ports: OwnSessionPorts, owner: Owner) {
     this.#log = log;
@@ -146,14 +148,13 @@ class OwnSession {
     // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
     const entry = encodeEntry({ kind: 'open-session', client: this.#client });
-    // The opening counts for the caller that caused it (R14), and goes on for the others if that one leaves.
+    // The opening counts for the caller that caused it (R14), but others need it too: it neither waits nor ends with that caller.
     const origin = first.origin === undefined ? undefined : { source: first.origin.source, isCancelled: false };
     const demand = { log, entry, protocol: first.protocol, retry: false, timeoutMs: ports.openMs, origin } as const;
-    ports.intake.submit(demand, {
-      onAnswer: (_token, answer) => {
-        this.#onOpened(answer, origin?.source);
-      },
-    });
+    const onAnswer: Caller['onAnswer'] = (_token, answer) => {
+      this.#onOpened(answer, origin?.source);
+    };
+    ports.intake.submit({ ...demand, isPaced: false }, { onAnswer });
   }
 
   get isIdle(): boolean {
@@ -181,8 +182,8 @@ class OwnSession {
       finish(job, refused('DEADLINE_EXCEEDED', `not proposed in time: ${what}`));
     }
     if (this.#floor >= this.#mark.sequence) this.#mark = { sequence: this.#next - 1, at: now };
-    // A proposal can wait long behind the large values of its own caller. Later answers show that the log itself goes on.
-    if (now - this.#mark.at >= HELD_UP_MS && this.#answered.size > 0 && this.#waiting.length > 0) this.#end([]);
+    // A proposal can wait long behind the large values of its own caller. If later ones are chosen, the log itself goes on.
+    if (now - this.#mark.at >= HELD_UP_MS && this.#chosen > this.#floor && this.#waiting.length > 0) this.#end([]);
   }
 
   #onOpened(answer: Answer, opener: string | undefined): void {
@@ -255,6 +256,7 @@ class OwnSession {
       this.#end([job]);
       return;
     }
+    if (answer.kind === 'chosen') this.#chosen = Math.max(this.#chosen, sequence);
     this.#acknowledge(sequence);
     job.done({ answer, client: this.#client, session, sequence });
     if (isOver) this.#end([]);

@@ -86,7 +86,7 @@ const LARGE = 'the large read';
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
 
-/** What all stores of a learner share. They have one heap, too, so only one of them does a large read. */
+/** What all stores of a learner share. They also share one heap, so only one of them does a large read. */
 interface CommonTurns {
   readonly snapshots: Turns;
   readonly large: Turns;

@@ -110,9 +110,11 @@ export class Decrees {
       // R15: a proposal that was refused with outcome none must not be sent later, when the attempt goes on for others.
       const left = waiting.filter((proposal) => proposal.deadline > now);
       const [first] = waiting.splice(0, waiting.length, ...left);
-      // R14: the attempt holds the value of the first, which no limit counts any more. So the others begin anew if it is large.
+      // R14: the attempt holds the value of the first, which no limit counts any more. So the others start over if it is large.
       if (left.length > 0 && (first === left[0] || (first?.entry.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
       this.#decrees.delete(log);
+      // With the value that lives longest, or the next one to expire would end the new attempt, too.
+      left.sort((a, b) => b.deadline - a.deadline);
       for (const proposal of left) this.propose(proposal, proposal.protocol === 'fast' ? 'fast' : 'basic');
     }
     // A read for which nobody waits may never be answered.

@@ -115,7 +115,7 @@ export interface LeaderFlight extends Flight {
 /** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
 const OPEN_BYTES_MAX = 128 * 1024 * 1024;
 
-/** What a proposal needs of the memory beside its entry, roughly. */
+/** Approximate memory of a proposal, besides its entry. */
 const PROPOSAL_BYTES = 512;
 /** What all leaders may keep for proposals that have expired (R14). */
 const EXPIRED_BYTES_MAX = 64 * 1024 * 1024;
@@ -168,14 +168,15 @@ export class LeaderFlights {
   }
 
   /**
-   * Whether its own batches may go on waiting for space, beside those of the leaders that have asked before in this tick. Once their
+   * Whether its own batches may go on waiting for space, in addition to those of the leaders that have asked before in this tick. Once their
    * proposals have expired, no other limit counts them.
    */
   mayWait(): boolean {
     const ctx = this.#ctx;
-    const own = this.#all.filter(({ proposals }) => proposals !== undefined);
-    const bytes = own.reduce((sum, { batch }) => sum + batch.bytes.length + PROPOSAL_BYTES * batch.count, 0);
-    if (ctx.stuckBytes + bytes > EXPIRED_BYTES_MAX + ctx.pendingBytes + PROPOSAL_BYTES * ctx.pending.size) return false;
+    const expired = this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
+    // The batch has a copy of each entry.
+    const bytes = expired.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
+    if (ctx.stuckBytes + bytes > EXPIRED_BYTES_MAX) return false;
     ctx.stuckBytes += bytes;
     return true;
   }

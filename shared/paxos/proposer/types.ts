@@ -263,7 +263,7 @@ export interface Context {
   readonly promiseRoom: PromiseRoom;
   /** By acceptor, the memory of its votes in the undecided slots of all openers. Counted anew at each tick. */
   readonly openSlotBytes: Map<number, number>;
-  /** The memory of the batches that leaders keep while they wait for space. Counted anew at each tick. */
+  /** The memory of the expired proposals that leaders keep while they wait for space. Counted anew at each tick. */
   stuckBytes: number;
   /** When an acceptor last refused something for lack of space. For people: it decides nothing. */
   refusedForSpaceAt?: number;

@@ -248,7 +248,7 @@ test('the hellos of a learner get about 100,000 heads a second, and other learne
   for (const again of [greet(2, 0), greet(undefined, 0), greet(1, 50)]) expect(again).not.toThrow();
 });
 
-test('hellos under ever new ids get no share each (R14)', () => {
+test('hellos under ever-changing ids do not each get a share (R14)', () => {
   const joins = new Joins();
   const greet = (from: number, apartMs: number) => () => {
     for (let learner = 1; learner <= 1_000; learner++) joins.admit(learner, 5_000, from + learner * apartMs);

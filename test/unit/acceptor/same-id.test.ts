@@ -1,6 +1,6 @@
 /**
- * Goal: of two proposers with one id, the first keeps its session for as long as it is heard, also while it leads nothing,
- * and while large answers wait for it.
+ * Goal: of two proposers with one id, the first keeps its session for as long as it is heard, also while it leads nothing.
+ * Also: large answers that wait do not end a session.
  * Method: the real two ends of a session over gRPC, with a clock that is moved by hand; no machine runs behind them.
  */
 import { Server, ServerCredentials } from '@grpc/grpc-js';

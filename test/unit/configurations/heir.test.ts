@@ -10,7 +10,7 @@ import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
 import type { Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
-import { accept, AcceptorRig, classic, LOG, prepare, promised, vote } from '../paxos/support.ts';
+import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote } from '../paxos/support.ts';
 import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from './cluster.ts';
 import type { Call } from './cluster.ts';
 import { closedPage, heirOf } from './support.ts';
@@ -237,6 +237,17 @@ describe('while a member copies', () => {
     for (let i = 0; i < 140_000; i++) ask('broken');
     ask('new');
     expect(wanted).toContain('new');
+  });
+
+  test('large Accepts that wait leave room for calls for the ends of logs', () => {
+    const post = jest.fn();
+    const gate = new InheritanceGate({ machine: new Acceptor(0), post }, () => undefined);
+    const message = accept(classic(1), 0, 'v'.repeat(1_000_000));
+    for (let i = 0; i < 10; i++) gate.passes({ kind: 'proposer', from: 'p', owner: owner(1), message });
+    const fetch = { kind: 'fetch', log: 'other', from: 0, to: 0, values: false } as const;
+    gate.passes({ kind: 'learner', from: CALL, disk: '', message: fetch });
+    gate.open('other', false);
+    expect(post).toHaveBeenCalledTimes(1);
   });
 
   test('calls for the ends of made-up logs leave room for other requests', () => {

@@ -238,7 +238,7 @@ describe('what is answered is not kept (R14)', () => {
   }
 
   test.each([
-    ['leaders that wait for space give their logs up once they hold too much for expired proposals', 100, 63],
+    ['leaders that wait for space give their logs up once they hold too much for expired proposals', 100, 32],
     ['they keep them while the proposals wait (control)', 60_000, 70],
   ])('%s', (_, timeoutMs, kept) => {
     const rig = new ProposerRig();
@@ -247,7 +247,8 @@ describe('what is answered is not kept (R14)', () => {
     converse(rig, owner(1), new Acceptors());
     rig.out.length = 0;
     const entry = new Uint8Array(MIB);
-    for (const log of logs) rig.propose('', { log, entry, timeoutMs });
+    // The last log has only a proposal that waits, so it is kept in any case.
+    for (const log of logs) rig.propose('', { log, entry, timeoutMs: log === logs.at(-1) ? 60_000 : timeoutMs });
     const accepts = rig.take('accept').filter(({ first }) => first === 1);
     for (let i = 0; i < 3; i++) {
       for (const { log, ballot } of accepts)
@@ -276,6 +277,14 @@ describe('what is answered is not kept (R14)', () => {
       expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen' });
     },
   );
+
+  test('a decree that starts over does not do so again for each further value that expires', () => {
+    const rig = new ProposerRig();
+    const entry = new Uint8Array(MIB);
+    for (const timeoutMs of [10, 20, 30, 40, 5_000]) rig.propose('', { entry, protocol: 'basic', timeoutMs });
+    for (let i = 0; i < 5; i++) rig.tick(10);
+    expect(new Set(rig.take('prepare').map(({ ballot }) => ballot.round)).size).toBe(2);
+  });
 
   test('a watched retry that is answered without a vote, after the last tick of its leader', async () => {
     const rig = new ProposerRig();

@@ -9,6 +9,7 @@ import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/m
 import { Intake, proposalRooms } from '../../../shared/node/proposer/intake.ts';
 import type { Origin } from '../../../shared/node/proposer/intake.ts';
 import { OwnSessions } from '../../../shared/node/proposer/own-sessions.ts';
+import { Pacing } from '../../../shared/node/proposer/pacing.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -74,22 +75,38 @@ test('callers take turns for the numbers of that session, and the time of each r
 });
 
 test.each([
-  ['a slow proposal keeps the window of that session full for a second, the others go on in a new one', 1_000, 3, 2],
-  ['it does so for less, they wait (control)', 999, 3, 1],
-  ['nothing is answered at all, they wait (control)', 1_000, -1, 1],
-])('if %s', (_, ms, answered, opened) => {
+  ['a proposal is unanswered for a second and the window is full, the others go on in a new session', 1_000, CHOSEN, 2],
+  ['it is unanswered for less than a second, they wait (control)', 999, CHOSEN, 1],
+  ['later ones are only refused, they wait (control)', 1_000, FULL, 1],
+])('if %s', (_, ms, later, opened) => {
   const { intake } = rig();
   const clock = new ManualClock();
   const newId = jest.fn(() => CLIENT);
   const sessions = new OwnSessions({ intake, clock, newId, openMs: 1, waitingMax: 9_999 });
   for (let i = 0; i <= LIMITS.sessionWindow; i++) void sessions.propose('a', Uint8Array.of(1), 5_000);
-  for (const token of [1, answered]) intake.settle(token, CHOSEN);
+  intake.settle(1, CHOSEN);
+  intake.settle(3, later);
   sessions.tick();
   clock.advance(ms);
   sessions.tick();
   expect(newId).toHaveBeenCalledTimes(opened);
   intake.settle(LIMITS.sessionWindow + 2, CHOSEN);
   expect(sessions.waiting).toBe(2 - opened);
+});
+
+test('the opening of that session does not wait behind the large values of the caller that needs it first', () => {
+  const clock = new ManualClock();
+  const post = jest.fn();
+  const intake = new Intake({ post, stoppedBecause: () => undefined, pacing: new Pacing(clock, 40_000) });
+  const origin = from('greedy');
+  const demand = { log: 'a', protocol: 'multi', retry: false, timeoutMs: 5_000, origin } as const;
+  for (const bytes of [20_000, 20_000, 20_000, 1])
+    intake.submit({ ...demand, entry: new Uint8Array(bytes) }, { onAnswer: () => undefined });
+  // The control: its own small value waits.
+  expect(post).not.toHaveBeenCalledWith(expect.objectContaining({ token: 4 }));
+  const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1_000, waitingMax: 9 });
+  void sessions.propose('a', Uint8Array.of(1), 1_000, undefined, 'multi', origin);
+  expect(post).toHaveBeenCalledWith(expect.objectContaining({ token: 5 }));
 });
 
 test.each(['FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const)(

@@ -72,7 +72,7 @@ async function tenStores() {
 }
 
 test.each([
-  ['large reads of many stores go on one at a time, because these have one heap', true, 1],
+  ['large reads of many stores go on one at a time, because they share one heap', true, 1],
   ['other long ones go on together (control)', false, 10],
 ])('%s', async (_, isLarge, expected) => {
   const { learner, nodes } = await tenStores();
