@@ -1,4 +1,5 @@
 /** Runs the routes: checks the right and the input, bounds the work, logs acts, and writes answers as fast as they are read. */
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -109,7 +110,8 @@ export class Answers {
   #actOnce(asked: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const given = asked.request.headers['idempotency-key'];
     if (given === undefined) return this.#audited(asked, input, run);
-    const key = JSON.stringify([asked.name, given]);
+    // Another act under a used key is no repeat.
+    const key = hash('sha256', JSON.stringify([asked.name, asked.user.name, given, input]));
     const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);
     void setBounded(this.#outcomes, key, outcome, REMEMBERED_MAX);
     return outcome;

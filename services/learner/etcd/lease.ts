@@ -48,6 +48,8 @@ export function leaseService(store: ServedStore): ServedService {
     },
     leaseLeases: async (_request, call) => {
       const leases = await store.read(call, false, function* (rows, _head, permits) {
+        // First, so that a stranger causes no long read.
+        permits.identify();
         const ids = yield* leasesOf(store.answerable(rows));
         yield* permits.seeLeases(ids);
         return ids;

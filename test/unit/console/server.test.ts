@@ -216,6 +216,14 @@ test('an act that comes again with its idempotency key runs once, and gets the f
   expect([await ask('drop', 'c'), await ask('drop', 'c')]).toEqual(['run 3', 'run 3']);
 });
 
+test('an act with another input runs, even under a used idempotency key', async () => {
+  const put: AnyRoute = { kind: 'act', right: 'write', input: z.unknown(), run: (given) => Promise.resolve(given) };
+  const url = await serving({ put });
+  const headers = { 'idempotency-key': 'a' };
+  for (const body of ['{"value":1}', '{"value":2}'])
+    expect((await send(url, 'api/put', { headers, body })).body).toBe(body);
+});
+
 describe('errors', () => {
   test.each([
     ['['.repeat(1_001), 'more than 1000 parts'],

@@ -5,16 +5,18 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
-import type { Form, Search, Version } from '../../../services/console/api/store.ts';
+import type { Form, Lines, Search, Version } from '../../../services/console/api/store.ts';
 import { shared } from '../../../services/console/server/polled.ts';
 import type { Call, Setting } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
 import { LeaseIds } from '../../../services/console/server/store/lease-ids.ts';
+import { followLines } from '../../../services/console/server/store/leases.ts';
 import { FEEDS_MAX, OFFERED_MS, SharedClients } from '../../../services/console/server/store/sharing.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { versionOf } from '../../../services/console/server/store/value.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
 import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
@@ -185,6 +187,21 @@ test('a store that cannot be opened fails the feeds that wait, and the next one 
   const feeds = [clients.take('a'), clients.take('a')];
   for (const { client, release } of feeds) await expect(client.finally(release)).rejects.toThrow('try 1');
   await expect(clients.take('a').client).rejects.toThrow('try 2');
+});
+
+test.each([
+  ['a line whose first values do not fit into an answer shows its first place', 1, 1],
+  ['one whose values fit shows more (control)', 8, 8],
+])('%s', async (_, fitting, shownPlaces) => {
+  const ask = (_method: unknown, { limit = 0n }: { limit?: bigint }): Promise<unknown> => {
+    if (limit > fitting) return Promise.reject(new ClientError('RESOURCE_EXHAUSTED', 'request is too large', 'none'));
+    const lease = { ID: 1n, TTL: 1n, keys: [Buffer.from('a/1')] };
+    return Promise.resolve({ ...lease, count: 9n, kvs: Array<KeyValue>(Number(limit)).fill(KV) });
+  };
+  const all = { of: () => Promise.resolve(BigUint64Array.of(1n)) };
+  const feed = followLines({ ask } as never, { store: 'a', from: '' }, new AbortController().signal, all as never);
+  const { value } = (await feed[Symbol.asyncIterator]().next()) as { value: Lines };
+  expect(value.rows.map(({ length, places }) => [length, places.length])).toEqual([[9, shownPlaces]]);
 });
 
 test('requests share a search for stores that is under way, and none that has ended', async () => {

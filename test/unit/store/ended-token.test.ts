@@ -1,8 +1,9 @@
 /**
  * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
- * between its check and the log. Also: passwords that wait for their hashes are bounded.
+ * between its check and the log. Also: strangers and passwords that wait for their hashes cost little.
  */
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { hashPassword, makeToken } from '../../../services/learner/etcd/tokens.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
@@ -98,4 +99,20 @@ test.each([
 ])('%s', async (_, length, expected) => {
   const hashes = await Promise.allSettled([1, 2, 3, 4].map(() => hashPassword('x'.repeat(length), 'one')));
   expect(hashes.filter(({ status }) => status === 'fulfilled')).toHaveLength(expected);
+});
+
+test.each([
+  ['a stranger who asks for all leases is refused before they are read (R14)', undefined, 0],
+  ['a user has them read (control)', { name: 'client ann' }, 1],
+])('%s', async (_, caller, reads) => {
+  const { node } = await new StoreLog(new ManualClock()).join(1);
+  stop = node.stop.bind(node);
+  for (const request of BEGINNING) await node.submit({ request });
+  const store = new ServedStore(node, { member: 1n, cluster: 1n }, SETTINGS);
+  const answerable = jest.spyOn(store, 'answerable');
+  const { leaseLeases } = leaseService(store).handlers as { leaseLeases: (...given: unknown[]) => Promise<unknown> };
+  const [{ status }] = await Promise.allSettled([
+    leaseLeases({}, { timeoutMs: 1_000, source: 'a', caller, metadata: () => undefined }),
+  ]);
+  expect([status, answerable.mock.calls.length]).toEqual([reads === 0 ? 'rejected' : 'fulfilled', reads]);
 });

@@ -1,12 +1,13 @@
 /** Leases, and the locks and elections that hang on them. The API of etcd lists all keys of a lease only in one piece. */
 import { messageOf } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { isTooLarge } from '../../../../shared/client/store/keys.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/line.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { leaseText, readLease } from '../../../../shared/view/store/lease.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { LeaseTimeToLiveResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseTimeToLiveResponse, RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { InStore, Leases, Line, Lines } from '../../api/store.ts';
 import { keyBytes, keyText, previewOf } from './bytes.ts';
 import type { LeaseIds } from './lease-ids.ts';
@@ -78,7 +79,9 @@ export function followLines(
   const look = async (): Promise<Lines> => {
     const { ids, total } = listed;
     const { names, examined } = await namesAmong(client, ids.slice(0, LINE_LEASES), signal);
-    const lines = await Promise.all(names.map((name) => lineNamed(client, name, signal, known.get(name))));
+    const lines: Known[] = [];
+    // One after the other: the values of each may take megabytes.
+    for (const name of names) lines.push(await lineNamed(client, name, signal, known.get(name)));
     known = new Map(lines.map((each) => [each.line.name, each]));
     const rows = lines.map(({ line }) => line).filter(({ length }) => length > 0);
     return { rows, examined, leases: total, next: textAt(ids, examined) };
@@ -155,7 +158,13 @@ async function lineNamed(client: StoreClient, name: string, signal: AbortSignal,
   const length = Number((await read(client, { ...lineOf(bytes), countOnly: true }, { signal })).count);
   if (length > SORTED_MAX) return { line: { ...lineWith(name, [], length), kind: 'crowded' }, mark: '' };
   const first = async (keysOnly: boolean): Promise<Known> => {
-    const { kvs, count } = await read(client, { ...firstOf(bytes), limit: BigInt(PLACES_SHOWN), keysOnly }, { signal });
+    const upTo = (limit: number): Promise<RangeResponse> =>
+      read(client, { ...firstOf(bytes), limit: BigInt(limit), keysOnly }, { signal });
+    // One place always fits into an answer.
+    const { kvs, count } = await upTo(PLACES_SHOWN).catch((error: unknown) => {
+      if (!isTooLarge(error)) throw error;
+      return upTo(1);
+    });
     const marks = kvs.map(({ key, modRevision }) => [keyText(key), Number(modRevision)]);
     return { line: lineWith(name, kvs, Number(count)), mark: JSON.stringify([Number(count), marks]) };
   };
