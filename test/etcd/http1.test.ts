@@ -104,6 +104,25 @@ test.each([
   expect(release.mock.calls).toEqual([[json.length]]);
 });
 
+test('a stream whose message has no room ends, but not within the write', async () => {
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+  callers.push(socket);
+  socket.write('GET /endless HTTP/1.1\r\nhost: x\r\n\r\n');
+  await until(() => answers.length === 1);
+  const response = answers[0]!;
+  jest.spyOn(unread, 'hold').mockReturnValue('no room');
+  const call = new HttpCall(response.req, response, {
+    method: {} as never,
+    identity: undefined,
+    isStream: true,
+    unread,
+  });
+  const onEnded = (call.onEnded = jest.fn());
+  call.write(Buffer.of(1));
+  expect([response.statusCode, onEnded.mock.calls.length]).toEqual([503, 0]);
+  await until(() => onEnded.mock.calls.length === 1);
+});
+
 test('a request that cannot arrive, because it waits behind an answer without an end, is cut off after a time', async () => {
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
   callers.push(socket);

@@ -51,6 +51,24 @@ test('a learner that has moved names its new URL before it has entered it', asyn
   const listed = learner(1).withSelf(store.node.view(membersOf), 'http://new:2379');
   expect(listed.flatMap(({ clientURLs }) => clientURLs)).toEqual(['http://new:2379']);
 });
+
+test.each([
+  ['http://user@HOST-1:2380', 'http://host-1:2379', 1],
+  ['http://[0:0::1]:2380', 'http://[::1]:2379', 1],
+  ['http://host-10:2380', 'http://host-1:2379', 2],
+])('with a member at %s, a learner at %s leaves %d in the list', async (added, url, count) => {
+  await add(added);
+  await learner(1).publish(url);
+  expect(store.node.view(membersOf)).toHaveLength(count);
+});
+
+test('the names in the URLs of unstarted members are not parsed again at every look (R14)', async () => {
+  await add('http://主机:2380');
+  const parsed = jest.spyOn(URL, 'canParse');
+  await learner(1).publish('http://a:2379');
+  expect(parsed).not.toHaveBeenCalled();
+});
+
 const names = (): string[] =>
   store.node
     .view(membersOf)

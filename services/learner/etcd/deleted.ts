@@ -4,12 +4,10 @@
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import type { StoresList } from '../../../shared/machine/stores.ts';
 import type { WaiterKind } from '../../../shared/node/learner/barrier.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
-import { storeLog } from '../../../shared/store/log.ts';
+import { listedStores } from './listed.ts';
 import type { StorePorts } from './server.ts';
 
 /** The same ways to propose and to read, but a command or a linearizable read is refused if its store was deleted before it began. */
@@ -17,15 +15,9 @@ export function unlessDeleted(
   { barrier, store, stopped }: LearnerNode,
   propose: StorePorts['propose'],
 ): Pick<Required<StorePorts>, 'propose' | 'barrier'> {
-  let known: { readonly slots: number; readonly logs: ReadonlySet<string> } | undefined;
   const isDeleted = (log: string): boolean => {
-    const slots = store.progress(STORES_LOG)?.next ?? 0;
     try {
-      if (slots !== known?.slots) {
-        const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
-        known = { slots, logs: new Set(stores.map(({ number }) => storeLog(number))) };
-      }
-      return !known.logs.has(log);
+      return !listedStores(store).has(log);
     } catch (error) {
       // While the log that says which stores there are is stopped here, the stores go on.
       if (!(error instanceof SynodError)) throw error;

@@ -141,9 +141,8 @@ export class HttpCall implements ServedCall {
       this.#finish(`${JSON.stringify({ error: { code, message, details: [] } })}\n`);
       return;
     }
-    this.#isDone = true;
     refuse(this.#response, HTTP_STATUS[code] ?? 500, code, message, this.#isStream);
-    this.onEnded?.();
+    this.#onAnswered();
   }
 
   /** Hands over the messages of a stream, once the handler takes them. */
@@ -179,9 +178,14 @@ export class HttpCall implements ServedCall {
 
   #finish(last: Buffer | string = ''): void {
     if (this.#isDone) return;
-    this.#isDone = true;
     this.#response.end(last);
-    this.onEnded?.();
+    this.#onAnswered();
+  }
+
+  #onAnswered(): void {
+    this.#isDone = true;
+    // A `write` without room ends up here, and its handler does not expect the stream to close meanwhile.
+    queueMicrotask(() => this.onEnded?.());
   }
 }
 

@@ -1,10 +1,13 @@
 /** This learner among the members of a store. Clients find the other members by that list. */
+import { Slices } from '../../../shared/platform/shared-work.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import { isStarted, membersOf } from '../../../shared/store/members.ts';
 import type { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Change, ServedStore } from './served-store.ts';
 
 const READ_MS = 5_000;
+/** All stores look at their members at the same moment, and clients can make each list long (R14). */
+const slices = new Slices();
 
 export class OwnMember {
   readonly #store: ServedStore;
@@ -44,9 +47,11 @@ export class OwnMember {
   async publish(url: string): Promise<void> {
     const { node } = this.#store;
     await node.ready();
-    if (this.#next(node.view(membersOf), url) === undefined) return;
+    const next = (): Promise<Change | undefined> => slices.get('', () => this.#next(node.view(membersOf), url));
+    if ((await next()) === undefined) return;
     // An operator may have changed the list a moment ago.
-    const request = this.#next(await node.look(false, READ_MS, membersOf), url);
+    await node.look(false, READ_MS, () => undefined);
+    const request = await next();
     if (request === undefined) return;
     await node.submit({ request });
     this.#note(this.#find(node.view(membersOf), this.#learner));
@@ -96,10 +101,17 @@ export function nameOf(learner: number): string {
 
 /** The unstarted member with this URL, or else one on its host: operators of etcd give another port for peers than for clients. */
 function addedFor(members: readonly Member[], url: string): Member | undefined {
-  const hostOf = (each: string): string => (URL.canParse(each) ? new URL(each).hostname : each);
+  const host = hostOf(url);
   const unstarted = members.filter((member) => !isStarted(member));
   return (
     unstarted.find(({ peerURLs }) => peerURLs.includes(url)) ??
-    unstarted.find(({ peerURLs }) => peerURLs.map(hostOf).includes(hostOf(url)))
+    unstarted.find(({ peerURLs }) => peerURLs.map(hostOf).includes(host))
   );
+}
+
+/** Only IPv6 addresses go through `URL`. A name can keep that busy for half a millisecond, and clients may add thousands. */
+function hostOf(url: string): string {
+  const authority = url.slice(Math.max(url.indexOf('//') + 2, url.lastIndexOf('@') + 1));
+  if (authority.startsWith('[') && URL.canParse(url)) return new URL(url).hostname;
+  return (authority.split(/[:/]/, 1)[0] ?? '').toLowerCase();
 }

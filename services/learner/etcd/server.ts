@@ -1,9 +1,8 @@
 /** Serves one store to etcd's clients, at an address of its own. */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
+import type { StoreEntry } from '../../../shared/machine/stores.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Compactor } from '../../../shared/node/store/compactor.ts';
 import type { Seen } from '../../../shared/node/store/compactor.ts';
@@ -19,6 +18,7 @@ import { STORE_MACHINE } from '../../../shared/store/machine.ts';
 import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
 import type { LearnerConfig } from '../config.ts';
 import { gateway } from './gateway.ts';
+import { listedStores } from './listed.ts';
 import { OwnMember } from './own-member.ts';
 import { pagesOf } from './pages.ts';
 import { numberOf, ServedStore, watchPlaces } from './served-store.ts';
@@ -235,8 +235,7 @@ export class StoreServer {
   async #entryNow(): Promise<StoreEntry | undefined> {
     const { barrier, store } = this.#ports.node;
     await barrier.linearizable(STORES_LOG, Infinity, LIMITS_MS);
-    const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
-    return stores.find(({ number }) => number === this.#entry.number);
+    return listedStores(store).get(this.node.log);
   }
 
   async #quotaNow(): Promise<number> {

@@ -236,9 +236,10 @@ export class Stores {
 
   /** The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store here. */
   #requireUnclaimed(url: string, { number }: StoreEntry, all: ReadonlyMap<string, StoreEntry>): void {
-    const now = this.#ports.host.clock.now();
-    if (this.#claims === undefined || now - this.#claims.at >= LOOK_MS)
-      this.#claims = { at: now, all: presentClaims(this.#readClaims(all)) };
+    const { clock } = this.#ports.host;
+    // The time is taken afterwards: if reading takes long, the next store must not read again.
+    if (this.#claims === undefined || clock.now() - this.#claims.at >= LOOK_MS)
+      this.#claims = { all: presentClaims(this.#readClaims(all)), at: clock.now() };
     const other = this.#claims.all.find(({ entry, urls }) => entry.number !== number && urls.includes(url));
     if (other !== undefined)
       throw new SynodError(

@@ -48,6 +48,7 @@ export class Keeping {
   #retention: Map<string, Retention> | undefined;
   /** Logs whose session tables are to be saved, one after the other. Their entries go the next time. */
   readonly #unloaded = new Set<string>();
+  #isKeepingLatest = false;
   #isStopped = false;
 
   constructor(parts: KeepingParts, options: KeepingOptions) {
@@ -84,7 +85,9 @@ export class Keeping {
       const has = this.#parts.store.progress(log);
       if (has !== undefined && (has.next - has.first > slots || has.bytes > bytes)) ends.set(log, has.next);
     }
-    if (ends.size > 0) this.#keepLatest(ends).catch(this.#options.onFatal);
+    if (ends.size === 0 || this.#isKeepingLatest) return;
+    this.#isKeepingLatest = true;
+    this.#keepLatest(ends).then(() => (this.#isKeepingLatest = false), this.#options.onFatal);
   }
 
   /**
@@ -98,8 +101,13 @@ export class Keeping {
       // Everything stays until the next time.
       return;
     }
-    if (this.#isStopped) return;
-    for (const [log, limits] of this.#retained()) this.#keep(log, limits, ends.get(log) ?? 0);
+    for (const [log, end] of ends) {
+      if (this.#isStopped) return;
+      const limits = this.#retained().get(log);
+      if (limits !== undefined) this.#keep(log, limits, end);
+      // A limit in bytes reads up to 32 MiB of a log.
+      await new Promise<void>(this.#options.soon);
+    }
   }
 
   #keep(log: string, limits: Retention, from?: number): void {

@@ -4,6 +4,7 @@
  */
 import { describe, expect, jest, test } from '@jest/globals';
 import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
+import { listedStores } from '../../../services/learner/etcd/listed.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
@@ -178,6 +179,14 @@ describe('a deleted store whose log has not ended yet', () => {
     chosen = { next: 3, stores: [{ number: 3 }] };
     await expect(read(2)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
     expect(await read(3)).toBe(7);
+  });
+
+  test('all stores of a learner read the list once for each change (R14)', () => {
+    let next = 1;
+    const ask = jest.fn(() => encodeJson({ stores: [{ number: next }] }));
+    const store = { progress: () => ({ next }), ask };
+    for (next of [1, 1, 1, 2, 2]) expect([...listedStores(store as never).keys()]).toEqual([storeLog(next)]);
+    expect(ask).toHaveBeenCalledTimes(2);
   });
 
   test('a learner that cannot find out which stores there are acknowledges nothing', async () => {
