@@ -90,6 +90,25 @@ test.each([
 });
 
 test.each([
+  ['a large read takes few turns while that of another caller waits', ['a', 'b'], true],
+  ['alone, it takes one for each step (control)', ['a'], false],
+])('%s', async (_, callers, isHurried) => {
+  const { node } = await new StoreLog(realClock).join(1);
+  let turns = 0;
+  const count = (): NodeJS.Immediate => setImmediate(() => ([turns, timer] = [turns + 1, count()]));
+  let timer = count();
+  function* work(): Generator<void, number> {
+    for (let step = 0; step < 640; step++) yield;
+    return turns;
+  }
+  const sharing: Sharing = { inTurn: (_caller, run) => run(), isLarge: () => true };
+  const taken = await Promise.all(callers.map((caller) => node.read(true, 1_000, work, caller, sharing)));
+  clearImmediate(timer);
+  node.stop();
+  expect(Math.min(...taken) < 64).toBe(isHurried);
+});
+
+test.each([
   ['have fewer snapshots than LMDB has readers', 10, 64],
   ['leave half of these to others if they are of one caller', 1, 32],
 ])('long reads of many stores together %s', async (_, callers, expected) => {
