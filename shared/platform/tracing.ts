@@ -82,7 +82,6 @@ export class Tracing {
       outlet.gather();
     });
     const outlet = new Outlet(stream, queue, this.#clock, self);
-    outlet.greet();
     log.info({ peer: context.peer, log: filter.log }, 'a client follows the trace');
     let isGone = false;
     const gone = (): void => {
@@ -94,6 +93,7 @@ export class Tracing {
       log.info({ peer: context.peer, dropped: queue.dropped }, 'a client no longer follows the trace');
     };
     stream.once('close', gone).once('cancelled', gone).once('error', gone).once('finish', gone);
+    outlet.greet();
   }
 }
 
