@@ -34,6 +34,8 @@ export interface Asker {
 const NOTHING = new Uint8Array(0);
 /** Searches for keys of leases after which there is a pause, before the next lease. */
 const PAUSE_SEARCHES = 250;
+/** The same for bytes of the caller's row, which is read for each lease. */
+const PAUSE_BYTES = 8 * 1024 * 1024;
 
 export function readRights(rows: ReadableRows): Rights {
   const row = rows.get(rowKeys.rights);
@@ -82,6 +84,8 @@ export class Permits {
   readonly #usable = new Set<string>();
   #searches = 0;
   #pauseAt = PAUSE_SEARCHES;
+  #hasRootRole: boolean | undefined;
+  #bytesSincePause = 0;
 
   constructor(rows: ReadableRows, asker: Asker) {
     this.#rows = rows;
@@ -175,7 +179,8 @@ export class Permits {
   }
 
   #isTimeToPause(): boolean {
-    if (this.#searches < this.#pauseAt) return false;
+    if (this.#searches < this.#pauseAt && this.#bytesSincePause < PAUSE_BYTES) return false;
+    this.#bytesSincePause = 0;
     this.#pauseAt = this.#searches + PAUSE_SEARCHES;
     return true;
   }
@@ -190,7 +195,10 @@ export class Permits {
   }
 
   #isRoot(): boolean {
-    return userOf(this.#rows, this.#asker.user)?.roles.includes(ROOT) === true;
+    // The row is read every time, because the work that is counted for it decides results (R11). It may take 10 ms to decode.
+    const row = this.#rows.get(rowKeys.user(this.#asker.user));
+    this.#bytesSincePause += row?.length ?? 0;
+    return (this.#hasRootRole ??= row !== undefined && User.decode(row).roles.includes(ROOT));
   }
 
   #require(key: Uint8Array, rangeEnd: Uint8Array, type: Permission_Type): void {

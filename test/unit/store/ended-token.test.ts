@@ -1,13 +1,15 @@
 /**
  * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
- * between its check and the log. Also: strangers and passwords that wait for their hashes cost little.
+ * between its check and the log. Also: strangers, large users and passwords that wait for their hashes cost little.
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { hashPassword, makeToken } from '../../../services/learner/etcd/tokens.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { readRights, userOf } from '../../../shared/store/rights.ts';
+import { Permits, readRights, userOf } from '../../../shared/store/rights.ts';
+import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { StoreLog } from '../../support/store-log.ts';
@@ -115,4 +117,24 @@ test.each([
     leaseLeases({}, { timeoutMs: 1_000, source: 'a', caller, metadata: () => undefined }),
   ]);
   expect([status, answerable.mock.calls.length]).toEqual([reads === 0 ? 'rejected' : 'fulfilled', reads]);
+});
+
+test.each([
+  [
+    'a large user is decoded once for all leases of a transaction, which pauses while it reads that user (R14)',
+    1_000_000,
+    11,
+  ],
+  ['with a small one, it does not pause (control)', 10, 0],
+])('%s', (_, length, pauses) => {
+  const store = new TestStore();
+  store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } });
+  for (const request of [add('root', 'r'.repeat(length)), makeRoot('root'), enable('key')]) store.run(request);
+  const permits = new Permits(store.rows, { user: 'root', revision: readRights(store.rows).revision });
+  const put = { request: { $case: 'requestPut', value: { key: utf8('a'), lease: 1n } } } as const;
+  const decoded = jest.spyOn(User, 'decode');
+  expect([...permits.txn(TxnRequest.fromPartial({ success: Array<typeof put>(100).fill(put) }))]).toHaveLength(pauses);
+  // The other time is for its permissions.
+  expect(decoded).toHaveBeenCalledTimes(2);
+  decoded.mockRestore();
 });
