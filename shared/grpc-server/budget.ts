@@ -9,7 +9,7 @@ export interface Share extends Holder {
 
 export class Budget {
   readonly #bytesMax: number;
-  /** The one whose last bytes came first is the first. */
+  /** Least recently active first. */
   readonly #sizes = new Map<Share, number>();
   #bytes = 0;
 

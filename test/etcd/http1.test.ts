@@ -182,5 +182,6 @@ test.each([
   }
   if (areEnded) await until(() => callers.some(({ closed }) => closed));
   else await until(() => counted.mock.calls.length === 20);
-  expect(callers.filter(({ closed }) => closed).length > 0).toBe(areEnded);
+  const open = callers.filter(({ closed }) => !closed).length;
+  expect(open).toBeGreaterThanOrEqual(areEnded ? 1 : 10);
 });

@@ -62,12 +62,15 @@ test.each([
   expect(store.node.view(membersOf)).toHaveLength(count);
 });
 
-test('the names in the URLs of unstarted members are not parsed again at every look (R14)', async () => {
-  await add('http://主机:2380');
-  const parsed = jest.spyOn(URL, 'canParse');
-  await learner(1).publish('http://a:2379');
-  expect(parsed).not.toHaveBeenCalled();
-});
+test.each(['http://主机:2380', 'http://主机\\@[:1'])(
+  'the name in %s is not parsed again at every look (R14)',
+  async (url) => {
+    await add(url);
+    const [checked, parsed] = [jest.spyOn(URL, 'canParse'), jest.spyOn(globalThis, 'URL')];
+    await learner(1).publish('http://a:2379');
+    expect([...checked.mock.calls, ...parsed.mock.calls]).toEqual([]);
+  },
+);
 
 const names = (): string[] =>
   store.node

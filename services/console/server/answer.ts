@@ -110,7 +110,7 @@ export class Answers {
   #actOnce(asked: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const given = asked.request.headers['idempotency-key'];
     if (given === undefined) return this.#audited(asked, input, run);
-    // Another act under a used key is no repeat.
+    // A different act with a used key is not a repeat.
     const key = hash('sha256', JSON.stringify([asked.name, asked.user.name, given, input]));
     const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);
     void setBounded(this.#outcomes, key, outcome, REMEMBERED_MAX);

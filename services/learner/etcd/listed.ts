@@ -1,4 +1,4 @@
-/** The stores that a learner's list has. Every store asks for its own entry, so the list is decoded only once for each change (R14). */
+/** The stores in a learner's list. Every store asks for its own entry, so the list is decoded only once for each change (R14). */
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';

@@ -112,6 +112,7 @@ function addedFor(members: readonly Member[], url: string): Member | undefined {
 /** Only IPv6 addresses go through `URL`. A name can keep that busy for half a millisecond, and clients may add thousands. */
 function hostOf(url: string): string {
   const authority = url.slice(Math.max(url.indexOf('//') + 2, url.lastIndexOf('@') + 1));
-  if (authority.startsWith('[') && URL.canParse(url)) return new URL(url).hostname;
+  const address = `http://${/^\[[\da-f:.]+\]/i.exec(authority)?.[0] ?? ''}`;
+  if (address.endsWith(']') && URL.canParse(address)) return new URL(address).hostname;
   return (authority.split(/[:/]/, 1)[0] ?? '').toLowerCase();
 }

@@ -82,11 +82,12 @@ export class InheritanceGate implements Gate {
   }
 
   #hold(log: string, event: AcceptorEvent): void {
-    if (isTip(event) && this.#tipsBytes >= TIPS_BYTES_MAX) return;
+    const hasRoom = this.#waitingBytes < WAITING_BYTES_MAX;
+    if (isTip(event) && (!hasRoom || this.#tipsBytes >= TIPS_BYTES_MAX)) return;
     // A learner's stream has few fetches at a time, and counts on an answer to each.
     const isCounted = event.kind === 'learner' && !isTip(event);
     const others = this.#waiting.get(log);
-    const isKept = isCounted || this.#waitingBytes < WAITING_BYTES_MAX;
+    const isKept = isCounted || hasRoom;
     if (isKept) this.#count(event, 1);
     if (isKept && others !== undefined) others.push(event);
     if (others !== undefined || (!isKept && this.#waiting.size >= LOGS_MAX)) return;

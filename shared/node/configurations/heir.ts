@@ -122,8 +122,8 @@ export class Heir {
   }
 
   /**
-   * The first of these logs that no round is copying. Logs already begun get half of the places if others wait. So long logs hold up no
-   * others, and a flood of new names holds up no long log.
+   * The first of these logs that no round is copying. Logs already begun get half of the places if others wait. That way, long logs do not
+   * hold up others, and a flood of new names holds up no long log.
    */
   #free(logs: Iterable<string>): string[] {
     const most = Math.min(LOGS_AT_ONCE, FIRST_LOGS + Math.floor(this.#urgentLogs / FIRST_LOGS));

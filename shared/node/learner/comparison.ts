@@ -164,12 +164,13 @@ export class Comparison {
     }
   }
 
-  /** By log. Those for which there is no time left wait for a later tick. */
+  /** By log. Open ends for which there is no time left wait for a later tick. */
   #digestsAtRest(logs: readonly string[]): Map<string, Digest | undefined> {
     const digests = new Map<string, Digest | undefined>();
     const until = this.#ports.now() + AT_REST_MS;
     for (const log of new Set(logs))
-      if (digests.size === 0 || this.#ports.now() < until) digests.set(log, this.#atRest(log));
+      if (digests.size === 0 || this.#ports.now() < until || this.#openEnd(log) === undefined)
+        digests.set(log, this.#atRest(log));
       else this.#rested.add(log);
     return digests;
   }

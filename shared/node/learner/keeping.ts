@@ -35,6 +35,8 @@ export interface KeepingOptions {
 /** Of the entries of each log with a state machine. No quota counts them, and commands that were refused are among them. */
 const KEPT_BYTES_MAX = 128 * 1024 * 1024;
 const LIMITS_MS = 5_000;
+/** What is above a limit in bytes is read to find where it ends. After this much, others have their turn. */
+const TURN_BYTES = 1024 * 1024;
 /**
  * Operators can set limits for every log, and for as many that have no values yet. Only a faulty member sets more: those are not held
  * in memory (R14), and drop no entries.
@@ -101,11 +103,15 @@ export class Keeping {
       // Everything stays until the next time.
       return;
     }
+    let read = 0;
     for (const [log, end] of ends) {
       if (this.#isStopped) return;
       const limits = this.#retained().get(log);
-      if (limits !== undefined) this.#keep(log, limits, end);
-      // A limit in bytes reads up to 32 MiB of a log.
+      if (limits === undefined) continue;
+      read += Math.max(0, (this.#parts.store.progress(log)?.bytes ?? 0) - (limits.bytes ?? Infinity));
+      this.#keep(log, limits, end);
+      if (read < TURN_BYTES) continue;
+      read = 0;
       await new Promise<void>(this.#options.soon);
     }
   }

@@ -82,8 +82,8 @@ const ROUND_MS = 500;
 const LARGE_MS_MAX = 5_000;
 /** The turns of the one large read. Others wait for it, so it must not wait behind all other reads of its caller. */
 const LARGE = 'the large read';
-/** Its steps in one turn while others wait for it. With one, a busy learner would draw it out a hundredfold. */
-const HURRIED_STEPS = 32;
+/** What it does at most in one turn while others wait for it. With one step, a busy learner would draw it out a hundredfold. */
+const HURRIED = { steps: 32, ms: 30 };
 
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
@@ -307,7 +307,8 @@ export class StoreNode {
   async #readLarge<T>(run: Steps<T>, caller: string, { isDivisible = false }: Sharing): Promise<T> {
     const { clock } = this.#ports;
     let aloneAt = clock.now();
-    for (let steps = 1; ; steps++) {
+    let turn = { steps: 0, began: aloneAt };
+    for (;;) {
       const step = run.next();
       if (step.done === true) return step.value;
       // Each one that waits holds a snapshot.
@@ -319,7 +320,9 @@ export class StoreNode {
           'RESOURCE_EXHAUSTED',
           `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
         );
-      if (isAlone || steps % HURRIED_STEPS === 0) await this.#pause(LARGE);
+      if (!isAlone && ++turn.steps < HURRIED.steps && clock.now() - turn.began < HURRIED.ms) continue;
+      await this.#pause(LARGE);
+      turn = { steps: 0, began: clock.now() };
     }
   }
 

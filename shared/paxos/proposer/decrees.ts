@@ -113,7 +113,7 @@ export class Decrees {
       // R14: the attempt holds the value of the first, which no limit counts any more. So the others start over if it is large.
       if (left.length > 0 && (first === left[0] || (first?.entry.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
       this.#decrees.delete(log);
-      // With the value that lives longest, or the next one to expire would end the new attempt, too.
+      // Start with the value that expires last; otherwise the next expiry would end the new attempt, too.
       left.sort((a, b) => b.deadline - a.deadline);
       for (const proposal of left) this.propose(proposal, proposal.protocol === 'fast' ? 'fast' : 'basic');
     }

@@ -239,15 +239,19 @@ describe('while a member copies', () => {
     expect(wanted).toContain('new');
   });
 
-  test('large Accepts that wait leave room for calls for the ends of logs', () => {
+  test.each([
+    ['large Accepts that wait leave room for calls for the ends of logs', 10, true],
+    ['once they have all room, such calls make no log wanted', 70, false],
+  ])('%s', (_, accepts, isKept) => {
     const post = jest.fn();
     const gate = new InheritanceGate({ machine: new Acceptor(0), post }, () => undefined);
     const message = accept(classic(1), 0, 'v'.repeat(1_000_000));
-    for (let i = 0; i < 10; i++) gate.passes({ kind: 'proposer', from: 'p', owner: owner(1), message });
+    for (let i = 0; i < accepts; i++) gate.passes({ kind: 'proposer', from: 'p', owner: owner(1), message });
     const fetch = { kind: 'fetch', log: 'other', from: 0, to: 0, values: false } as const;
     gate.passes({ kind: 'learner', from: CALL, disk: '', message: fetch });
+    expect(gate.isWanted('other')).toBe(isKept);
     gate.open('other', false);
-    expect(post).toHaveBeenCalledTimes(1);
+    expect(post).toHaveBeenCalledTimes(Number(isKept));
   });
 
   test('calls for the ends of made-up logs leave room for other requests', () => {

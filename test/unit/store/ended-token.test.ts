@@ -121,7 +121,7 @@ test.each([
 
 test.each([
   [
-    'a large user is decoded once for all leases of a transaction, which pauses while it reads that user (R14)',
+    'a large user is not decoded for each lease of a transaction, which pauses while it reads that user (R14)',
     1_000_000,
     11,
   ],

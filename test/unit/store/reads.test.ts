@@ -18,6 +18,7 @@ import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Outcome } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { Prng } from '../../support/prng.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
@@ -90,15 +91,22 @@ test.each([
 });
 
 test.each([
-  ['a large read takes few turns while that of another caller waits', ['a', 'b'], true],
-  ['alone, it takes one for each step (control)', ['a'], false],
-])('%s', async (_, callers, isHurried) => {
-  const { node } = await new StoreLog(realClock).join(1);
+  ['a large read takes few turns while that of another caller waits', ['a', 'b'], 0, true],
+  ['alone, it takes one for each step (control)', ['a'], 0, false],
+  ['so it does if its steps are slow (control)', ['a', 'b'], 30, false],
+])('%s', async (_, callers, stepMs, isHurried) => {
+  const clock = new ManualClock();
+  const { node } = await new StoreLog(clock).join(1);
+  let now = clock.now();
+  clock.now = () => now;
   let turns = 0;
   const count = (): NodeJS.Immediate => setImmediate(() => ([turns, timer] = [turns + 1, count()]));
   let timer = count();
   function* work(): Generator<void, number> {
-    for (let step = 0; step < 640; step++) yield;
+    for (let step = 0; step < 640; step++) {
+      now += stepMs;
+      yield;
+    }
     return turns;
   }
   const sharing: Sharing = { inTurn: (_caller, run) => run(), isLarge: () => true };

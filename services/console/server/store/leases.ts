@@ -168,8 +168,9 @@ async function lineNamed(client: StoreClient, name: string, signal: AbortSignal,
     const marks = kvs.map(({ key, modRevision }) => [keyText(key), Number(modRevision)]);
     return { line: lineWith(name, kvs, Number(count)), mark: JSON.stringify([Number(count), marks]) };
   };
-  if (known === undefined) return first(false);
-  return (await first(true)).mark === known.mark ? known : first(false);
+  // The mark is always that of the keys alone: with their values, fewer may fit.
+  const { mark } = await first(true);
+  return mark === known?.mark ? known : { ...(await first(false)), mark };
 }
 
 function lineWith(name: string, kvs: readonly KeyValue[], length: number): Line {
