@@ -23,7 +23,7 @@ export interface ReadableRows {
    */
   pass?(from: Uint8Array, below: Uint8Array, most: number): Passed;
   /**
-   * Whether ranges have skipped many rows since this was last true: rows whose deletion is not saved yet are still read. It differs
+   * Whether many or large rows were read since this was last true, also rows whose deletion is not saved yet. It differs
    * between learners, so it may decide only whether to `yield`.
    */
   isTimeToPause?(): boolean;

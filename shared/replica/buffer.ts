@@ -5,7 +5,7 @@
 import { after } from '../base/bytes.ts';
 import { textOfKey } from '../base/key-text.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
-import { Changes, Hidden, merge } from './changes.ts';
+import { Changes, Effort, merge } from './changes.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
 
 /** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
@@ -13,7 +13,7 @@ const KEPT = { rows: 8_192, bytes: 1_024 };
 
 export class RowBuffer {
   /** Shared by all ranges, snapshots included. Nobody else can reset it between two pauses. */
-  readonly hidden = new Hidden();
+  readonly effort = new Effort();
   readonly #rows: Rows;
   /** Changes since the last transaction began. */
   #fresh = new Changes();
@@ -26,8 +26,8 @@ export class RowBuffer {
    * The same rows for whoever only reads, and asks for the same ones again and again: small rows that `get` finds on disk are kept in
    * memory. Only for rows that change through `put` alone. Commands read the disk, and so notice damage to it.
    */
-  readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass' | 'hidden'> = {
-    hidden: this.hidden,
+  readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass' | 'effort'> = {
+    effort: this.effort,
     get: (key) => this.#getAndKeep(key),
     range: (from, below) => this.range(from, below),
     pass: (from, below, most) => this.pass(from, below, most),
@@ -73,8 +73,8 @@ export class RowBuffer {
 
   /** Rows with from ≤ key < below, ascending. Finish or leave the loop before anything else reads or writes. */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row> {
-    const leaving = this.#leaving.over(this.#rows.range(from, below), from, below, this.hidden);
-    return this.#fresh.over(leaving, from, below, this.hidden);
+    const leaving = this.#leaving.over(this.#rows.range(from, below), from, below, this.effort);
+    return this.#fresh.over(leaving, from, below, this.effort);
   }
 
   /** Passes over up to `most` rows on disk, and counts what is there now in their place. */
@@ -98,7 +98,7 @@ export class RowBuffer {
     const [leaving, fresh] = [this.#leaving, this.#fresh.copy()];
     return {
       range: (from, below) =>
-        fresh.over(leaving.over(disk.range(from, below), from, below, this.hidden), from, below, this.hidden),
+        fresh.over(leaving.over(disk.range(from, below), from, below, this.effort), from, below, this.effort),
       pass: (from, below, most) =>
         passed(
           (end) => disk.pass(from, end, most),

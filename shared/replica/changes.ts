@@ -21,16 +21,21 @@ interface Entry extends TextChange {
   isSorted: boolean;
 }
 
-/** This many rows take about 20 ms to read. */
-const HIDDEN_AT_ONCE = 10_000;
+/** This many small rows take about 20 ms to read. */
+const EFFORT_AT_ONCE = 10_000;
 
-/** Counts the unsaved deletions that ranges have passed over. Whoever goes through a range does not see this work. */
-export class Hidden {
+/** Counts what is read, in small rows. Ranges add the unsaved deletions that they pass over, which their readers do not see. */
+export class Effort {
   count = 0;
 
-  /** Whether there were many since this was last true. */
-  areMany(): boolean {
-    if (this.count < HIDDEN_AT_ONCE) return false;
+  /** A key costs more than a value of its size: it is hashed and compared byte by byte. */
+  add(key: Uint8Array, value: Uint8Array): void {
+    this.count += 1 + (key.length >> 7) + (value.length >> 12);
+  }
+
+  /** Whether it was much since this was last true. */
+  isMuch(): boolean {
+    if (this.count < EFFORT_AT_ONCE) return false;
     this.count = 0;
     return true;
   }
@@ -87,8 +92,8 @@ export class Changes {
   }
 
   /** These rows with the changes of from ≤ key < below as they are now, ascending. Without `below`, to the last one. */
-  over(rows: Iterable<Row>, from: Uint8Array, below?: Uint8Array, hidden?: Hidden): Iterable<Row> {
-    return this.#between(from, below).reduce<Iterable<Row>>((all, run) => merged(run, all, 1, hidden), rows);
+  over(rows: Iterable<Row>, from: Uint8Array, below?: Uint8Array, effort?: Effort): Iterable<Row> {
+    return this.#between(from, below).reduce<Iterable<Row>>((all, run) => merged(run, all, 1, effort), rows);
   }
 
   /** The changes with from ≤ key < below, ascending. */
@@ -158,19 +163,19 @@ export function merge(changes: readonly Change[], rows: Iterable<Row>, direction
   return changes.length === 0 ? rows : merged(changes, rows, direction);
 }
 
-function* merged(changes: readonly Change[], rows: Iterable<Row>, direction: 1 | -1, hidden?: Hidden): Iterable<Row> {
+function* merged(changes: readonly Change[], rows: Iterable<Row>, direction: 1 | -1, effort?: Effort): Iterable<Row> {
   let at = 0;
   for (const row of rows) {
     let change = changes[at];
     let order = -1;
     while (change !== undefined && (order = direction * compareBytes(change.key, row.key)) < 0) {
       if (change.value !== undefined) yield { key: change.key, value: change.value };
-      else if (hidden !== undefined) hidden.count++;
+      else if (effort !== undefined) effort.count++;
       change = changes[++at];
     }
     if (change === undefined || order > 0) yield row;
   }
   for (const { key, value } of changes.slice(at))
     if (value !== undefined) yield { key, value };
-    else if (hidden !== undefined) hidden.count++;
+    else if (effort !== undefined) effort.count++;
 }

@@ -7,7 +7,7 @@ import { RowSum } from '../machine/row-sum.ts';
 import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
-import { Changes, Hidden } from './changes.ts';
+import { Changes, Effort } from './changes.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
@@ -75,7 +75,7 @@ export class MachineState {
   }
 
   *#apply(command: Uint8Array): Generator<void, Uint8Array> {
-    // Earlier commands may have passed over many deleted rows without pausing.
+    // Earlier commands may have read much without pausing.
     if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE || this.#rows.isTimeToPause()) {
       this.#changedBytes = 0;
       yield;
@@ -143,7 +143,7 @@ function isGenerator(given: unknown): given is Generator<void, unknown> {
   return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
 }
 
-type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass' | 'hidden'>;
+type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass' | 'effort'>;
 
 /**
  * The rows of a log, by the keys that its state machine uses. No row has a longer key than `KEY_BYTES_MAX`. What it returns belongs to the
@@ -180,7 +180,7 @@ export class LogRows implements ReadableRows {
   }
 
   isTimeToPause(): boolean {
-    return this.#buffer.hidden.areMany();
+    return this.#buffer.effort.isMuch();
   }
 
   *#between(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
@@ -191,8 +191,9 @@ export class LogRows implements ReadableRows {
     }
   }
 
-  /** The value of a row. An empty one stands for damage on disk. */
+  /** Counts a row, and returns its value. An empty one stands for damage on disk. */
   #sound(key: Uint8Array, value: Uint8Array): Uint8Array {
+    this.#buffer.effort.add(key, value);
     if (value.length > 0) return value;
     throw new Damage(this.#name, `has a damaged row ${describeKey(key)} in its state machine`);
   }
@@ -209,7 +210,7 @@ export interface LogSnapshot {
 export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<LogSnapshot, 'failed'> {
   const snapshot = buffer.snapshot();
   return {
-    rows: new LogRows({ ...lookup(snapshot), hidden: buffer.hidden }, name, log),
+    rows: new LogRows({ ...lookup(snapshot), effort: buffer.effort }, name, log),
     close: () => {
       snapshot.close();
     },
@@ -217,7 +218,7 @@ export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<L
 }
 
 /** The rows of a snapshot one by one as well. */
-function lookup(snapshot: RowSnapshot): Omit<Readable, 'hidden'> {
+function lookup(snapshot: RowSnapshot): Omit<Readable, 'effort'> {
   return {
     range: (from, below) => snapshot.range(from, below),
     pass: (from, below, most) => snapshot.pass(from, below, most),
@@ -250,7 +251,7 @@ function boundOf(key: Uint8Array): Uint8Array {
 class Draft implements WritableRows {
   readonly #rows: LogRows;
   #changes = new Changes();
-  readonly #hidden = new Hidden();
+  readonly #effort = new Effort();
   /** Rows that were looked up, as they were before the command, by the texts of their keys. */
   readonly #read = new Map<string, Uint8Array | undefined>();
   /** The ranges of the store that the module has begun and not finished. Each holds one of the few readers of LMDB. */
@@ -364,17 +365,18 @@ class Draft implements WritableRows {
     requireKey(from);
     if (below !== undefined) requireKey(below);
     // The module may change rows while it goes through them, and sees them as they were.
-    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below, this.#hidden)) {
+    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below, this.#effort)) {
       this.#count(key, value);
       yield { key: copyOf(key), value: copyOf(value) };
     }
   }
 
   isTimeToPause(): boolean {
-    return this.#hidden.areMany() || this.#rows.isTimeToPause();
+    return this.#effort.isMuch() || this.#rows.isTimeToPause();
   }
 
   #count(key: Uint8Array, value: Uint8Array): void {
+    this.#effort.add(key, value);
     if (this.#steps <= COUNTED_STEPS) this.#readBytes += key.length + value.length + READ_ROW_BYTES;
   }
 

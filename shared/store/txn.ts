@@ -160,7 +160,7 @@ function* run(
   const responses: ResponseOp[] = [];
   let read = 0;
   for (const [at, { request }] of ops.entries()) {
-    if (at % PAUSE_OPS === PAUSE_OPS - 1) yield;
+    if (at % PAUSE_OPS === PAUSE_OPS - 1 || rows.isTimeToPause?.() === true) yield;
     const within = inner.get(at);
     if (within !== undefined) {
       const value = yield* run(rows, now, within, writing, past);

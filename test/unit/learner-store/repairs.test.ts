@@ -627,3 +627,47 @@ test.each(['LMDB', 'memory'])(
     }
   },
 );
+
+describe('a transaction of many short lists pauses by the size of what it reads (R14)', () => {
+  const keyOf = (at: number, length: number): Buffer => Buffer.from(String(at).padStart(length, 'a'));
+  const many = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
+  const op = ($case: string, value: object): object => ({ request: { $case, value } });
+
+  async function pausesOf(puts: readonly object[], ops: readonly object[]): Promise<number> {
+    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => storeMachine });
+    const apply = (first: number, requests: readonly object[]): number => {
+      const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests } as never)).finish();
+      const entry = first === 0 ? open(1) : ({ ...command(1, 0, first), payload } as Entry);
+      return [...store.apply({ log: 's', first, ballot: BALLOT, batch: Batch.of([encodeEntry(entry)]) })].length;
+    };
+    apply(0, []);
+    for (const [at, put] of puts.entries()) apply(1 + at, [op('put', put)]);
+    await store.save();
+    // What was read so far must not count.
+    store.view('s', (rows) => rows.isTimeToPause?.());
+    apply(1 + puts.length, []);
+    const pauses = apply(2 + puts.length, [op('txn', { success: [op('requestTxn', { success: ops })] })]);
+    await store.close();
+    return pauses;
+  }
+
+  test('of keys', async () => {
+    const count = op('requestRange', { key: Buffer.from('a'), rangeEnd: Buffer.from('b'), maxModRevision: 1n });
+    const withKeysOf = (length: number): Promise<number> =>
+      pausesOf(
+        many(100, (at) => ({ key: keyOf(at, length) })),
+        many(20, () => count),
+      );
+    expect(await withKeysOf(1_800)).toBeGreaterThan((await withKeysOf(10)) + 3);
+  });
+
+  test('of the values that puts replace', async () => {
+    const puts = many(40, (at) => op('requestPut', { key: keyOf(at, 3), ignoreLease: true }));
+    const withValuesOf = (bytes: number): Promise<number> =>
+      pausesOf(
+        many(40, (at) => ({ key: keyOf(at, 3), value: Buffer.alloc(bytes) })),
+        puts,
+      );
+    expect([(await withValuesOf(1_500_000)) > 0, await withValuesOf(10)]).toEqual([true, 0]);
+  });
+});
