@@ -109,7 +109,7 @@ export class Answers {
   /** A browser sends a request again by itself if its connection breaks before the answer. The repeat gets the first outcome. */
   #actOnce(asked: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const given = asked.request.headers['idempotency-key'];
-    if (given === undefined) return this.#audited(asked, input, run);
+    if (given === undefined || given === '') return this.#audited(asked, input, run);
     // A different act with a used key is not a repeat.
     const key = hash('sha256', JSON.stringify([asked.name, asked.user.name, given, input]));
     const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);

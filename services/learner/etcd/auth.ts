@@ -20,7 +20,23 @@ import type { ServedStore } from './served-store.ts';
 
 const EVERYTHING = { permType: Permission_Type.READWRITE, key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) };
 
+/** Of a name or a password. They stay on the heap while their call waits, and anybody may try to log in (R14). */
+const TEXT_LENGTH_MAX = 2_048;
+
 export function authService(store: ServedStore): ServedService {
+  const { definition, handlers } = unlimitedService(store);
+  const limited = Object.entries(handlers).map(([name, handler]) => [
+    name,
+    (request: object, call: CallContext): unknown => {
+      if (Object.values(request).some((field) => typeof field === 'string' && field.length > TEXT_LENGTH_MAX))
+        throw new Refusal('request is too large');
+      return (handler as (request: object, call: CallContext) => unknown)(request, call);
+    },
+  ]);
+  return { definition, handlers: Object.fromEntries(limited) as ServedService['handlers'] };
+}
+
+function unlimitedService(store: ServedStore): ServedService {
   type Change = NonNullable<Request['request']>;
   const change = async (call: CallContext, request: Change): Promise<{ readonly header: ResponseHeader }> => {
     const { revision } = await store.change(call, request);

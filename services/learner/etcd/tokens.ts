@@ -13,20 +13,17 @@ const HASH_BYTES = 32;
 
 /** Passwords that wait for their hash, each some 50 ms of a core (R14). All stores share them. */
 const places = new Shares(200);
-/** A long password takes one more place for every so many characters: it holds that memory while it waits. */
-const PLACE_CHARACTERS = 64 * 1024;
 /** At a time: the threads that make them also write to disk. */
 const turns = new Turns(3);
 
 const derive = promisify(scrypt) as (password: string, salt: Buffer, length: number) => Promise<Buffer>;
 
 async function hashOf(password: string, salt: Buffer, caller: string): Promise<Buffer> {
-  const count = 1 + Math.floor(password.length / PLACE_CHARACTERS);
-  if (!places.take(caller, count)) throw new Refusal('too many requests');
+  if (!places.take(caller)) throw new Refusal('too many requests');
   try {
     return await turns.run(caller, () => derive(password, salt, HASH_BYTES));
   } finally {
-    places.giveBack(caller, count);
+    places.giveBack(caller);
   }
 }
 

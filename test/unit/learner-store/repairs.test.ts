@@ -668,6 +668,7 @@ describe('a transaction of many short lists pauses by the size of what it reads 
         many(40, (at) => ({ key: keyOf(at, 3), value: Buffer.alloc(bytes) })),
         puts,
       );
-    expect([(await withValuesOf(1_500_000)) > 0, await withValuesOf(10)]).toEqual([true, 0]);
+    // One more pause follows the request in any case.
+    expect([(await withValuesOf(1_500_000)) > 1, await withValuesOf(10)]).toEqual([true, 0]);
   });
 });

@@ -1,11 +1,12 @@
 /**
  * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
- * between its check and the log. Also: strangers, large users and passwords that wait for their hashes cost little.
+ * between its check and the log. Also: strangers, large users and long passwords cost little.
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
+import { authService } from '../../../services/learner/etcd/auth.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
-import { hashPassword, makeToken } from '../../../services/learner/etcd/tokens.ts';
+import { makeToken } from '../../../services/learner/etcd/tokens.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { Permits, readRights, userOf } from '../../../shared/store/rights.ts';
 import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
@@ -96,11 +97,16 @@ test('commands of version 2 keep their meaning: learners of that version do not 
 });
 
 test.each([
-  ['long passwords wait for their hashes only a few at a time (R14)', 2_000_000, 3],
-  ['short ones all do (control)', 10, 4],
-])('%s', async (_, length, expected) => {
-  const hashes = await Promise.allSettled([1, 2, 3, 4].map(() => hashPassword('x'.repeat(length), 'one')));
-  expect(hashes.filter(({ status }) => status === 'fulfilled')).toHaveLength(expected);
+  ['authenticate', { name: 'a', password: 'x'.repeat(2_049) }, 'request is too large'],
+  ['userGet', { name: 'x'.repeat(2_049) }, 'request is too large'],
+  ['roleGet', { role: 'x'.repeat(2_049) }, 'request is too large'],
+  // The control.
+  ['authenticate', { name: 'a', password: 'x'.repeat(2_048) }, 'it waits'],
+])('only a call with short texts waits for a quorum (R14): %s %#', async (method, request, outcome) => {
+  const wait = (): Promise<never> => Promise.reject(new Error('it waits'));
+  const { handlers } = authService({ look: wait, lookAsNobody: wait } as never);
+  const handler = handlers[method] as (request: object) => unknown;
+  await expect(Promise.resolve(request).then(handler)).rejects.toThrow(outcome);
 });
 
 test.each([
