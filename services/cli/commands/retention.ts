@@ -104,6 +104,6 @@ export function keptText({ below, slots, bytes, ended = false }: Retention): str
     ...(bytes === undefined ? [] : [`the latest ${sizeText(bytes)}`]),
   ];
   if (limits.length === 0) return 'no limit; what was dropped earlier stays gone';
-  const more = `up to ${String(CHECKPOINT_SLOTS - 1)} older slots, which they need`;
-  return `learners keep only ${limits.join(', and of these ')}; and ${more}`;
+  const more = `up to ${String(CHECKPOINT_SLOTS - 1)} older slots may stay and can still be read`;
+  return `learners keep only ${limits.join(', and of these ')}, but ${more}`;
 }

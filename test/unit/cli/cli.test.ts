@@ -933,7 +933,7 @@ describe('values', () => {
   });
 
   test('what is kept of a log includes the older slots that learners do not drop yet', () => {
-    const more = '; and up to 255 older slots, which they need';
+    const more = ', but up to 255 older slots may stay and can still be read';
     expect(keptText({ below: 0 })).toBe('no limit; what was dropped earlier stays gone');
     expect(keptText({ below: 0, slots: 1 })).toBe(`learners keep only the latest slot${more}`);
     expect(keptText({ below: 7, slots: 9 })).toBe(
