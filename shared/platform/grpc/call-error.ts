@@ -64,6 +64,9 @@ const REFUSED = 'Stream refused by server';
 /** What it says where the connection ended, and also where it gave the connection up because a ping had no answer in time. */
 const DROPPED = 'Connection dropped';
 
+/** What it says, as INTERNAL, where a server that had announced its stop resets the connection. */
+const RESET_AFTER_GOAWAY = 'Received RST_STREAM with code 0 ';
+
 /** What it says of a call that still waited for a connection when this process gave the attempt up. */
 const GIVEN_UP = 'Channel closed before call started';
 
@@ -119,7 +122,7 @@ export function errorReader(
       });
     if (status.get(OUTCOME_TRAILER) === undefined && BROKEN.test(status.details))
       return new ClientError(
-        error.code,
+        status.details.startsWith(RESET_AFTER_GOAWAY) ? 'UNAVAILABLE' : error.code,
         `the call to ${address} broke off (${error.message}): the process there may have ended, or the network has failed`,
         error.outcome,
         { address, cause: error },

@@ -12,6 +12,7 @@ import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { securedBy } from '../../../shared/client/tls.ts';
 import { GRACE_MS } from '../../../shared/platform/grpc/guarded-credentials.ts';
+import { errorReader } from '../../../shared/platform/grpc/call-error.ts';
 import { STUCK_MS, connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../../shared/platform/grpc/connection.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -214,6 +215,22 @@ test('a stream that the peer pushes is refused, although the peer has not acknow
   // If the push is taken, the call ends when a ping has had no answer.
   await expect(askStatus(await connectTo(pusher))).rejects.toMatchObject({ outcome: 'unknown' });
   expect(isRefused).toBe(true);
+});
+
+test('a call is UNAVAILABLE, with an unknown outcome, if its server announces a stop and then resets the connection', async () => {
+  const [HEADERS, SETTINGS, PING, GOAWAY, END_HEADERS, ACK] = [1, 4, 6, 7, 4, 1];
+  const ping = [1, 2, 3, 4, 5, 6, 7, 8];
+  const stopping = createServer((socket) => {
+    socket.on('error', () => undefined).write(frame(SETTINGS, 0, 0, []));
+    socket.on('data', (bytes: Buffer) => {
+      if (bytes.includes(Buffer.from([HEADERS, END_HEADERS, 0, 0, 0, 1])))
+        socket.write(Buffer.concat([frame(GOAWAY, 0, 0, [0, 0, 0, 1, 0, 0, 0, 0]), frame(PING, 0, 0, ping)]));
+      // The answer to the ping shows that the announcement was read.
+      if (bytes.includes(frame(PING, ACK, 0, ping))) socket.resetAndDestroy();
+    });
+  });
+  const connection = await connectTo(stopping, { fromStatus: errorReader('a:1') });
+  await expect(askStatus(connection)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
 });
 
 // Otherwise Node can abort the process, but only if a collection comes at a moment that no test can choose.
