@@ -12,7 +12,7 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
 const KEPT = { rows: 8_192, bytes: 1_024 };
 
 export class RowBuffer {
-  /** Shared by all ranges, snapshots included. Nobody else can reset it between two pauses. */
+  /** Shared by all reads of rows, snapshots included. Nobody else can reset it between two pauses. */
   readonly effort = new Effort();
   readonly #rows: Rows;
   /** Changes since the last transaction began. */

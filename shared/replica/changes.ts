@@ -33,7 +33,7 @@ export class Effort {
     this.count += 1 + (key.length >> 7) + (value.length >> 12);
   }
 
-  /** Whether it was much since this was last true. */
+  /** Whether enough was read to pause. If so, the count starts again. */
   isMuch(): boolean {
     if (this.count < EFFORT_AT_ONCE) return false;
     this.count = 0;

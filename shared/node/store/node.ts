@@ -82,7 +82,7 @@ const ROUND_MS = 500;
 const LARGE_MS_MAX = 5_000;
 /** The turns of the one large read. Others wait for it, so it must not wait behind all other reads of its caller. */
 const LARGE = 'the large read';
-/** What it does at most in one turn while others wait for it. With one step, a busy learner would draw it out a hundredfold. */
+/** While others wait, it pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
 const HURRIED = { steps: 32, ms: 30 };
 
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */

@@ -78,6 +78,7 @@ test.each([
   ['a proposal is unanswered for a second and the window is full, the others go on in a new session', 1_000, CHOSEN, 2],
   ['it is unanswered for less than a second, they wait (control)', 999, CHOSEN, 1],
   ['later ones are only refused, they wait (control)', 1_000, FULL, 1],
+  ['nothing is answered at all, they wait (control)', 1_000, undefined, 1],
 ])('if %s', (_, ms, later, opened) => {
   const { intake } = rig();
   const clock = new ManualClock();
@@ -85,7 +86,7 @@ test.each([
   const sessions = new OwnSessions({ intake, clock, newId, openMs: 1, waitingMax: 9_999 });
   for (let i = 0; i <= LIMITS.sessionWindow; i++) void sessions.propose('a', Uint8Array.of(1), 5_000);
   intake.settle(1, CHOSEN);
-  intake.settle(3, later);
+  if (later !== undefined) intake.settle(3, later);
   sessions.tick();
   clock.advance(ms);
   sessions.tick();
