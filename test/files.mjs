@@ -139,6 +139,7 @@ export const LONG = {
 export const USUAL = {
   'test/e2e/start.test.ts': 24,
   'test/etcd/greedy.test.ts': 2,
+  'test/etcd/json-answer.test.ts': 4,
   'test/etcd/watch-answers.test.ts': 3,
   'test/hostile/messages.test.ts': 2,
   'test/integration/acceptor-follow.test.ts': 2,

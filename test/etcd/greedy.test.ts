@@ -151,7 +151,7 @@ test('an answer above 32 MiB is not turned into JSON', () => {
   const statusOf = (bytes: number): number => {
     const request = new IncomingMessage(new Socket());
     const response = new ServerResponse(request);
-    const method = { ...METHODS.get('/v3/kv/range')!, write: () => ({}) };
+    const method = { ...METHODS.get('/v3/kv/range')!, write: () => [] };
     const unread = new Unread(Infinity, new Room(), 'caller');
     new HttpCall(request, response, { method, identity: undefined, isStream: false, unread }).respond(
       Buffer.allocUnsafe(bytes),

@@ -94,7 +94,7 @@ test.each([
     jest.spyOn(unread, 'hold'),
     jest.spyOn(unread, 'release'),
   ];
-  const method = { path: '', read: () => Buffer.of(), write: () => 'longer' };
+  const method = { path: '', read: () => Buffer.of(), write: () => [Buffer.from('"longer"')] };
   new HttpCall(response.req, response, { method, identity: undefined, isStream: how === 'write', unread })[how](
     Buffer.of(1),
   );

@@ -1002,7 +1002,8 @@ test('a renewal at a learner that has just started names no revision from before
 test('JSON shows a permission of an unknown type with its number', () => {
   const perm = ([6, 1] as Permission_Type[]).map((permType) => ({ permType, key: Uint8Array.of(97) }));
   const answer = AuthRoleGetResponse.encode(AuthRoleGetResponse.fromPartial({ perm })).finish();
-  expect(METHODS.get('/v3/auth/role/get')?.write(Buffer.from(answer))).toEqual({
+  const pieces = METHODS.get('/v3/auth/role/get')!.write(Buffer.from(answer));
+  expect(JSON.parse(Buffer.concat(pieces).toString())).toEqual({
     perm: [
       { permType: 6, key: 'YQ==' },
       { permType: 'WRITE', key: 'YQ==' },

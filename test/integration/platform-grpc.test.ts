@@ -167,8 +167,14 @@ describe('unary calls', () => {
     expect(seen).toEqual(['R2: two values']);
   });
 
-  test('a caller without a deadline gets that of the server', async () => {
-    const server = await start({ say: () => new Promise<Say>(noop) }, { deadlineMs: 30 });
+  test('a caller without a deadline gets that of the server, at which its call is cancelled', async () => {
+    const heard: boolean[] = [];
+    const say: Handlers<typeof Echo>['say'] = (_request, context) => {
+      heard.push(context.isCancelled);
+      context.onCancelled(() => heard.push(context.isCancelled));
+      return new Promise<Say>(noop);
+    };
+    const server = await start({ say }, { deadlineMs: 30 });
     const client = grpcClient(server.address);
     cleanups.push(() => {
       client.close();
@@ -178,6 +184,27 @@ describe('unary calls', () => {
     });
     expect(error?.code).toBe(status.DEADLINE_EXCEEDED);
     expect(error?.details).toContain('no answer within 30 ms');
+    expect(heard).toEqual([false, true]);
+  });
+
+  test('a stream that the server ends is cancelled for the work that outlasts it', async () => {
+    const heard: boolean[] = [];
+    const server = await start({
+      count: (_request, _stream, context) => {
+        heard.push(context.isCancelled);
+        context.onCancelled(() => heard.push(context.isCancelled));
+        context.fail(new SynodError('UNAVAILABLE', 'too old'));
+      },
+    });
+    const client = grpcClient(server.address);
+    cleanups.push(() => {
+      client.close();
+    });
+    const stream = client.makeServerStreamRequest(Echo.count.path, json.requestSerialize, json.responseDeserialize, {
+      say: '',
+    });
+    await new Promise((resolve) => stream.on('error', resolve).resume());
+    expect(heard).toEqual([false, true]);
   });
 
   test('calls beyond calls.max are refused with none, one caller has half of them, and the places come back when the work ends', async () => {

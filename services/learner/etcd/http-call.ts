@@ -121,8 +121,7 @@ export class HttpCall implements ServedCall {
     // An answer that has no room is not encoded.
     if (!this.#hold(0)) return undefined;
     try {
-      // A text would wait on the heap, which is not much larger than the room for answers.
-      const json = Buffer.from(before + JSON.stringify(this.#method.write(message)) + after);
+      const json = Buffer.concat([Buffer.from(before), ...this.#method.write(message), Buffer.from(after)]);
       return this.#hold(json.length) ? json : undefined;
     } catch (error) {
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `the answer cannot be JSON: ${messageOf(error)}` });

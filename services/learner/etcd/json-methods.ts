@@ -1,95 +1,83 @@
 /** The paths of etcd's JSON gateway, with the method behind each and its messages. */
+import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import type { JsonValue } from '@bufbuild/protobuf';
-import { Permission, Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
+import { DESCRIPTORS } from '../../../shared/wire/gen-store/etcd/descriptors.ts';
 import * as election from '../../../shared/wire/gen-store/etcd/election.ts';
 import * as lock from '../../../shared/wire/gen-store/etcd/lock.ts';
 import * as rpc from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { requestReader } from './json-request.ts';
+import { jsonOf } from './json-answer.ts';
+import { bytesOf } from './json-request.ts';
 
 export interface JsonMethod {
   /** Of gRPC. */
   readonly path: string;
   /** The request that a JSON value means, in bytes. */
   readonly read: (json: JsonValue) => Uint8Array;
-  readonly write: (response: Buffer) => unknown;
+  /** The JSON text of an answer, in pieces. */
+  readonly write: (response: Buffer) => Buffer[];
 }
 
-/** A method of a generated service. */
-interface Method<Res> {
-  readonly path: string;
-  readonly responseDeserialize: (bytes: Buffer) => Res;
-}
+const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')));
 
-function method<Res>(
-  { path, responseDeserialize }: Method<Res>,
-  response: { toJSON(message: Res): unknown },
-): JsonMethod {
-  return { path, read: requestReader(path), write: (bytes) => response.toJSON(responseDeserialize(bytes)) };
-}
-
-/** A client can store any number as the type of a permission. Protobuf's JSON shows an unknown one as it is, but the generated code throws. */
-function roleJson({ header, perm }: rpc.AuthRoleGetResponse): unknown {
-  const shown = perm.map(({ permType, ...range }) =>
-    Object.values(Permission_Type).includes(permType)
-      ? Permission.toJSON({ permType, ...range })
-      : { permType, ...(Permission.toJSON({ permType: Permission_Type.READ, ...range }) as object) },
-  );
-  return {
-    ...(rpc.AuthRoleGetResponse.toJSON({ header, perm: [] }) as object),
-    ...(shown.length > 0 && { perm: shown }),
-  };
+/** From a method of a generated service. */
+function method({ path }: { readonly path: string }): JsonMethod {
+  const [, service = '', name] = path.split('/');
+  const found = registry.getService(service)?.methods.find((each) => each.name === name);
+  if (found === undefined) throw new Error(`${path} has no descriptor: run npm run gen`);
+  return { path, read: (json) => bytesOf(found.input, json), write: (bytes) => jsonOf(found.output, bytes) };
 }
 
 export const METHODS: ReadonlyMap<string, JsonMethod> = new Map([
-  ['/v3/kv/range', method(rpc.KVService.range, rpc.RangeResponse)],
-  ['/v3/kv/put', method(rpc.KVService.put, rpc.PutResponse)],
-  ['/v3/kv/deleterange', method(rpc.KVService.deleteRange, rpc.DeleteRangeResponse)],
-  ['/v3/kv/txn', method(rpc.KVService.txn, rpc.TxnResponse)],
-  ['/v3/kv/compaction', method(rpc.KVService.compact, rpc.CompactionResponse)],
-  ['/v3/watch', method(rpc.WatchService.watch, rpc.WatchResponse)],
-  ['/v3/lease/grant', method(rpc.LeaseService.leaseGrant, rpc.LeaseGrantResponse)],
-  ['/v3/lease/revoke', method(rpc.LeaseService.leaseRevoke, rpc.LeaseRevokeResponse)],
-  ['/v3/kv/lease/revoke', method(rpc.LeaseService.leaseRevoke, rpc.LeaseRevokeResponse)],
-  ['/v3/lease/keepalive', method(rpc.LeaseService.leaseKeepAlive, rpc.LeaseKeepAliveResponse)],
-  ['/v3/lease/timetolive', method(rpc.LeaseService.leaseTimeToLive, rpc.LeaseTimeToLiveResponse)],
-  ['/v3/kv/lease/timetolive', method(rpc.LeaseService.leaseTimeToLive, rpc.LeaseTimeToLiveResponse)],
-  ['/v3/lease/leases', method(rpc.LeaseService.leaseLeases, rpc.LeaseLeasesResponse)],
-  ['/v3/kv/lease/leases', method(rpc.LeaseService.leaseLeases, rpc.LeaseLeasesResponse)],
-  ['/v3/cluster/member/add', method(rpc.ClusterService.memberAdd, rpc.MemberAddResponse)],
-  ['/v3/cluster/member/remove', method(rpc.ClusterService.memberRemove, rpc.MemberRemoveResponse)],
-  ['/v3/cluster/member/update', method(rpc.ClusterService.memberUpdate, rpc.MemberUpdateResponse)],
-  ['/v3/cluster/member/list', method(rpc.ClusterService.memberList, rpc.MemberListResponse)],
-  ['/v3/cluster/member/promote', method(rpc.ClusterService.memberPromote, rpc.MemberPromoteResponse)],
-  ['/v3/maintenance/alarm', method(rpc.MaintenanceService.alarm, rpc.AlarmResponse)],
-  ['/v3/maintenance/status', method(rpc.MaintenanceService.status, rpc.StatusResponse)],
-  ['/v3/maintenance/defragment', method(rpc.MaintenanceService.defragment, rpc.DefragmentResponse)],
-  ['/v3/maintenance/hash', method(rpc.MaintenanceService.hash, rpc.HashResponse)],
-  ['/v3/maintenance/hashkv', method(rpc.MaintenanceService.hashKv, rpc.HashKVResponse)],
-  ['/v3/maintenance/snapshot', method(rpc.MaintenanceService.snapshot, rpc.SnapshotResponse)],
-  ['/v3/maintenance/transfer-leadership', method(rpc.MaintenanceService.moveLeader, rpc.MoveLeaderResponse)],
-  ['/v3/maintenance/downgrade', method(rpc.MaintenanceService.downgrade, rpc.DowngradeResponse)],
-  ['/v3/auth/enable', method(rpc.AuthService.authEnable, rpc.AuthEnableResponse)],
-  ['/v3/auth/disable', method(rpc.AuthService.authDisable, rpc.AuthDisableResponse)],
-  ['/v3/auth/status', method(rpc.AuthService.authStatus, rpc.AuthStatusResponse)],
-  ['/v3/auth/authenticate', method(rpc.AuthService.authenticate, rpc.AuthenticateResponse)],
-  ['/v3/auth/user/add', method(rpc.AuthService.userAdd, rpc.AuthUserAddResponse)],
-  ['/v3/auth/user/get', method(rpc.AuthService.userGet, rpc.AuthUserGetResponse)],
-  ['/v3/auth/user/list', method(rpc.AuthService.userList, rpc.AuthUserListResponse)],
-  ['/v3/auth/user/delete', method(rpc.AuthService.userDelete, rpc.AuthUserDeleteResponse)],
-  ['/v3/auth/user/changepw', method(rpc.AuthService.userChangePassword, rpc.AuthUserChangePasswordResponse)],
-  ['/v3/auth/user/grant', method(rpc.AuthService.userGrantRole, rpc.AuthUserGrantRoleResponse)],
-  ['/v3/auth/user/revoke', method(rpc.AuthService.userRevokeRole, rpc.AuthUserRevokeRoleResponse)],
-  ['/v3/auth/role/add', method(rpc.AuthService.roleAdd, rpc.AuthRoleAddResponse)],
-  ['/v3/auth/role/get', method(rpc.AuthService.roleGet, { toJSON: roleJson })],
-  ['/v3/auth/role/list', method(rpc.AuthService.roleList, rpc.AuthRoleListResponse)],
-  ['/v3/auth/role/delete', method(rpc.AuthService.roleDelete, rpc.AuthRoleDeleteResponse)],
-  ['/v3/auth/role/grant', method(rpc.AuthService.roleGrantPermission, rpc.AuthRoleGrantPermissionResponse)],
-  ['/v3/auth/role/revoke', method(rpc.AuthService.roleRevokePermission, rpc.AuthRoleRevokePermissionResponse)],
-  ['/v3/lock/lock', method(lock.LockService.lock, lock.LockResponse)],
-  ['/v3/lock/unlock', method(lock.LockService.unlock, lock.UnlockResponse)],
-  ['/v3/election/campaign', method(election.ElectionService.campaign, election.CampaignResponse)],
-  ['/v3/election/proclaim', method(election.ElectionService.proclaim, election.ProclaimResponse)],
-  ['/v3/election/leader', method(election.ElectionService.leader, election.LeaderResponse)],
-  ['/v3/election/observe', method(election.ElectionService.observe, election.LeaderResponse)],
-  ['/v3/election/resign', method(election.ElectionService.resign, election.ResignResponse)],
+  ['/v3/kv/range', method(rpc.KVService.range)],
+  ['/v3/kv/put', method(rpc.KVService.put)],
+  ['/v3/kv/deleterange', method(rpc.KVService.deleteRange)],
+  ['/v3/kv/txn', method(rpc.KVService.txn)],
+  ['/v3/kv/compaction', method(rpc.KVService.compact)],
+  ['/v3/watch', method(rpc.WatchService.watch)],
+  ['/v3/lease/grant', method(rpc.LeaseService.leaseGrant)],
+  ['/v3/lease/revoke', method(rpc.LeaseService.leaseRevoke)],
+  ['/v3/kv/lease/revoke', method(rpc.LeaseService.leaseRevoke)],
+  ['/v3/lease/keepalive', method(rpc.LeaseService.leaseKeepAlive)],
+  ['/v3/lease/timetolive', method(rpc.LeaseService.leaseTimeToLive)],
+  ['/v3/kv/lease/timetolive', method(rpc.LeaseService.leaseTimeToLive)],
+  ['/v3/lease/leases', method(rpc.LeaseService.leaseLeases)],
+  ['/v3/kv/lease/leases', method(rpc.LeaseService.leaseLeases)],
+  ['/v3/cluster/member/add', method(rpc.ClusterService.memberAdd)],
+  ['/v3/cluster/member/remove', method(rpc.ClusterService.memberRemove)],
+  ['/v3/cluster/member/update', method(rpc.ClusterService.memberUpdate)],
+  ['/v3/cluster/member/list', method(rpc.ClusterService.memberList)],
+  ['/v3/cluster/member/promote', method(rpc.ClusterService.memberPromote)],
+  ['/v3/maintenance/alarm', method(rpc.MaintenanceService.alarm)],
+  ['/v3/maintenance/status', method(rpc.MaintenanceService.status)],
+  ['/v3/maintenance/defragment', method(rpc.MaintenanceService.defragment)],
+  ['/v3/maintenance/hash', method(rpc.MaintenanceService.hash)],
+  ['/v3/maintenance/hashkv', method(rpc.MaintenanceService.hashKv)],
+  ['/v3/maintenance/snapshot', method(rpc.MaintenanceService.snapshot)],
+  ['/v3/maintenance/transfer-leadership', method(rpc.MaintenanceService.moveLeader)],
+  ['/v3/maintenance/downgrade', method(rpc.MaintenanceService.downgrade)],
+  ['/v3/auth/enable', method(rpc.AuthService.authEnable)],
+  ['/v3/auth/disable', method(rpc.AuthService.authDisable)],
+  ['/v3/auth/status', method(rpc.AuthService.authStatus)],
+  ['/v3/auth/authenticate', method(rpc.AuthService.authenticate)],
+  ['/v3/auth/user/add', method(rpc.AuthService.userAdd)],
+  ['/v3/auth/user/get', method(rpc.AuthService.userGet)],
+  ['/v3/auth/user/list', method(rpc.AuthService.userList)],
+  ['/v3/auth/user/delete', method(rpc.AuthService.userDelete)],
+  ['/v3/auth/user/changepw', method(rpc.AuthService.userChangePassword)],
+  ['/v3/auth/user/grant', method(rpc.AuthService.userGrantRole)],
+  ['/v3/auth/user/revoke', method(rpc.AuthService.userRevokeRole)],
+  ['/v3/auth/role/add', method(rpc.AuthService.roleAdd)],
+  ['/v3/auth/role/get', method(rpc.AuthService.roleGet)],
+  ['/v3/auth/role/list', method(rpc.AuthService.roleList)],
+  ['/v3/auth/role/delete', method(rpc.AuthService.roleDelete)],
+  ['/v3/auth/role/grant', method(rpc.AuthService.roleGrantPermission)],
+  ['/v3/auth/role/revoke', method(rpc.AuthService.roleRevokePermission)],
+  ['/v3/lock/lock', method(lock.LockService.lock)],
+  ['/v3/lock/unlock', method(lock.LockService.unlock)],
+  ['/v3/election/campaign', method(election.ElectionService.campaign)],
+  ['/v3/election/proclaim', method(election.ElectionService.proclaim)],
+  ['/v3/election/leader', method(election.ElectionService.leader)],
+  ['/v3/election/observe', method(election.ElectionService.observe)],
+  ['/v3/election/resign', method(election.ElectionService.resign)],
 ]);

@@ -1,10 +1,6 @@
 /** Reads the JSON of a request by the descriptor of its message. A value of the wrong type is refused, never converted. */
-import { createFileRegistry, fromBinary, fromJson, ScalarType, toBinary } from '@bufbuild/protobuf';
+import { fromJson, ScalarType, toBinary } from '@bufbuild/protobuf';
 import type { DescField, DescMessage, JsonObject, JsonValue } from '@bufbuild/protobuf';
-import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import { DESCRIPTORS } from '../../../shared/wire/gen-store/etcd/descriptors.ts';
-
-const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')));
 
 /** Finds numbers that lose digits unless they are read as text. A string may lack its end, so that the search never starts again within it. */
 const STRING_OR_LARGE = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\b\d{16,}(?![\d.eE])/g;
@@ -22,12 +18,9 @@ export function parseExactly(text: string): JsonValue {
   return JSON.parse(marked) as JsonValue;
 }
 
-/** For the gRPC method at `path`: turns what `parseExactly` gives into the bytes of a request, or throws. */
-export function requestReader(path: string): (json: JsonValue) => Uint8Array {
-  const [, service = '', method] = path.split('/');
-  const request = registry.getService(service)?.methods.find(({ name }) => name === method)?.input;
-  if (request === undefined) throw new Error(`${path} has no descriptor: run npm run gen`);
-  return (json) => toBinary(request, fromJson(request, knownFields(request, json)));
+/** Turns what `parseExactly` gives into the bytes of a request, or throws. */
+export function bytesOf(request: DescMessage, json: JsonValue): Uint8Array {
+  return toBinary(request, fromJson(request, knownFields(request, json)));
 }
 
 /** Leaves out unknown fields and null, as etcd does. The option of `fromJson` for this would also drop a misspelt name of an enum. */

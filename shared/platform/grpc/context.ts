@@ -9,7 +9,6 @@ interface AnyCall {
   readonly metadata: Metadata;
   readonly cancelled: boolean;
   once(event: 'cancelled', listener: () => void): unknown;
-  off(event: 'cancelled', listener: () => void): unknown;
 }
 
 /** With `tls.clients anybody`, the caller that shows none. */
@@ -28,6 +27,8 @@ export class CallContext {
   readonly caller: Caller | undefined;
   readonly #call: AnyCall;
   readonly #deadline: number;
+  #isOver = false;
+  #onCancelled: Set<() => void> | undefined;
   #isStopping = false;
   #onStopping: (() => void) | undefined;
 
@@ -54,20 +55,28 @@ export class CallContext {
     return value === undefined ? undefined : String(value);
   }
 
-  /** Whether the caller has given up. */
+  /** Whether nobody waits for an answer any more: the caller has given up, or the server has ended the call. */
   get isCancelled(): boolean {
-    return this.#call.cancelled;
+    return this.#isOver || this.#call.cancelled;
   }
 
-  /** Calls back once if the caller gives up before it has its answer. */
+  /** Calls back once when `isCancelled` becomes true. */
   onCancelled(callback: () => void): void {
-    if (this.#call.cancelled) callback();
-    else this.#call.once('cancelled', callback);
+    if (this.isCancelled) return callback();
+    if (this.#onCancelled === undefined) this.#call.once('cancelled', () => this.cancel());
+    (this.#onCancelled ??= new Set()).add(callback);
   }
 
   /** Forgets a callback of `onCancelled`. */
   offCancelled(callback: () => void): void {
-    this.#call.off('cancelled', callback);
+    this.#onCancelled?.delete(callback);
+  }
+
+  /** The call is over, although its handler may still be at work. */
+  cancel(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    for (const callback of this.#onCancelled ?? []) callback();
   }
 
   /**

@@ -149,8 +149,8 @@ export class Guard {
       // Only on request: an answer without headers of its own is cheaper to send.
       const wantsCluster = this.#options.cluster !== undefined && call.metadata.get(CLUSTER_HEADER).length > 0;
       if (wantsCluster || admitted.origin !== undefined) call.sendMetadata(this.#headers(admitted));
-      const answer = this.#answerOnce(call, callback);
-      const context = new CallContext(call, answer.deadline, caller);
+      const answer = this.#answerOnce(call, callback, () => context.cancel());
+      const context: CallContext = new CallContext(call, answer.deadline, caller);
       const number = ++this.#lastCall;
       this.#calls.add(number, { context, answer });
       const finish = (error: unknown, value?: Res): void => {
@@ -238,6 +238,7 @@ export class Guard {
   #answerOnce<Req, Res>(
     call: ServerUnaryCall<Req, Res>,
     callback: sendUnaryData<Res>,
+    onLate: () => void,
   ): ((error: unknown, value?: Res) => void) & { deadline: number } {
     const began = performance.now();
     const given = Number(call.getDeadline());
@@ -267,6 +268,7 @@ export class Guard {
               'unknown',
             ),
           );
+          onLate();
         }, this.#options.deadlineMs);
     return Object.assign(send, { deadline: Number.isFinite(given) ? given : Date.now() + this.#options.deadlineMs });
   }
@@ -304,6 +306,7 @@ export class Guard {
     const forget = (): void => {
       stopAging();
       if (this.#streams.delete(context)) onClosed();
+      context.cancel();
     };
     stream.once('close', forget);
     stream.once('cancelled', forget);
