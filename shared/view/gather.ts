@@ -1,7 +1,8 @@
 /** What all members say of themselves and of their logs, gathered at once; those that are down are part of the answer. */
 import { clientHeader } from '../client/client.ts';
 import { ClientError } from '../client/index.ts';
-import { messageOf } from '../base/errors.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
@@ -26,6 +27,8 @@ export interface Wanted {
 
 /** For questions that a command can do without. Milliseconds. */
 const BRIEF_MS = 2_000;
+/** What a member puts on one page, if it has so many. */
+const PAGE_LOGS = 1_000;
 
 /** Asks every member, and adds those that the others are configured with; never fails. `ask`: how one is asked. */
 export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
@@ -134,7 +137,7 @@ async function askMember(connection: Connection, place: Place, wanted: Wanted, t
     header,
     log: wanted.log ?? '',
     after,
-    limit: Math.min(1_000, wanted.logsMax),
+    limit: Math.min(PAGE_LOGS, wanted.logsMax),
     all: wanted.all,
   });
   switch (place.role) {
@@ -172,8 +175,11 @@ async function pages<L extends { readonly log: string }>(
       if (isUnimplemented(error)) return { logs: [], more: false };
       throw error;
     });
+    if (logs.length > PAGE_LOGS || logs.some(({ log }) => log.length > LIMITS.logNameBytesMax))
+      throw new SynodError('INTERNAL', 'its list of logs is not one that a member makes');
     found.push(...logs);
-    const last = logs[logs.length - 1];
+    // Only a full page has another one after it. Anybody may listen at a guessed address, and would be asked once for each log.
+    const last = logs[PAGE_LOGS - 1];
     if (!more || last === undefined) break;
     after = last.log;
   }

@@ -214,7 +214,10 @@ export class Acceptors {
       .map(({ address }) => address)
       .sort((a, b) => isNamed(b) - isNamed(a));
     const trusted = this.#options.secretTo ?? this.#options.addresses;
-    const allowed = withSecret ? addresses.filter((address) => trusted.includes(address)) : addresses;
+    // A listener at a guessed address can repeat a member's answer.
+    const isDoubtful = (at: string): boolean =>
+      this.#options.guessed?.includes(at) === true && !isNamed(at) && addresses.some(isNamed);
+    const allowed = withSecret ? addresses.filter((at) => trusted.includes(at) && !isDoubtful(at)) : addresses;
     if (allowed.length > 0) return allowed;
     const { number, members: named } = seen.present;
     const endpoints = named.map(({ address }) => `acceptor=${address}`).join(',');

@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Server, ServerCredentials } from '@grpc/grpc-js';
+import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
@@ -23,6 +23,7 @@ import {
 } from '../../../shared/view/configuration/words.ts';
 import { votersOf } from '../../../shared/view/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
+import { askPlace } from '../../../shared/view/gather.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { noBootstrap, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
@@ -33,9 +34,14 @@ import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts'
 import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
 import { RosterState } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
+import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import {
+  LearnerServiceService,
+  LearnerServiceStatusResponse,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { firstOf, memberOf, nextOf } from '../configurations/support.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */
@@ -350,7 +356,7 @@ describe('a listener at a free port of a local cluster', () => {
   const forged = next(second, memberOf(7), memberOf(8), memberOf(9));
 
   /** The address of an acceptor that says the same of all members of its newest configuration. */
-  function listen(history: Configuration[], isComplete: boolean): Promise<string> {
+  function listen(history: Configuration[], isComplete: boolean, onPlan = (): void => undefined): Promise<string> {
     const { number, members } = history.at(-1)!;
     const [standing, ...others] = members.map(({ acceptor, disk }) =>
       writeStanding({
@@ -360,9 +366,17 @@ describe('a listener at a free port of a local cluster', () => {
     );
     const said = { history: history.map(writeConfiguration), standing, others };
     const server = new Server();
-    servers.push(server);
     const get = (_: unknown, answer: sendUnaryData<GetResponse>): void => answer(null, said);
-    server.addService({ get: ConfigurationServiceService.get }, { get });
+    const plan = (_: unknown, answer: sendUnaryData<never>): void => {
+      onPlan();
+      answer({ code: status.UNAVAILABLE, details: 'not now' });
+    };
+    server.addService({ get: ConfigurationServiceService.get, plan: ConfigurationServiceService.plan }, { get, plan });
+    return bound(server);
+  }
+
+  function bound(server: Server): Promise<string> {
+    servers.push(server);
     return new Promise((resolve) => {
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, port) => resolve(`127.0.0.1:${port}`));
     });
@@ -375,6 +389,40 @@ describe('a listener at a free port of a local cluster', () => {
     const addresses = [await listen([firstOf(), second], false), await listen(told, true)];
     const seen = await new Acceptors({ addresses, guessed: addresses.slice(1), timeoutMs: 60_000 }).look();
     expect([seen.present.number, progressOf(seen, second).stage]).toEqual([2, 'closed']);
+  });
+
+  test.each([
+    ['is not sent the secret if it repeats the answer of a member', true, ['member']],
+    ['is sent it if an operator named its address', false, ['member', 'listener']],
+  ])('%s', async (_, isGuessed, expected) => {
+    const asked: string[] = [];
+    const history = [firstOf(), second];
+    const member = await listen(history, true, () => asked.push('member'));
+    const listener = await listen(history, true, () => asked.push('listener'));
+    const options = { addresses: [member, listener], guessed: isGuessed ? [listener] : [] };
+    const acceptors = new Acceptors({ ...options, secret: 'word', timeoutMs: 60_000 });
+    const seen = await acceptors.look();
+    const members = seen.present.members.map((each) => (each.acceptor === 1 ? { ...each, address: member } : each));
+    jest.spyOn(acceptors, 'look').mockResolvedValue({ ...seen, present: { ...seen.present, members } });
+    await expect(acceptors.plan({ remove: [3] })).rejects.toThrow('not now');
+    expect(asked).toEqual(expected);
+  });
+
+  test.each([
+    ['is asked for each full page of logs', 1_000, 'log', 3, 2_500],
+    ['is not asked again after a short page', 1, 'log', 1, 1],
+    ['is no member if it lists a name that no log can have', 1, 'x'.repeat(257), 1, expect.stringContaining('list')],
+  ])('%s', async (_, count, log, pages, expected) => {
+    const page = { logs: Array(count).fill({ ...LearnerLog.decode(Buffer.of()), log }), more: true };
+    const logs = jest.fn((_: unknown, answer: sendUnaryData<object>) => answer(null, page));
+    const tell = (_: unknown, answer: sendUnaryData<object>): void =>
+      answer(null, LearnerServiceStatusResponse.decode(Buffer.of()));
+    const server = new Server();
+    server.addService(LearnerServiceService, { status: tell, logs });
+    const place = { role: 'learner', id: 20, address: await bound(server), listening: true } as const;
+    const reach = { endpoints: new Endpoints([place], 'the test'), timeoutMs: 60_000 };
+    const { said } = await askPlace(place, { all: true, logsMax: 2_500 }, reach);
+    expect([logs.mock.calls.length, typeof said === 'string' ? said : said.logs.length]).toEqual([pages, expected]);
   });
 
   test('is believed by status only if another member names its address, or no other one answers', async () => {

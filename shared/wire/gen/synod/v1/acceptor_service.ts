@@ -147,7 +147,7 @@ export interface AcceptorServiceLogsRequest {
 
 export interface AcceptorServiceLogsResponse {
   logs: AcceptorLog[];
-  /** There are more logs after the last of these. */
+  /** There are more logs after the last of these. Only on a full page. */
   more: boolean;
   /** The number of all its logs, whatever was asked for. */
   total: number;

@@ -139,7 +139,7 @@ export interface LearnerServiceLogsRequest {
 
 export interface LearnerServiceLogsResponse {
   logs: LearnerLog[];
-  /** There are more logs after the last of these. */
+  /** There are more logs after the last of these. Only on a full page. */
   more: boolean;
 }
 

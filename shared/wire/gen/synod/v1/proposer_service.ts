@@ -205,7 +205,7 @@ export interface ProposerServiceLogsRequest {
 
 export interface ProposerServiceLogsResponse {
   logs: ProposerLog[];
-  /** There are more logs after the last of these. */
+  /** There are more logs after the last of these. Only on a full page. */
   more: boolean;
 }
 
