@@ -1,4 +1,5 @@
 /** What a server does when callers leave too much of its memory in use. */
+import { Shares } from '../base/shares.ts';
 import { Answers } from './answers.ts';
 import { Backlog } from './backlog.ts';
 import { Budget } from './budget.ts';
@@ -8,11 +9,14 @@ import { whoGivesWay } from './giving-way.ts';
 import type { Held, RequestHub } from './requests.ts';
 import { TRUSTED_SLICE_MS, Turns } from './turns.ts';
 
+const REQUESTS_BYTES_MAX = 128 * 1024 * 1024;
 const HTTP1_CONNECTIONS_BYTES_MAX = 64 * 1024 * 1024;
 
 /** What callers hold of the memory at all servers that share this: their limits count for all ports together. */
 export class Room implements Held, Iterable<Connection> {
   unfinishedBytes = 0;
+  /** Bytes that whole requests hold while their calls are in progress. */
+  readonly requests = new Shares(REQUESTS_BYTES_MAX);
   readonly answers = new Answers();
   socketBytes = 0;
   readonly backlog = new Backlog();

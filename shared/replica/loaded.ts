@@ -42,6 +42,8 @@ const SMALL = { slots: 10_000, bytes: 1024 * 1024 };
 const MEMORY = { session: 400, rowByte: 2.4 };
 /** Bytes of stored entries that are read again between two pauses. */
 const STEP_BYTES = 2 * 1024 * 1024;
+/** Tables that are being loaded at a time. Their memory is not counted yet, and even a small one may take 4 MiB. */
+const LOADS_MAX = 4;
 
 export class LoadedLogs {
   readonly #options: LoadedLogsOptions;
@@ -56,6 +58,8 @@ export class LoadedLogs {
   #large: LogEntry | undefined;
   /** The last large one, until it is used: its caller may still pause, because another one did the last step. */
   #fresh: LogEntry | undefined;
+  /** Steps of all loads so far. */
+  #steps = 0;
   /** Whether tables that are not in memory are small. They do not change until they are loaded. */
   readonly #areSmall = new WeakMap<LogEntry, boolean>();
 
@@ -95,6 +99,8 @@ export class LoadedLogs {
   *prepare(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
     if (this.#isAtHand(entry)) return;
     const isSmall = this.isSmall(entry);
+    // Clients can make any number of plain logs, and a store must not wait for them.
+    if (isSmall && this.#options.machineOf(entry.name) === undefined) yield* this.#awaitPlace(entry, isWanted);
     let own: Loading | undefined;
     const isOver = (): boolean => own !== undefined && own !== this.#loading.get(entry);
     while (isWanted() && !this.#logs.has(entry) && !isOver()) {
@@ -108,7 +114,18 @@ export class LoadedLogs {
     }
   }
 
+  *#awaitPlace(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
+    while (this.#loading.size >= LOADS_MAX && !this.#loading.has(entry) && !this.#logs.has(entry) && isWanted()) {
+      const before = this.#steps;
+      yield;
+      // Their callers may have left. Otherwise they do their own steps: a table that is done before its caller's turn may be dropped again.
+      const [oldest] = this.#loading;
+      if (this.#steps === before && oldest !== undefined) this.#step(...oldest);
+    }
+  }
+
   #step(entry: LogEntry, steps: Loading): void {
+    this.#steps++;
     try {
       const step = steps.next();
       if (step.done !== true) return;

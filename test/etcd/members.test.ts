@@ -194,6 +194,7 @@ test('what etcd refuses is refused in its words', async () => {
       ['http://a:1/path'],
       ['ftp://a:1'],
       [`http://${'a'.repeat(300)}:1`],
+      [`http://a:1${' '.repeat(300)}`],
     ])
       expect(await member(call, { ID, peerURLs })).toMatchObject(refusal(3, 'given member URLs are invalid'));
     expect(await member(call, { ID, peerURLs: ['http://b:1'] })).toMatchObject(refusal(9, 'Peer URLs already exists'));

@@ -10,6 +10,8 @@ import { compressionAlgorithms, status } from '@grpc/grpc-js';
 import type { Client, ServiceError } from '@grpc/grpc-js';
 import { InvariantError } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { Shares } from '../../shared/base/shares.ts';
+import { Room } from '../../shared/grpc-server/relief.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';
@@ -185,6 +187,27 @@ describe('unary calls', () => {
     expect(error?.code).toBe(status.DEADLINE_EXCEEDED);
     expect(error?.details).toContain('no answer within 30 ms');
     expect(heard).toEqual([false, true]);
+  });
+
+  test.each([
+    ['ports that share their room have one limit for requests in progress', true, 'RESOURCE_EXHAUSTED'],
+    ['control: a port with a room of its own has its own limit', false, 'answered'],
+  ])('%s', async (_, isShared, expected) => {
+    const room = new Room();
+    const waiting: unknown[] = [];
+    const first = await start({ say: (request) => new Promise<Say>(() => waiting.push(request)) }, { room });
+    const second = await start({}, isShared ? { room } : {});
+    for (const caller of ['one', 'two']) room.requests.take(caller, room.requests.max / 2 - 75_000);
+    const large = { say: 'x'.repeat(100_000) };
+    to(first).unary(Echo.say, large, call).catch(noop);
+    await until(() => waiting.length > 0);
+    const answer = to(second).unary(Echo.say, large, call);
+    expect(
+      await answer.then(
+        () => 'answered',
+        (error: unknown) => (error as SynodError).code,
+      ),
+    ).toBe(expected);
   });
 
   test('a stream that the server ends is cancelled for the work that outlasts it', async () => {
@@ -624,7 +647,7 @@ describe('a persistent stream', () => {
 });
 
 test('the requests of calls in progress share a limited memory, and small ones always find room', async () => {
-  const server = await start({ count: noop }, { requestBytesMax: 200_000 });
+  const server = await start({ count: noop }, { requestMemory: new Shares(200_000) });
   const connection = to(server);
   const large = { say: 'x'.repeat(99_980) };
   const client = grpcClient(server.address);

@@ -66,8 +66,10 @@ export function clusterService(
 /** Checked here and not in the log: what a URL is may differ between versions of Node. */
 function readUrls(given: readonly string[]): string[] {
   const urls = given.map((url) => url.trim()).sort();
-  const isValid = (url: string): boolean => url.length <= URL_LENGTH_MAX && PEER_URL.test(url) && URL.canParse(url);
-  if (urls.length === 0 || urls.length > URLS_MAX || !urls.every(isValid))
+  const isValid = (url: string): boolean => PEER_URL.test(url) && URL.canParse(url);
+  // As they were given: what is trimmed off stays in memory.
+  const isLong = given.some((url) => url.length > URL_LENGTH_MAX);
+  if (urls.length === 0 || urls.length > URLS_MAX || isLong || !urls.every(isValid))
     throw new Refusal('given member URLs are invalid');
   return urls;
 }

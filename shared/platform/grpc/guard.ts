@@ -15,7 +15,7 @@ import type {
 import { BusyMap } from '../../base/busy-map.ts';
 import { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { Shares } from '../../base/shares.ts';
+import type { Shares } from '../../base/shares.ts';
 import type { PacedStream } from '../../grpc-server/grpc-js.ts';
 import type { Refusal } from '../../grpc-server/limits.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -60,8 +60,8 @@ export interface GuardOptions {
   readonly callsMax: number;
   /** Open streams of clients, over all connections (`streams.max`). Default 1,000. */
   readonly streamsMax: number;
-  /** Memory that the requests of clients hold while their calls are in progress. Default 128 MiB. */
-  readonly requestBytesMax: number;
+  /** Memory that the requests of clients hold while their calls are in progress. Default: that of the server's `Room`. */
+  readonly requestMemory: Shares;
   /** The same three for members. Default: those of `MemberPlaces`. */
   readonly memberLimits?: Partial<MemberLimits>;
   /** Called when a member meets a limit. */
@@ -115,12 +115,10 @@ export class Guard {
   readonly #slices = new Slices();
   /** The unary calls of members, so that a faulty one does not keep the others waiting. */
   readonly #memberSlices = new Slices();
-  readonly #memory: Shares;
   #draining = false;
 
   constructor(options: GuardOptions) {
     this.#options = options;
-    this.#memory = new Shares(options.requestBytesMax);
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax),
@@ -201,7 +199,7 @@ export class Guard {
 
   /** One packet may hold thousands of messages, so they have their turns as calls do. */
   #pace(stream: PacedStream, place: string, context: StreamContext): void {
-    const memory = new RequestMemory(this.#memory, place);
+    const memory = new RequestMemory(this.#options.requestMemory, place);
     // A stream has one message in line at a time. Behind hundreds of calls of its own caller, the renewal of a lease would come too late.
     const line = `messages of ${place}`;
     stream.pace = (bytes, take) => {
@@ -371,7 +369,9 @@ export class Guard {
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
       const place = isMember ? undefined : sourceOf(call, caller);
       memory =
-        place === undefined ? this.#members.take(what, call.getPeer(), caller) : new RequestMemory(this.#memory, place);
+        place === undefined
+          ? this.#members.take(what, call.getPeer(), caller)
+          : new RequestMemory(this.#options.requestMemory, place);
       memory.take(bytes);
       memory.take(call.headerBytes ?? 0);
       if (place !== undefined) this.#places[what].take(place);

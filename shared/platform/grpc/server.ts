@@ -3,7 +3,7 @@ import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc
 import type { InvariantError } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Route } from '../../grpc-server/call.ts';
-import type { Room } from '../../grpc-server/relief.ts';
+import { Room } from '../../grpc-server/relief.ts';
 import type { GrpcServerOptions } from '../../grpc-server/server.ts';
 import { statusOf } from '../../wire/status.ts';
 import { bindError } from '../bind-error.ts';
@@ -42,7 +42,7 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   readonly secured?: SecuredServer;
   /** Whether a caller gets a place although all are taken. Default: none does. */
   readonly hasPlace?: GrpcServerOptions['hasPlace'];
-  /** What `requests.size.max` counts, shared with other servers of the process. Default: this one has its own. */
+  /** What callers hold of the memory, shared with other servers of the process. Default: this one has its own. */
   readonly room?: Room;
   /** Answers callers that speak HTTP/1. Only the server of this project has it. Default: they are refused. */
   readonly http1?: TransportOptions['http1'];
@@ -72,11 +72,12 @@ export interface RunningServer {
 /** Binds and serves. Throws UNAVAILABLE when the address is in use or does not exist yet, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
+  const { around, limits = {}, log, secured, hasPlace, room = new Room(), http1 } = options;
   const guard = new Guard({
     toStatus: statusOf,
     callsMax: 10_000,
     streamsMax: 1_000,
-    requestBytesMax: 128 * 1024 * 1024,
+    requestMemory: room.requests,
     deadlineMs: 5_000,
     onInvariant: throwLater,
     ...options,
@@ -85,7 +86,6 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
       server.countRefusal?.(refusal);
     },
   });
-  const { around, limits = {}, log, secured, hasPlace, room, http1 } = options;
   if (options.transport === 'grpc-js' && (around !== undefined || secured !== undefined)) {
     const what = around === undefined ? 'TLS (tls.cert)' : 'faults';
     throw new SynodError('FAILED_PRECONDITION', `${what} needs grpc.server synod, and it is set to grpc-js`);

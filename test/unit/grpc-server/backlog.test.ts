@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { Shares } from '../../../shared/base/shares.ts';
 import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Backlog } from '../../../shared/grpc-server/backlog.ts';
@@ -43,7 +44,7 @@ function open(
     toStatus: statusOf,
     callsMax: 100,
     streamsMax: 100,
-    requestBytesMax: Infinity,
+    requestMemory: new Shares(Infinity),
     deadlineMs: 1,
     streamAgeMsMax: undefined,
     log: silentLog,
@@ -145,7 +146,13 @@ test.each([
   ['was given up', 0, true],
 ])('no status is made for a stream that %s, but a broken invariant is still reported', (_, statuses, isGivenUp) => {
   const [toStatus, onInvariant] = [jest.fn(statusOf), jest.fn()];
-  const limits = { callsMax: 10, streamsMax: 10, requestBytesMax: 1_000, deadlineMs: 1_000, streamAgeMsMax: undefined };
+  const limits = {
+    callsMax: 10,
+    streamsMax: 10,
+    requestMemory: new Shares(1_000),
+    deadlineMs: 1_000,
+    streamAgeMsMax: undefined,
+  };
   const guard = new Guard({ ...limits, toStatus, onInvariant, log: silentLog });
   const stream = Object.assign(new EventEmitter(), {
     metadata: new Metadata(),

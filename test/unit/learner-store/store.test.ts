@@ -265,6 +265,25 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     expect([store.digestAt('x', 5), store.sessionCount('x')]).toEqual([digest, 1]);
   });
 
+  test('few small session tables are loaded side by side, and loads that were left hold up nobody (R14)', async () => {
+    const logs = ['a', 'b', 'c', 'd', 'e', 'f'];
+    const values = [1, 2, 3, 4, 5].map((i) => ({ ...command(0, 0, i), payload: new Uint8Array(1_100_000) }));
+    for (const log of logs)
+      await applyAll(
+        store,
+        batchesOf(log, [open(0), ...values], () => 1),
+      );
+    await store.close();
+    store = await home.open();
+    const begin = jest.spyOn(Sessions, 'fromRowsInSteps');
+    const loads = logs.map((log) => store.load(log));
+    for (const load of loads) load.next();
+    expect(begin).toHaveBeenCalledTimes(4);
+    begin.mockRestore();
+    atOnce(loads[5]!);
+    expect(logs.map((log) => store.sessionCount(log))).toEqual([1, ...Array<undefined>(4).fill(undefined), 1]);
+  });
+
   test('a log that is read again keeps none of its values (R14)', async () => {
     const value = { ...command(0, 0, 1), payload: new Uint8Array(100_000) };
     await applyAll(

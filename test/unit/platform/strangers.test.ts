@@ -1,6 +1,7 @@
 /** Goal: what anybody may call keeps little, and gives its places back. Method: frames by hand, over real sockets. */
 import { join } from 'node:path';
 import { afterEach, expect, jest, test } from '@jest/globals';
+import { Shares } from '../../../shared/base/shares.ts';
 import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { Room } from '../../../shared/grpc-server/relief.ts';
 import type { CallContext, StreamContext } from '../../../shared/platform/grpc/context.ts';
@@ -59,7 +60,7 @@ test('fields that are no metadata are left out, and the call is served', async (
 });
 
 test('large headers count among the requests in progress', async () => {
-  const client = await start({ requestBytesMax: 20_000 });
+  const client = await start({ requestMemory: new Shares(20_000) });
   const large = Array.from({ length: 80 }, () => field('x', 'x'.repeat(100)));
   client.send(call(1, '/t/Ask', ...large), request(1, NOTHING));
   expect(await answerOn(client, 1)).toContain('requests in progress hold');
