@@ -6,6 +6,7 @@ import { finished } from 'node:stream/promises';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { allRenewals } from '../../services/learner/etcd/lease.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import {
   AuthService,
@@ -210,13 +211,32 @@ describe('a stream of renewals', () => {
     expect(await renew(5, ahead.token)).toEqual([5, '']);
     expect([await renew(5), renewals.taken]).toEqual([[0, INVALID.text], 0]);
   });
+
+  test.each([
+    ['is slowed down, but not refused, while other stores have many renewals', 10_000, 100],
+    ['control: otherwise all its renewals wait at once', 9_999, 299],
+  ])('%s', async (_, others, expected) => {
+    const { served } = stores[1];
+    let open = (): void => undefined;
+    const gate = new Promise<void>((resolve) => (open = resolve));
+    const change = served.change.bind(served);
+    const changes = jest.spyOn(served, 'change').mockImplementationOnce(change);
+    let most = 0;
+    changes.mockImplementation(async (...given) => {
+      most = Math.max(most, served.renewals.taken);
+      if (most >= expected) open();
+      await gate;
+      return change(...given);
+    });
+    allRenewals.waiting += others;
+    const ended = await renew(300, ahead.token);
+    allRenewals.waiting -= others;
+    expect([ended, most, allRenewals.waiting]).toEqual([[300, ''], expected, 0]);
+  });
 });
 
 function callWith(token = ''): CallContext {
   const metadata = new Metadata();
   metadata.set('token', token);
-  return new CallContext(
-    { getPeer: () => '', metadata, cancelled: false, once: () => undefined, off: () => undefined },
-    Infinity,
-  );
+  return new CallContext({ getPeer: () => '', metadata, cancelled: false, once: () => undefined }, Infinity);
 }

@@ -14,6 +14,14 @@ import type { ServedStore } from './served-store.ts';
 
 /** Renewals of one stream that wait for their answers; more are not read until then (R14). */
 const WAITING_MAX = 1_000;
+/**
+ * While so many renewals wait at `others` stores, and so many at its `own`, a stream is read no faster than it is answered (R14). If all
+ * stores shared their places instead, the callers of one could have the renewals of all refused.
+ */
+const CROWDED = { others: 10_000, own: 100 };
+
+/** Of all stores in this process, which share its heap. */
+export const allRenewals = { waiting: 0 };
 
 export function leaseService(store: ServedStore): ServedService {
   const { node, settings } = store;
@@ -103,10 +111,13 @@ function keepAlive(
       });
       return;
     }
-    if (++waiting === waitingMax) stream.pause();
+    const own = store.renewals.taken;
+    const others = ++allRenewals.waiting - own;
+    if (++waiting === waitingMax || (own >= CROWDED.own && others >= CROWDED.others)) stream.pause();
     const [release, renewed] = [call.hold(), renew(request)];
     void renewed.catch(stop).then(() => {
       store.renewals.giveBack(source);
+      allRenewals.waiting--;
       release();
     });
     before = before.then(() => answer(renewed)).catch(call.fail);
