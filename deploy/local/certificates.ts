@@ -106,7 +106,8 @@ export function exportLine(files: TlsFiles | undefined): string[] {
     ...tlsVariables({ ca, cert, key }),
     ...{ ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
   });
-  return [`  export ${variables.map(([name, file]) => `${name}='${file}'`).join(' ')}`, ''];
+  const line = `export ${variables.map(([name, file]) => `${name}='${file}'`).join(' ')}`;
+  return ["  Give your shell the operator's certificate first:", `  ${line}`, ''];
 }
 
 /** A shell may still have the variables of another cluster. */

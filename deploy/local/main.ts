@@ -206,7 +206,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     '',
     ...table(['role', 'gRPC', 'metrics and health', 'data', 'pid'], rows).map((line) => `  ${line}`),
     '',
-    `  The store, with the API of etcd, is at ${cluster.members.flatMap(({ etcd }) => etcd ?? []).join(' and ')}.`,
+    `  The store, with the API of etcd, is at ${cluster.members.flatMap(({ etcd }) => etcd ?? []).join(' and ')}${tls ? ', with TLS' : ''}.`,
     '',
     `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
     '',

@@ -60,6 +60,8 @@ async function change(command: RetentionCommand, log: string, context: Context):
   if (result.ended === true && !('end' in command))
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
   print(log, result, context);
+  if ('trim' in command && result.below > command.below)
+    context.io.err(`Nothing has changed: the log was trimmed below slot ${String(result.below)} already.`);
   await untilInterrupted(warnOfStops(log, result, context), context.io.signal);
   return OK;
 }

@@ -99,6 +99,13 @@ test('a stopped log is ended, and its limits are lifted, without a warning', asy
   expect((await synodctl('log keep x', learners, { below: 0 })).err).toEqual([]);
 });
 
+test('a trim below an earlier one says that nothing has changed', async () => {
+  expect(await synodctl('log trim x --below 4', [await learner()])).toMatchObject({
+    code: 0,
+    err: ['Nothing has changed: the log was trimmed below slot 5 already.'],
+  });
+});
+
 test('a learner that is down changes neither the answer nor the exit code', async () => {
   const learners = [await learner(), deadAddress()];
   expect(await synodctl('log trim x --below 5', learners)).toMatchObject({ code: 0, lines: 1, err: [] });

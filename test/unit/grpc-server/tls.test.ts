@@ -217,3 +217,16 @@ test('nor does it give a time of grace to a caller that left before the handshak
   void server.close(3_600_000).then(() => (isClosed = true));
   await until(() => isClosed);
 });
+
+test.each(['GET / HTTP/1.1\r\n\r\n', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'])(
+  'a caller that sends %j without TLS is reported in plain words',
+  async (sent) => {
+    const reasons: string[] = [];
+    const { port } = await serve({}, { onRefused: (_, why) => reasons.push(why) });
+    const socket = connectPlain(port, '127.0.0.1').on('error', () => undefined);
+    socket.write(sent);
+    await until(() => reasons.length > 0);
+    socket.destroy();
+    expect(reasons).toEqual(['this port has TLS, and the caller spoke without it']);
+  },
+);
