@@ -52,6 +52,8 @@ const RESTART_MS = 60_000;
 
 export interface LearnerPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
+  /** Who still waits for an answer to `readSlot`. */
+  readonly slotReaders: () => Iterable<{ readonly log: string; readonly caller?: string | undefined }>;
   /** A learner names its configuration. Only acceptors are believed, so this only says whom to ask. */
   readonly onHearsay?: (told: Configuration) => void;
 }
@@ -71,6 +73,9 @@ interface Load {
   /** One for each learner that was asked. */
   readonly readers: TableReader[];
 }
+
+/** Ends the wait of a read for its turn. Nobody is told. */
+const UNWANTED = new Error('nobody waits for this read');
 
 interface Read {
   /** Nobody waits for it after this time. */
@@ -93,6 +98,8 @@ export class LearnerLinks {
   /** Reads that wait or are under way, by slot and log. */
   readonly #reads = new Map<string, Read>();
   readonly #readTurns = new Turns(READS_MAX);
+  /** During a sweep of those turns: the callers that still wait, by log. */
+  readonly #readers = new Map<string, Set<string>>();
   readonly #tableMemory = tableMemory();
   /** An imported table takes up to twelve times its bytes. So one large table is imported at a time, and one small one beside it. */
   readonly #importTurns = new Turns(2);
@@ -233,14 +240,31 @@ export class LearnerLinks {
     read.until = Math.max(read.until, clock.now() + timeoutMs);
     if (read.hasBegun || read.callers.has(caller)) return;
     read.callers.add(caller);
-    void this.#readTurns.run(caller, async () => {
-      if (read.hasBegun || this.#reads.get(key) !== read) return;
+    const whyAbandoned = (): Error | undefined => {
+      if (!read.hasBegun && this.#readers.get(log)?.has(caller) === true) return undefined;
+      read.callers.delete(caller);
+      if (!read.hasBegun && read.callers.size === 0) this.#reads.delete(key);
+      return UNWANTED;
+    };
+    const fetch = async (): Promise<void> => {
+      if (read.hasBegun) return;
       read.hasBegun = true;
       const isWanted = clock.now() <= read.until;
       const entry = isWanted ? await this.#fetchSlot(log, slot) : undefined;
       this.#reads.delete(key);
       if (isWanted) post({ kind: 'slot', log, slot, entry });
+    };
+    void this.#readTurns.run(caller, fetch, whyAbandoned).catch((error: unknown) => {
+      if (error !== UNWANTED) throw error;
     });
+  }
+
+  /** No limit counts the reads of calls that have ended, and a caller can add them faster than they get their turns (R14). */
+  #dropUnwantedReads(): void {
+    for (const { log, caller = '' } of this.#ports.slotReaders())
+      this.#readers.set(log, (this.#readers.get(log) ?? new Set<string>()).add(caller));
+    this.#readTurns.sweep();
+    this.#readers.clear();
   }
 
   #fetchSlot(log: string, slot: number): Promise<Uint8Array | undefined> {
@@ -274,7 +298,10 @@ export class LearnerLinks {
       for (const link of this.#links) this.#look(link);
     };
     look();
-    this.#stopLooking = everyMs(this.#ports.clock, LOOK_MS, look);
+    this.#stopLooking = everyMs(this.#ports.clock, LOOK_MS, () => {
+      look();
+      this.#dropUnwantedReads();
+    });
   }
 
   /**

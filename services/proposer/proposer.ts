@@ -240,6 +240,7 @@ class ProposerProcess implements RunningProposer {
         post: (event) => {
           this.node.post(event);
         },
+        slotReaders: () => this.node.machine.slotReaders(),
         queueBytesMax: config['stream.queue.bytes'],
         onFatal: (reason) => {
           ports.onFatal(reason, undefined);

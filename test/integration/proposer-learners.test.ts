@@ -22,12 +22,13 @@ import { until } from '../support/until.ts';
 let cluster: TestCluster;
 let links: LearnerLinks;
 let posted: ProposerEvent[];
+let readers: { log: string; caller: string }[];
 
 beforeEach(async () => {
   cluster = await TestCluster.start();
   const learner = await cluster.startLearner();
   await until(() => cluster.acceptors.every((a) => a.followers === 1));
-  posted = [];
+  [posted, readers] = [[], []];
   const configuration = configurationId('test', [1, 2, 3], 'majority');
   const incarnation = '00000000000000aa';
   const header: Header = { cluster: 'test', configuration, role: 'proposer', id: 1, incarnation };
@@ -37,6 +38,7 @@ beforeEach(async () => {
   links = new LearnerLinks(new Map([[1, learner.address]]), {
     header,
     post,
+    slotReaders: () => readers,
     log: silentLog,
     clock: realClock,
     faults,
@@ -152,5 +154,27 @@ test('a slot is read once for all who ask, a few for one caller, and not when no
   expect(asked().slice(4)).toEqual(['over99']);
   await until(() => posted.length === 6);
   expect(asked().slice(5)).toEqual(['last']);
+  asking.mockRestore();
+});
+
+test('reads leave their line when their callers have gone, and those of others stay (R14)', async () => {
+  const fail: ((error: Error) => void)[] = [];
+  const asking = jest.spyOn(Connection.prototype, 'unary');
+  asking.mockImplementation(() => new Promise((_, reject) => fail.push(reject)));
+  const asked = (): unknown[] => asking.mock.calls.flatMap(([, request]) => (request as { log?: string }).log ?? []);
+  for (const caller of ['ann', 'bob'])
+    for (const log of ['1', '2', '3', '4', 'left', 'shared'])
+      links.readSlot(log === 'shared' ? log : caller + log, 0, 60_000, caller);
+  readers = [{ log: 'shared', caller: 'bob' }];
+  const after = jest.spyOn(realClock, 'after').mockReturnValue(() => undefined);
+  links.start();
+  after.mock.calls.at(-1)![1]();
+  after.mockRestore();
+  // It can be asked for again.
+  links.readSlot('annleft', 0, 60_000, 'ann');
+  asking.mockRejectedValue(new SynodError('NOT_FOUND', 'not here'));
+  for (const each of fail) each(new SynodError('NOT_FOUND', 'not here'));
+  await until(() => posted.length === 10);
+  expect(asked().slice(8).sort()).toEqual(['annleft', 'shared']);
   asking.mockRestore();
 });

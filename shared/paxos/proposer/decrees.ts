@@ -167,6 +167,11 @@ export class Decrees {
     for (const [caller, timeoutMs] of timeouts) out.push({ kind: 'read-slot', log, slot: 0, timeoutMs, caller });
   }
 
+  /** The proposals that wait for the answer to a `read-slot`. */
+  *awaitingSlot(): Iterable<Proposal> {
+    for (const waiting of this.#awaitingSlot.values()) yield* waiting.filter(({ done }) => !done);
+  }
+
   /** A learner's answer to `read-slot`; undefined when no learner had the entry. */
   onSlot(log: string, entry: Uint8Array | undefined): void {
     const waiting = this.#awaitingSlot.get(log) ?? [];

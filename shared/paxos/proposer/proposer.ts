@@ -417,6 +417,11 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#ctx.pending.size;
   }
 
+  /** Who still waits for the answer to a `read-slot`. */
+  slotReaders(): Iterable<Pick<Proposal, 'log' | 'caller'>> {
+    return this.#decrees.awaitingSlot();
+  }
+
   get isDraining(): boolean {
     return this.#ctx.isDraining;
   }

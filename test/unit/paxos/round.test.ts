@@ -131,8 +131,10 @@ describe('a decree', () => {
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
+    expect([...rig.machine.slotReaders()]).toMatchObject([{ log: LOG }]);
     rig.tick(6_000);
     expect(rig.answerTo(token)).toMatchObject({ message: expect.stringContaining('no learner has sent its value') });
+    expect([...rig.machine.slotReaders()]).toEqual([]);
   });
 
   test('below the floor, as a promise tells, is read from a learner too', () => {

@@ -115,6 +115,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
       log: { ...silentLog, error: (fields) => void errors.push(fields) },
       membership: new MembershipSecret(undefined),
       post: () => undefined,
+      slotReaders: () => [],
       faults: new Faults({ on: false, self: header, log: silentLog }),
     },
   );
