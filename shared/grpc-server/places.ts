@@ -4,6 +4,7 @@ import { peerOf } from './peer.ts';
 import { whoGivesWay } from './giving-way.ts';
 import type { Holder } from './giving-way.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
+import type { Room } from './relief.ts';
 
 export interface Reason {
   readonly refusal: Refusal;
@@ -21,6 +22,7 @@ export interface Place extends Holder {
 
 export class Places {
   readonly #limits: ServerLimits;
+  readonly #room: Room;
   readonly #refuse: (socket: Socket, reason: Reason) => void;
   /** In the order in which they were taken. */
   readonly #taken = new Set<Place>();
@@ -31,8 +33,9 @@ export class Places {
   readonly #reserve = new Set<Place>();
 
   /** `refuse` ends a connection. */
-  constructor(limits: ServerLimits, refuse: (socket: Socket, reason: Reason) => void) {
+  constructor(limits: ServerLimits, room: Room, refuse: (socket: Socket, reason: Reason) => void) {
     this.#limits = limits;
+    this.#room = room;
     this.#refuse = refuse;
   }
 
@@ -84,6 +87,7 @@ export class Places {
   #take(place: Place): void {
     this.#guests.delete(place);
     this.#taken.add(place);
+    this.#room.taken.connections++;
     this.#byAddress.set(place.address, (this.#byAddress.get(place.address) ?? new Set<Place>()).add(place));
   }
 
@@ -129,7 +133,7 @@ export class Places {
 
   #forget(place: Place): void {
     this.#guests.delete(place);
-    this.#taken.delete(place);
+    if (this.#taken.delete(place)) this.#room.taken.connections--;
     this.#reserve.delete(place);
     const same = this.#byAddress.get(place.address);
     same?.delete(place);
@@ -146,7 +150,10 @@ export class Places {
         why: `${same} connections from this address are open; connections.address.max is ${connectionsPerAddressMax}`,
       };
     const open = this.#taken.size;
-    if (open < connectionsMax) return undefined;
-    return { refusal: 'connections.max', why: `${open} connections are open; connections.max is ${connectionsMax}` };
+    const why =
+      open < connectionsMax
+        ? this.#room.whyCrowded('connections', open, connectionsMax)
+        : `${open} connections are open; connections.max is ${connectionsMax}`;
+    return why === undefined ? undefined : { refusal: 'connections.max', why };
   }
 }

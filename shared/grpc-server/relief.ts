@@ -30,6 +30,25 @@ export class Room implements Held, Iterable<Connection> {
   readonly http1Connections = new Budget(HTTP1_CONNECTIONS_BYTES_MAX);
   /** The open connections of each server. */
   readonly servers = new Set<Iterable<Connection>>();
+  /** Connections that have a place, and calls of clients in progress. */
+  readonly taken = { connections: 0, calls: 0 };
+  readonly #ports: number;
+
+  /** `ports`: for how many full ports the memory is enough; 1 or more. */
+  constructor(ports = 1) {
+    this.#ports = ports;
+  }
+
+  /**
+   * Why a port that has `own` of its `max` places gets no further one; undefined if it does. Once all ports together have what the memory is
+   * enough for, each still gets an equal part of that. So they never have more than twice as much, and none is shut out.
+   */
+  whyCrowded(what: keyof Room['taken'], own: number, max: number): string | undefined {
+    const common = Math.floor(max * this.#ports);
+    if (this.taken[what] < common || own < common / this.servers.size) return undefined;
+    const part = Math.ceil(common / this.servers.size);
+    return `the ports of all stores have ${this.taken[what]} ${what}, and above ${common} each gets ${part}; that grows with ${what}.max and with the heap`;
+  }
 
   *[Symbol.iterator](): Iterator<Connection> {
     for (const connections of this.servers) yield* connections;

@@ -40,7 +40,7 @@ import { serve } from './grpc/server.ts';
 import type { RunningServer, ServeOptions } from './grpc/server.ts';
 import type { LimitSettings } from './grpc/transport.ts';
 import { EventLoop } from './telemetry/event-loop.ts';
-import { watchHeap } from './heap.ts';
+import { heapLimit, watchHeap } from './heap.ts';
 import { Member } from './member.ts';
 import type { Membership, MemberRole } from './membership.ts';
 import { membershipOf } from './membership-of.ts';
@@ -48,6 +48,9 @@ import { Metrics } from './telemetry/metrics.ts';
 import { Tracing } from './tracing.ts';
 import type { TlsConfig } from './tls/membership.ts';
 import { VERSION } from './version.ts';
+
+/** A heap of this size is enough for the connections and calls of one full port of a store, and for the parts of the others. */
+const PORT_HEAP_BYTES = 320 * 1024 * 1024;
 
 /** What a role's process gives to the role. */
 export interface RolePorts {
@@ -145,7 +148,7 @@ export class Host {
   /** One for each port; the first is for clients. */
   readonly #servers: RunningServer[] = [];
   /** Of all ports that serve other services: people may add any number of them. */
-  readonly #room = new Room();
+  readonly #room = new Room(Math.max(1, heapLimit() / PORT_HEAP_BYTES));
   #isStopping = false;
 
   constructor(options: HostOptions) {

@@ -210,6 +210,34 @@ describe('unary calls', () => {
     ).toBe(expected);
   });
 
+  test.each([
+    ['calls', { callsMax: 4 }],
+    ['connections', { limits: { 'connections.max': 4 } }],
+  ] as const)(
+    'once ports that share their room have the %s of a full one, each gets an equal part',
+    async (what, limit) => {
+      const room = new Room();
+      const waiting: (() => void)[] = [];
+      const say = (request: Say): Promise<Say> => new Promise((resolve) => waiting.push(() => resolve(request)));
+      const ports = [await start({ say }, { room, ...limit }), await start({ say }, { room, ...limit })];
+      let refused = 0;
+      const takenAt = async (port: RunningServer, count: number): Promise<number> => {
+        for (let i = 0; i < count; i++) {
+          const before = waiting.length + refused;
+          to(port)
+            .unary(Echo.say, { say: '' }, call)
+            .catch(() => refused++);
+          await until(() => waiting.length + refused > before);
+        }
+        return port.calls;
+      };
+      expect([await takenAt(ports[0]!, 4), await takenAt(ports[1]!, 3)]).toEqual([4, 2]);
+      for (const answer of waiting) answer();
+      await Promise.all(ports.map((port) => port.close(0)));
+      await until(() => room.taken[what] === 0);
+    },
+  );
+
   test('a stream that the server ends is cancelled for the work that outlasts it', async () => {
     const heard: boolean[] = [];
     const server = await start({

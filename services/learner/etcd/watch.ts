@@ -85,21 +85,23 @@ export function watchService(store: ServedStore): ServedService {
 
 /** The latest changes that a watch was told, encoded: mostly, others with the same id on other streams are told the same. */
 class LatestAnswer {
-  #events: readonly Event[] = [];
+  /** Each store has one, and thousands of small events take megabytes. */
+  #events = new WeakRef<readonly Event[]>([]);
   #watchId = NO_WATCH;
   #revision = 0n;
   #encoded: readonly Buffer[] = [];
 
   of(events: readonly Event[], answers: () => WatchResponse[], watchId: bigint, revision: bigint): readonly Buffer[] {
+    const latest = this.#events.deref();
     const isSame =
       watchId === this.#watchId &&
       revision === this.#revision &&
-      events.length === this.#events.length &&
-      events.every((event, at) => event === this.#events[at]);
+      events.length === latest?.length &&
+      events.every((event, at) => event === latest[at]);
     if (isSame) return this.#encoded;
     const encoded = answers().map((answer) => watch.responseSerialize(answer));
     if (encoded.reduce((sum, { length }) => sum + length, 0) <= SHARED_BYTES_MAX)
-      [this.#events, this.#watchId, this.#revision, this.#encoded] = [events, watchId, revision, encoded];
+      [this.#events, this.#watchId, this.#revision, this.#encoded] = [new WeakRef(events), watchId, revision, encoded];
     return encoded;
   }
 }

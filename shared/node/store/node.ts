@@ -21,8 +21,9 @@ import type { Results } from '../learner/results.ts';
 import type { StoppedLogs } from '../learner/stopped.ts';
 import type { Waiting } from '../learner/waiting.ts';
 import { Proposals } from './proposals.ts';
+import type { CommonCommands } from './proposals.ts';
 import { Timekeeper } from './timekeeper.ts';
-import { Watches } from './watches.ts';
+import { CommonWatches, Watches } from './watches.ts';
 
 /** `short for now`: nearly full only until the learner's snapshots are closed. */
 export type DiskState = 'enough' | 'short for now' | 'nearly full';
@@ -92,11 +93,18 @@ const ALL_SNAPSHOTS_MAX = 64;
 interface CommonTurns {
   readonly snapshots: Turns;
   readonly large: Turns;
+  readonly watches: CommonWatches;
+  readonly commands: CommonCommands;
 }
 const commonTurns = new WeakMap<LearnerStore, CommonTurns>();
 
-function commonTurnsOf(store: LearnerStore): CommonTurns {
-  const turns = commonTurns.get(store) ?? { snapshots: new Turns(ALL_SNAPSHOTS_MAX), large: new Turns(1) };
+function commonTurnsOf({ learner: { store }, soon }: StoreNodePorts): CommonTurns {
+  const turns = commonTurns.get(store) ?? {
+    snapshots: new Turns(ALL_SNAPSHOTS_MAX),
+    large: new Turns(1),
+    watches: new CommonWatches(soon),
+    commands: { bytes: 0, waiting: new Set() },
+  };
   commonTurns.set(store, turns);
   return turns;
 }
@@ -136,7 +144,7 @@ export class StoreNode {
     this.log = log;
     this.#ports = ports;
     this.#id = id;
-    this.#common = commonTurnsOf(ports.learner.store);
+    this.#common = commonTurnsOf(ports);
     this.#proposals = new Proposals({
       clock,
       soon,
@@ -144,10 +152,12 @@ export class StoreNode {
       version: ports.version,
       execute: (command) => this.#execute(command),
       round: () => this.#latestRound(),
+      common: this.#common.commands,
     });
     this.watches = new Watches({
       soon,
       view: (read) => ports.learner.store.view(log, read),
+      common: this.#common.watches,
     });
   }
 

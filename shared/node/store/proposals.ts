@@ -33,10 +33,22 @@ export interface ProposalPorts {
   readonly version: () => number;
   /** The greatest round of a ballot that is known of the log. */
   readonly round: () => number;
+  /** Default: this store has its own. */
+  readonly common?: CommonCommands;
+}
+
+/** The commands of all stores of a learner share its streams, so each waits behind those of other stores that are on their way. */
+export interface CommonCommands {
+  /** Of the requests in them. */
+  bytes: number;
+  /** Wakes a store that was held back. The one whose turn is next comes first. */
+  readonly waiting: Set<() => void>;
 }
 
 /** Ordinary commands on their way. */
 const IN_FLIGHT_MAX = 8;
+/** While the commands of `all` stores have so many bytes on their way, a store sends only as much as is its `own`. One store never has that many. */
+const FLIGHT_BYTES = { all: 16 * 1024 * 1024, own: 64 * 1024 };
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
 const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
@@ -104,12 +116,17 @@ class Queue {
     this.pushPutOff([...requests, ...later]);
   }
 
-  /** As many requests as fit into one value by their weights; the first always does. `version`: that of their command. */
-  take(version: number): Waiting[] {
+  /**
+   * As many requests as fit into one value by their weights; the first always does. `version`: that of their command. A caller is passed
+   * over if its next request would take them above `bytesMax`.
+   */
+  take(version: number, bytesMax = Infinity): Waiting[] {
     const batch: Waiting[] = [];
-    let size = 0;
+    let [size, bytes] = [0, 0];
     for (const [caller, own] of this.#waiting) {
       const next = own.peek() as Waiting;
+      if (bytes + next.bytes.length > bytesMax) continue;
+      bytes += next.bytes.length;
       size += next.weight;
       if (batch.length > 0 && size > LIMITS.batchBytesMax) break;
       own.shift();
@@ -130,10 +147,14 @@ export class Proposals {
   readonly #costly = new Queue();
   readonly #requests = new Shares(REQUESTS_MAX);
   readonly #bytes = new Shares(BYTES_MAX);
+  readonly #common: CommonCommands;
+  /** Of the requests that are on their way. */
+  #flightBytes = 0;
   #isScheduled = false;
 
   constructor(ports: ProposalPorts) {
     this.#ports = ports;
+    this.#common = ports.common ?? { bytes: 0, waiting: new Set() };
   }
 
   /** Requests that have no answer yet. */
@@ -172,15 +193,34 @@ export class Proposals {
     await this.#execute([], false, advance);
   }
 
-  #schedule(): void {
+  readonly #schedule = (): void => {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#ports.soon(() => {
       this.#isScheduled = false;
-      while (!this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX)
-        void this.#send(this.#ordinary, this.#ordinary.take(this.#ports.version()));
+      this.#sendOrdinary();
       while (!this.#costly.isEmpty && this.#costly.inFlight === 0) this.#sendCostly();
     });
+  };
+
+  #sendOrdinary(): void {
+    const { waiting } = this.#common;
+    while (!this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX) {
+      const hasRoom = this.#common.bytes < FLIGHT_BYTES.all;
+      // It has had its turn.
+      if (hasRoom) waiting.delete(this.#schedule);
+      const bytesMax = hasRoom ? Infinity : FLIGHT_BYTES.own - this.#flightBytes;
+      const batch = this.#ordinary.take(this.#ports.version(), bytesMax);
+      if (batch.length === 0) return void waiting.add(this.#schedule);
+      void this.#send(this.#ordinary, batch);
+    }
+    waiting.delete(this.#schedule);
+  }
+
+  #countFlight(bytes: number): void {
+    this.#flightBytes += bytes;
+    this.#common.bytes += bytes;
+    if (bytes < 0 && this.#common.bytes < FLIGHT_BYTES.all) for (const wake of this.#common.waiting) wake();
   }
 
   #sendCostly(): void {
@@ -199,7 +239,9 @@ export class Proposals {
   async #send(queue: Queue, batch: readonly Waiting[]): Promise<void> {
     const isCostly = queue === this.#costly;
     const again = new Set<Waiting>();
+    const bytes = batch.reduce((sum, each) => sum + each.bytes.length, 0);
     queue.inFlight++;
+    this.#countFlight(bytes);
     try {
       const results = await this.#execute(batch, isCostly);
       for (const [at, each] of batch.entries()) {
@@ -213,6 +255,7 @@ export class Proposals {
       for (const { reject } of batch) reject(error);
     } finally {
       queue.inFlight--;
+      this.#countFlight(-bytes);
       for (const each of batch) if (!again.has(each)) this.#release(each);
       if (isCostly) queue.putBack([...again]);
       else this.#costly.pushPutOff([...again].map((each) => ({ ...each, queuedAt: this.#ports.clock.now() })));

@@ -3,6 +3,7 @@
  * caught up. A watch whose caller reads too slowly falls behind, and loses nothing (R14).
  */
 import { SynodError } from '../../base/errors.ts';
+import { Fifo } from '../../base/fifo.ts';
 import { isBelow, textOfKey, withText } from '../../base/key-text.ts';
 import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
@@ -20,6 +21,8 @@ export interface WatchPorts {
   readonly soon: (callback: () => void) => void;
   /** Reads the rows of the store as they are now. */
   readonly view: <T>(read: (rows: ReadableRows) => T) => T;
+  /** Default: this store has its own. */
+  readonly common?: CommonWatches;
 }
 
 /** Who watches. */
@@ -74,8 +77,41 @@ const GIVEN_MAX = 2_000;
 const EVENT_BYTES = 4 * 1024;
 const BYTES_MAX = 4 * 1024 * 1024;
 
+/** Stores that keep a large revision from one turn to the next. It may take 15 MB. */
+const KEEPERS_MAX = 3;
+
+/** What the watches of all stores of a learner share, because they share its heap and its time (R14). */
+export class CommonWatches {
+  readonly keepers = new Set<Watches>();
+  readonly #soon: WatchPorts['soon'];
+  readonly #waiting = new Fifo<() => void>();
+  #isPlanned = false;
+
+  constructor(soon: WatchPorts['soon']) {
+    this.#soon = soon;
+  }
+
+  /** Runs the work of one store in each turn. */
+  later(work: () => void): void {
+    this.#waiting.push(work);
+    this.#plan();
+  }
+
+  #plan(): void {
+    if (this.#isPlanned || this.#waiting.length === 0) return;
+    this.#isPlanned = true;
+    this.#soon(() => {
+      this.#isPlanned = false;
+      const work = this.#waiting.shift();
+      this.#plan();
+      work?.();
+    });
+  }
+}
+
 export class Watches {
   readonly #ports: WatchPorts;
+  readonly #common: CommonWatches;
   readonly #watches = new Map<Watcher, Watch>();
   /** Those that have had everything up to `#revision`. */
   readonly #synced = new ByWishes<Watch>(({ watcher }) => watcher);
@@ -93,6 +129,7 @@ export class Watches {
 
   constructor(ports: WatchPorts) {
     this.#ports = ports;
+    this.#common = ports.common ?? new CommonWatches(ports.soon);
   }
 
   get length(): number {
@@ -188,7 +225,7 @@ export class Watches {
     this.#synced.clear();
     this.#later.clear();
     this.#reading.clear();
-    this.#large = undefined;
+    this.#dropLarge();
     this.#revision = undefined;
   }
 
@@ -224,7 +261,15 @@ export class Watches {
   }
 
   #keep(read: Read): void {
-    if (read.count > EVENTS_MAX && this.#reading.size > 0) this.#large = read;
+    if (read.count <= EVENTS_MAX || this.#reading.size === 0) return;
+    const { keepers } = this.#common;
+    if (keepers.size < KEEPERS_MAX) keepers.add(this);
+    if (keepers.has(this)) this.#large = read;
+  }
+
+  #dropLarge(): void {
+    this.#large = undefined;
+    this.#common.keepers.delete(this);
   }
 
   /** What a watch reads that has had everything below `next`. The events of a revision never change. */
@@ -264,13 +309,13 @@ export class Watches {
   #catchUp(): void {
     if (this.#isReading) return;
     this.#isReading = true;
-    this.#ports.soon(() => {
+    this.#common.later(() => {
       this.#isReading = false;
       this.#view((rows) => {
         this.#readOn(rows);
       });
       if (this.#reading.size > 0) this.#catchUp();
-      else this.#large = undefined;
+      else this.#dropLarge();
       for (const listener of this.#listeners) listener();
     });
   }

@@ -16,6 +16,7 @@ import { BusyMap } from '../../base/busy-map.ts';
 import { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import type { Shares } from '../../base/shares.ts';
+import type { Room } from '../../grpc-server/relief.ts';
 import type { PacedStream } from '../../grpc-server/grpc-js.ts';
 import type { Refusal } from '../../grpc-server/limits.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -64,6 +65,8 @@ export interface GuardOptions {
   readonly requestMemory: Shares;
   /** The same three for members. Default: those of `MemberPlaces`. */
   readonly memberLimits?: Partial<MemberLimits>;
+  /** What callers hold of the memory, shared with other servers of the process. Default: this one has its own. */
+  readonly room?: Room;
   /** Called when a member meets a limit. */
   readonly onRefused?: (refusal: Refusal) => void;
   /** Deadline of a unary call whose caller gave none, in milliseconds. Default 5,000. */
@@ -121,7 +124,7 @@ export class Guard {
     this.#options = options;
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
-      calls: new Places('calls', options.callsMax),
+      calls: new Places('calls', options.callsMax, options.room),
       streams: new Places('streams', options.streamsMax),
     };
   }

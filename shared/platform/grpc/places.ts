@@ -1,12 +1,16 @@
 import { SynodError } from '../../base/errors.ts';
 import { Shares } from '../../base/shares.ts';
+import type { Room } from '../../grpc-server/relief.ts';
 
 /** Places for calls in progress, or for open streams. */
 export class Places {
   readonly #what: 'calls' | 'streams';
   readonly #shares: Shares;
+  readonly #room: Room | undefined;
 
-  constructor(what: 'calls' | 'streams', max: number) {
+  /** `room`: where calls also count for all ports together. Their work may outlast them, so closing connections would not free a full heap. */
+  constructor(what: 'calls' | 'streams', max: number, room?: Room) {
+    this.#room = room;
     this.#what = what;
     this.#shares = new Shares(max);
   }
@@ -14,7 +18,12 @@ export class Places {
   /** Throws RESOURCE_EXHAUSTED if there is none for this caller. */
   take(caller: string): void {
     const { max, taken } = this.#shares;
-    if (this.#shares.take(caller)) return;
+    const crowded = taken < max ? this.#room?.whyCrowded('calls', taken, max) : undefined;
+    if (crowded !== undefined) throw new SynodError('RESOURCE_EXHAUSTED', `${crowded}; try again later or elsewhere`);
+    if (this.#shares.take(caller)) {
+      if (this.#room !== undefined) this.#room.taken.calls++;
+      return;
+    }
     const isFull = taken >= max;
     const what = isFull
       ? `${String(taken)} ${this.#what}`
@@ -28,6 +37,7 @@ export class Places {
 
   giveBack(caller: string): void {
     this.#shares.giveBack(caller);
+    if (this.#room !== undefined) this.#room.taken.calls--;
   }
 }
 

@@ -42,8 +42,6 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   readonly secured?: SecuredServer;
   /** Whether a caller gets a place although all are taken. Default: none does. */
   readonly hasPlace?: GrpcServerOptions['hasPlace'];
-  /** What callers hold of the memory, shared with other servers of the process. Default: this one has its own. */
-  readonly room?: Room;
   /** Answers callers that speak HTTP/1. Only the server of this project has it. Default: they are refused. */
   readonly http1?: TransportOptions['http1'];
   /** Whose HTTP/2 carries the calls (`grpc.server`): that of `shared/grpc-server`, which is the default, or that of grpc-js. */

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { expect, test } from '@jest/globals';
 import { SERVER_LIMITS } from '../../../shared/grpc-server/limits.ts';
 import { Places } from '../../../shared/grpc-server/places.ts';
+import { Room } from '../../../shared/grpc-server/relief.ts';
 import { MemberPlaces } from '../../../shared/platform/grpc/member-places.ts';
 
 test.each([
@@ -29,7 +30,7 @@ test('the bytes of requests are limited, and given back once', () => {
 
 test('a member that has filled the reserve of connections gets no more, and loses one to another member', () => {
   const ended: unknown[] = [];
-  const places = new Places({ ...SERVER_LIMITS, connectionsMax: 0, reserveMax: 2 }, ({ remotePort }) => {
+  const places = new Places({ ...SERVER_LIMITS, connectionsMax: 0, reserveMax: 2 }, new Room(), ({ remotePort }) => {
     ended.push(remotePort);
   });
   const refusals = [1, 1, 1, 2].map((host, remotePort) => {

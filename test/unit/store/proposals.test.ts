@@ -2,10 +2,12 @@
  * Goal: transactions of many operations cannot queue more work than their caller's share allows. Method:
  * requests that wait for a log which the test stands in for.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Proposals } from '../../../shared/node/store/proposals.ts';
+import type { CommonCommands } from '../../../shared/node/store/proposals.ts';
 import { Timekeeper } from '../../../shared/node/store/timekeeper.ts';
-import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { PutRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -86,5 +88,58 @@ describe('the requests that wait for a command', () => {
     const { offer, drain } = setUp();
     offer(1, txnOf(1_024, new Uint8Array(1_520)), 'a');
     expect(await drain()).toEqual([1]);
+  });
+});
+
+describe('the commands of many stores', () => {
+  const [LARGE, SMALL] = [1024 * 1024, 10];
+
+  /** Stores whose commands end when the test says so. */
+  function storesWith(common: CommonCommands | undefined) {
+    const due: (() => void)[] = [];
+    const flying: { readonly store: string; readonly end: () => void }[] = [];
+    const open = (store: string): Proposals =>
+      new Proposals({
+        ...{ clock: new ManualClock(), time: new Timekeeper(), version: () => 2, round: () => 0 },
+        soon: (callback) => void due.push(callback),
+        execute: () => new Promise((resolve) => flying.push({ store, end: () => resolve(undefined) })),
+        ...(common && { common }),
+      });
+    const stores = new Map(['a', 'b', 'c', 'd'].map((name) => [name, open(name)]));
+    const put = (store: string, count: number, bytes: number, caller = 'greedy'): void => {
+      const value = PutRequest.fromPartial({ key: Uint8Array.of(1), value: new Uint8Array(bytes) });
+      for (let i = 0; i < count; i++)
+        stores
+          .get(store)!
+          .submit({ request: { $case: 'put', value } }, caller)
+          .catch(() => undefined);
+    };
+    /** Ends so many commands, the oldest first. Returns the stores of those that are on their way then. */
+    const settle = async (ends = 0): Promise<string> => {
+      for (let left = ends; left >= 0; left--) {
+        await nextTurn();
+        while (due.length > 0) due.shift()!();
+        if (left > 0) flying.shift()!.end();
+      }
+      return flying.map(({ store }) => store).join('');
+    };
+    return { put, settle };
+  }
+
+  test('have 16 MiB on their way together, stores take turns, and small requests pass (R14)', async () => {
+    const common = { bytes: 0, waiting: new Set<() => void>() };
+    const { put, settle } = storesWith(common);
+    for (const store of ['a', 'b', 'c', 'd']) put(store, 10, LARGE);
+    expect(await settle()).toBe('aaaaaaaabbbbbbbb');
+    put('d', 1, SMALL, 'modest');
+    expect(await settle()).toBe('aaaaaaaabbbbbbbbd');
+    expect(await settle(5)).toBe('aaabbbbbbbbdcdcad');
+    expect([await settle(36), common]).toEqual(['', { bytes: 0, waiting: new Set() }]);
+  });
+
+  test('control: each would have eight on their way', async () => {
+    const { put, settle } = storesWith(undefined);
+    for (const store of ['a', 'b', 'c', 'd']) put(store, 10, LARGE);
+    expect(await settle()).toHaveLength(32);
   });
 });

@@ -3,7 +3,7 @@ import { expect, jest, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ByBounds } from '../../../shared/node/store/by-bounds.ts';
 import { ByWishes } from '../../../shared/node/store/by-wishes.ts';
-import { Watches } from '../../../shared/node/store/watches.ts';
+import { CommonWatches, Watches } from '../../../shared/node/store/watches.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
 import { Damage } from '../../../shared/replica/damage.ts';
 import { boundsOf, eventAt, isWithin } from '../../../shared/store/reading.ts';
@@ -338,6 +338,28 @@ test('a large revision is read once, in however many turns its watches get it, a
   expect(readsFor(5)).toBe(10_500);
   // The control: one watch takes as much.
   expect(readsFor(1)).toBe(10_500);
+});
+
+test('the watches of many stores catch up one store a turn, and only three stores keep a large revision (R14)', () => {
+  const world = new World();
+  for (let i = 0; i < 2_500; i++) world.store.put(`k${String(i)}`, '');
+  world.store.delete('k', 'l');
+  let reads = 0;
+  onRowRead(world, () => reads++);
+  const turns: (() => void)[] = [];
+  const soon = (callback: () => void): void => void turns.push(callback);
+  const common = new CommonWatches(soon);
+  const taken: number[] = [];
+  const watcher = { ...new World().watch().watcher, bounds: boundsOf(utf8('k'), utf8('l')) };
+  for (let store = 0; store < 5; store++) {
+    const watches = new Watches({ soon, view: (read) => read(world.store.rows), common });
+    for (let i = 0; i < 2; i++) watches.add({ ...watcher, take: () => taken.push(store) }, 2_502);
+  }
+  while (turns.length > 0) {
+    expect([turns.length, common.keepers.size <= 3]).toEqual([1, true]);
+    turns.shift()!();
+  }
+  expect([taken.join(''), reads / 2_500, common.keepers.size]).toEqual(['0123401234', 7, 0]);
 });
 
 test('what was kept of a large revision serves neither a watch that is further behind, nor one whose events are compacted', () => {
