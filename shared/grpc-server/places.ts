@@ -87,7 +87,9 @@ export class Places {
   #take(place: Place): void {
     this.#guests.delete(place);
     this.#taken.add(place);
-    this.#room.taken.connections++;
+    this.#room.places.set(place, (reason) => {
+      this.#driveOut(place, reason);
+    });
     this.#byAddress.set(place.address, (this.#byAddress.get(place.address) ?? new Set<Place>()).add(place));
   }
 
@@ -97,7 +99,7 @@ export class Places {
     if (reason !== undefined) {
       const loser = this.#loser(guest, reason);
       if (loser === undefined) return reason;
-      this.#driveOut(loser, { ...reason, why: `another caller needs its place: ${reason.why}` });
+      this.#room.places.get(loser)?.({ ...reason, why: `another caller needs its place: ${reason.why}` });
     }
     this.#take(guest);
     return undefined;
@@ -105,9 +107,11 @@ export class Places {
 
   #loser(guest: Place, { refusal }: Reason): Place | undefined {
     const { connectionsMax, connectionsPerAddressMax } = this.#limits;
+    // If this port is not full, the places are at others.
+    const isElsewhere = this.#taken.size < connectionsMax && guest.name !== undefined;
     const [rivals = [], max] =
       refusal === 'connections.max'
-        ? [this.#taken, connectionsMax]
+        ? [isElsewhere ? this.#room.places.keys() : this.#taken, connectionsMax]
         : [this.#byAddress.get(guest.address), connectionsPerAddressMax];
     // The guest comes first, so that it loses against an equal: else two callers would drive each other out without end.
     const losers = whoGivesWay([guest, ...rivals], () => 1, max);
@@ -133,7 +137,8 @@ export class Places {
 
   #forget(place: Place): void {
     this.#guests.delete(place);
-    if (this.#taken.delete(place)) this.#room.taken.connections--;
+    this.#taken.delete(place);
+    this.#room.places.delete(place);
     this.#reserve.delete(place);
     const same = this.#byAddress.get(place.address);
     same?.delete(place);

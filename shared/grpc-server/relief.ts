@@ -6,10 +6,12 @@ import { Budget } from './budget.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import { whoGivesWay } from './giving-way.ts';
+import type { Place, Reason } from './places.ts';
 import type { Held, RequestHub } from './requests.ts';
 import { TRUSTED_SLICE_MS, Turns } from './turns.ts';
 
 const REQUESTS_BYTES_MAX = 128 * 1024 * 1024;
+const RESERVED_BYTES = 32 * 1024 * 1024;
 const HTTP1_CONNECTIONS_BYTES_MAX = 64 * 1024 * 1024;
 
 /** What callers hold of the memory at all servers that share this: their limits count for all ports together. */
@@ -30,8 +32,10 @@ export class Room implements Held, Iterable<Connection> {
   readonly http1Connections = new Budget(HTTP1_CONNECTIONS_BYTES_MAX);
   /** The open connections of each server. */
   readonly servers = new Set<Iterable<Connection>>();
-  /** Connections that have a place, and calls of clients in progress. */
-  readonly taken = { connections: 0, calls: 0 };
+  /** The connections that have a place, each with the function that drives it out. */
+  readonly places = new Map<Place, (reason: Reason) => void>();
+  /** The calls of clients that are in progress. */
+  readonly calls = new Shares(Infinity);
   readonly #ports: number;
 
   /** `ports`: for how many full ports the memory is enough; 1 or more. */
@@ -39,15 +43,25 @@ export class Room implements Held, Iterable<Connection> {
     this.#ports = ports;
   }
 
+  /** What each port may use for requests when `requests` is full: the callers of one store must not have those of all refused. */
+  get reservedBytes(): number {
+    return this.servers.size > 1 ? RESERVED_BYTES / this.servers.size : 0;
+  }
+
+  /** The limit for all ports together, if `max` is that for each. */
+  commonMax(max: number): number {
+    return Math.floor(max * this.#ports);
+  }
+
   /**
-   * Why a port that has `own` of its `max` places gets no further one; undefined if it does. Once all ports together have what the memory is
-   * enough for, each still gets an equal part of that. So they never have more than twice as much, and none is shut out.
+   * Why a port that has `own` of its `max` places gets no further one; undefined if it does. Beyond `commonMax`, each port still gets an
+   * equal part of that number. So none is shut out, and a fixed set of ports has at most twice as many.
    */
-  whyCrowded(what: keyof Room['taken'], own: number, max: number): string | undefined {
-    const common = Math.floor(max * this.#ports);
-    if (this.taken[what] < common || own < common / this.servers.size) return undefined;
-    const part = Math.ceil(common / this.servers.size);
-    return `the ports of all stores have ${this.taken[what]} ${what}, and above ${common} each gets ${part}; that grows with ${what}.max and with the heap`;
+  whyCrowded(what: 'connections' | 'calls', own: number, max: number): string | undefined {
+    const all = what === 'calls' ? this.calls.taken : this.places.size;
+    const part = Math.ceil(this.commonMax(max) / this.servers.size);
+    if (all < this.commonMax(max) || own < part) return undefined;
+    return `all stores together have ${all} ${what}, so this one may have only ${part}; raise ${what}.max, or the learner's heap`;
   }
 
   *[Symbol.iterator](): Iterator<Connection> {

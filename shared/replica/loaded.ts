@@ -42,7 +42,7 @@ const SMALL = { slots: 10_000, bytes: 1024 * 1024 };
 const MEMORY = { session: 400, rowByte: 2.4 };
 /** Bytes of stored entries that are read again between two pauses. */
 const STEP_BYTES = 2 * 1024 * 1024;
-/** Tables that are being loaded at a time. Their memory is not counted yet, and even a small one may take 4 MiB. */
+/** Small tables of plain logs that are being loaded at a time. Their memory is not counted yet, and even a small one may take 4 MiB. */
 const LOADS_MAX = 4;
 
 export class LoadedLogs {
@@ -58,7 +58,8 @@ export class LoadedLogs {
   #large: LogEntry | undefined;
   /** The last large one, until it is used: its caller may still pause, because another one did the last step. */
   #fresh: LogEntry | undefined;
-  /** Steps of all loads so far. */
+  /** The loads that count towards `LOADS_MAX`, and their steps so far. */
+  readonly #placed = new Set<LogEntry>();
   #steps = 0;
   /** Whether tables that are not in memory are small. They do not change until they are loaded. */
   readonly #areSmall = new WeakMap<LogEntry, boolean>();
@@ -100,7 +101,8 @@ export class LoadedLogs {
     if (this.#isAtHand(entry)) return;
     const isSmall = this.isSmall(entry);
     // Clients can make any number of plain logs, and a store must not wait for them.
-    if (isSmall && this.#options.machineOf(entry.name) === undefined) yield* this.#awaitPlace(entry, isWanted);
+    const needsPlace = isSmall && this.#options.machineOf(entry.name) === undefined;
+    if (needsPlace) yield* this.#awaitPlace(entry, isWanted);
     let own: Loading | undefined;
     const isOver = (): boolean => own !== undefined && own !== this.#loading.get(entry);
     while (isWanted() && !this.#logs.has(entry) && !isOver()) {
@@ -108,6 +110,7 @@ export class LoadedLogs {
       const next = isSmall ? entry : (this.#large ??= entry);
       const steps = this.#loading.get(next) ?? this.#load(next);
       this.#loading.set(next, steps);
+      if (needsPlace) this.#placed.add(entry);
       if (next === entry) own = steps;
       this.#step(next, steps);
       if (!isOver()) yield;
@@ -115,17 +118,17 @@ export class LoadedLogs {
   }
 
   *#awaitPlace(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
-    while (this.#loading.size >= LOADS_MAX && !this.#loading.has(entry) && !this.#logs.has(entry) && isWanted()) {
+    while (this.#placed.size >= LOADS_MAX && !this.#loading.has(entry) && !this.#logs.has(entry) && isWanted()) {
       const before = this.#steps;
       yield;
       // Their callers may have left. Otherwise they do their own steps: a table that is done before its caller's turn may be dropped again.
-      const [oldest] = this.#loading;
-      if (this.#steps === before && oldest !== undefined) this.#step(...oldest);
+      const [oldest] = this.#placed;
+      if (this.#steps === before && oldest !== undefined) this.#step(oldest, this.#loading.get(oldest) as Loading);
     }
   }
 
   #step(entry: LogEntry, steps: Loading): void {
-    this.#steps++;
+    if (this.#placed.has(entry)) this.#steps++;
     try {
       const step = steps.next();
       if (step.done !== true) return;
@@ -149,6 +152,7 @@ export class LoadedLogs {
   #endLoading(entry: LogEntry): Loading | undefined {
     const steps = this.#loading.get(entry);
     this.#loading.delete(entry);
+    this.#placed.delete(entry);
     if (entry === this.#large) this.#large = undefined;
     return steps;
   }

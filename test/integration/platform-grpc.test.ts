@@ -18,6 +18,7 @@ import { service } from '../../shared/platform/grpc/methods.ts';
 import { raw } from '../../shared/wire/raw.ts';
 import type { Handlers, Method } from '../../shared/platform/grpc/methods.ts';
 import { PersistentStream } from '../../shared/platform/grpc/persistent-stream.ts';
+import { Places } from '../../shared/platform/grpc/places.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
 import type { RunningServer, ServeOptions } from '../../shared/platform/grpc/server.ts';
 import { Slices } from '../../shared/platform/shared-work.ts';
@@ -189,25 +190,33 @@ describe('unary calls', () => {
     expect(heard).toEqual([false, true]);
   });
 
-  test.each([
-    ['ports that share their room have one limit for requests in progress', true, 'RESOURCE_EXHAUSTED'],
-    ['control: a port with a room of its own has its own limit', false, 'answered'],
-  ])('%s', async (_, isShared, expected) => {
+  test('ports that share their room have one limit for requests in progress, and each has a reserve', async () => {
     const room = new Room();
-    const waiting: unknown[] = [];
-    const first = await start({ say: (request) => new Promise<Say>(() => waiting.push(request)) }, { room });
-    const second = await start({}, isShared ? { room } : {});
-    for (const caller of ['one', 'two']) room.requests.take(caller, room.requests.max / 2 - 75_000);
-    const large = { say: 'x'.repeat(100_000) };
-    to(first).unary(Echo.say, large, call).catch(noop);
-    await until(() => waiting.length > 0);
-    const answer = to(second).unary(Echo.say, large, call);
-    expect(
-      await answer.then(
-        () => 'answered',
-        (error: unknown) => (error as SynodError).code,
-      ),
-    ).toBe(expected);
+    const waiting: (() => void)[] = [];
+    const say = (request: Say): Promise<Say> => new Promise((resolve) => waiting.push(() => resolve(request)));
+    const [first, second] = [await start({ say }, { room }), await start({}, { room })];
+    expect(room.reservedBytes).toBe(16 * 1024 * 1024);
+    Object.defineProperty(room, 'reservedBytes', { value: 150_000 });
+    for (const caller of ['one', 'two']) room.requests.take(caller, room.requests.max / 2);
+    const send = (port: RunningServer): Promise<Say> => to(port).unary(Echo.say, { say: 'x'.repeat(100_000) }, call);
+    for (const round of [1, 2]) {
+      const held = send(first);
+      await until(() => waiting.length === round);
+      await expect(send(first)).rejects.toThrow('requests in progress hold');
+      await send(second);
+      waiting.at(-1)!();
+      await held;
+    }
+  });
+
+  test('one caller gets half of the calls of all ports that share their room', () => {
+    const room = new Room();
+    const [full, other] = [new Places('calls', 4, room), new Places('calls', 4, room)];
+    for (const places of [full, full]) places.take('greedy');
+    expect(() => other.take('greedy')).toThrow('2 calls of this caller are in progress at all stores together');
+    other.take('modest');
+    full.giveBack('greedy');
+    other.take('greedy');
   });
 
   test.each([
@@ -234,7 +243,7 @@ describe('unary calls', () => {
       expect([await takenAt(ports[0]!, 4), await takenAt(ports[1]!, 3)]).toEqual([4, 2]);
       for (const answer of waiting) answer();
       await Promise.all(ports.map((port) => port.close(0)));
-      await until(() => room.taken[what] === 0);
+      await until(() => (what === 'calls' ? room.calls.taken : room.places.size) === 0);
     },
   );
 

@@ -15,8 +15,8 @@ import type { ServedStore } from './served-store.ts';
 /** Renewals of one stream that wait for their answers; more are not read until then (R14). */
 const WAITING_MAX = 1_000;
 /**
- * While so many renewals wait at `others` stores, and so many at its `own`, a stream is read no faster than it is answered (R14). If all
- * stores shared their places instead, the callers of one could have the renewals of all refused.
+ * Renewals that wait at the other stores, and at this one. When both numbers are reached, a stream is read no faster than it is answered
+ * (R14). If all stores shared their places instead, the callers of one could have the renewals of all refused.
  */
 const CROWDED = { others: 10_000, own: 100 };
 

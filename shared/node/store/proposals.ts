@@ -47,8 +47,10 @@ export interface CommonCommands {
 
 /** Ordinary commands on their way. */
 const IN_FLIGHT_MAX = 8;
-/** While the commands of `all` stores have so many bytes on their way, a store sends only as much as is its `own`. One store never has that many. */
-const FLIGHT_BYTES = { all: 16 * 1024 * 1024, own: 64 * 1024 };
+/** When all stores have this many bytes on their way, their ordinary commands take turns. One store alone never has that many. */
+const COMMON_BYTES_MAX = 16 * 1024 * 1024;
+/** What a store may send out of turn, so that small requests do not wait for the large ones of others. */
+const PASSING_BYTES_MAX = 64 * 1024;
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
 const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
@@ -93,10 +95,10 @@ class Queue {
     return this.#waiting.size === 0;
   }
 
-  push(request: Waiting): void {
-    const own = this.#waiting.get(request.caller) ?? new Fifo();
+  push(request: Waiting, line = request.caller): void {
+    const own = this.#waiting.get(line) ?? new Fifo();
     own.push(request);
-    this.#waiting.set(request.caller, own);
+    this.#waiting.set(line, own);
   }
 
   /** Renewals pass the other requests of their callers, or leases could end while they wait. */
@@ -148,8 +150,8 @@ export class Proposals {
   readonly #requests = new Shares(REQUESTS_MAX);
   readonly #bytes = new Shares(BYTES_MAX);
   readonly #common: CommonCommands;
-  /** Of the requests that are on their way. */
-  #flightBytes = 0;
+  /** Of the requests that were sent out of turn, and are on their way. */
+  readonly #passing = { bytes: 0 };
   #isScheduled = false;
 
   constructor(ports: ProposalPorts) {
@@ -183,7 +185,9 @@ export class Proposals {
       const isRenewal = request.request?.$case === 'leaseKeepAlive';
       const isRevocation = request.request?.$case === 'leaseRevoke';
       const [needs, queuedAt] = [versionFor(whole, this.#ports.version()), this.#ports.clock.now()];
-      this.#ordinary.push({ caller, bytes, weight, isRenewal, isRevocation, needs, queuedAt, resolve, reject });
+      // A renewal must not wait behind a large request of its caller that has no turn.
+      const line = isRenewal ? `renewals of ${caller}` : caller;
+      this.#ordinary.push({ caller, bytes, weight, isRenewal, isRevocation, needs, queuedAt, resolve, reject }, line);
       this.#schedule();
     });
   }
@@ -205,22 +209,25 @@ export class Proposals {
 
   #sendOrdinary(): void {
     const { waiting } = this.#common;
-    while (!this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX) {
-      const hasRoom = this.#common.bytes < FLIGHT_BYTES.all;
-      // It has had its turn.
-      if (hasRoom) waiting.delete(this.#schedule);
-      const bytesMax = hasRoom ? Infinity : FLIGHT_BYTES.own - this.#flightBytes;
+    let isHeld = false;
+    while (!isHeld && !this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX) {
+      const [first = this.#schedule] = waiting;
+      const hasTurn = first === this.#schedule && this.#common.bytes < COMMON_BYTES_MAX;
+      if (hasTurn) waiting.delete(this.#schedule);
+      const bytesMax = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#passing.bytes;
       const batch = this.#ordinary.take(this.#ports.version(), bytesMax);
-      if (batch.length === 0) return void waiting.add(this.#schedule);
-      void this.#send(this.#ordinary, batch);
+      isHeld = batch.length === 0;
+      if (!isHeld) void this.#send(this.#ordinary, batch, hasTurn ? this.#common : this.#passing);
     }
-    waiting.delete(this.#schedule);
+    // A store whose small requests take all its commands keeps its place.
+    if (isHeld) waiting.add(this.#schedule);
+    else if (this.#ordinary.isEmpty || this.#common.bytes < COMMON_BYTES_MAX) waiting.delete(this.#schedule);
+    this.#wakeNext();
   }
 
-  #countFlight(bytes: number): void {
-    this.#flightBytes += bytes;
-    this.#common.bytes += bytes;
-    if (bytes < 0 && this.#common.bytes < FLIGHT_BYTES.all) for (const wake of this.#common.waiting) wake();
+  #wakeNext(): void {
+    const [wake] = this.#common.waiting;
+    if (this.#common.bytes < COMMON_BYTES_MAX) wake?.();
   }
 
   #sendCostly(): void {
@@ -233,15 +240,16 @@ export class Proposals {
         each.reject(new Refusal('too many requests'));
       }
     }
-    if (batch.length > 0) void this.#send(this.#costly, batch);
+    if (batch.length > 0) void this.#send(this.#costly, batch, this.#common);
   }
 
-  async #send(queue: Queue, batch: readonly Waiting[]): Promise<void> {
+  /** `flight`: where its bytes count meanwhile. */
+  async #send(queue: Queue, batch: readonly Waiting[], flight: { bytes: number }): Promise<void> {
     const isCostly = queue === this.#costly;
     const again = new Set<Waiting>();
     const bytes = batch.reduce((sum, each) => sum + each.bytes.length, 0);
     queue.inFlight++;
-    this.#countFlight(bytes);
+    flight.bytes += bytes;
     try {
       const results = await this.#execute(batch, isCostly);
       for (const [at, each] of batch.entries()) {
@@ -255,7 +263,8 @@ export class Proposals {
       for (const { reject } of batch) reject(error);
     } finally {
       queue.inFlight--;
-      this.#countFlight(-bytes);
+      flight.bytes -= bytes;
+      this.#wakeNext();
       for (const each of batch) if (!again.has(each)) this.#release(each);
       if (isCostly) queue.putBack([...again]);
       else this.#costly.pushPutOff([...again].map((each) => ({ ...each, queuedAt: this.#ports.clock.now() })));

@@ -79,6 +79,8 @@ const BYTES_MAX = 4 * 1024 * 1024;
 
 /** Stores that keep a large revision from one turn to the next. It may take 15 MB. */
 const KEEPERS_MAX = 3;
+/** A store gives that place up after so many turns in which its watches read other revisions. */
+const UNUSED_TURNS_MAX = 100;
 
 /** What the watches of all stores of a learner share, because they share its heap and its time (R14). */
 export class CommonWatches {
@@ -125,6 +127,7 @@ export class Watches {
   #isReading = false;
   /** The latest read with a large revision, while watches are reading: only a few of them get it in each turn. */
   #large: Read | undefined;
+  #unusedTurns = 0;
   readonly #listeners = new Set<() => void>();
 
   constructor(ports: WatchPorts) {
@@ -264,7 +267,7 @@ export class Watches {
     if (read.count <= EVENTS_MAX || this.#reading.size === 0) return;
     const { keepers } = this.#common;
     if (keepers.size < KEEPERS_MAX) keepers.add(this);
-    if (keepers.has(this)) this.#large = read;
+    if (keepers.has(this)) [this.#large, this.#unusedTurns] = [read, 0];
   }
 
   #dropLarge(): void {
@@ -275,7 +278,10 @@ export class Watches {
   /** What a watch reads that has had everything below `next`. The events of a revision never change. */
   #readAt(rows: ReadableRows, next: number, known: number): Read {
     const large = this.#large;
-    if (large !== undefined && large.from <= next && next <= large.upTo) return large;
+    const isKept = large !== undefined && large.from <= next && next <= large.upTo;
+    this.#unusedTurns = isKept ? 0 : this.#unusedTurns + 1;
+    if (isKept) return large;
+    if (this.#unusedTurns > UNUSED_TURNS_MAX) this.#dropLarge();
     const read = eventsFrom(rows, next, known, stepFor(Math.min(this.behind, CROWD)), this.behind);
     this.#keep(read);
     return read;

@@ -34,7 +34,7 @@ import type { BidiHandler, ServerStreamHandler, UnaryHandler } from './methods.t
 import { meetOrigin } from './origin.ts';
 import type { OwnOrigin } from './origin.ts';
 import { Places, RequestMemory } from './places.ts';
-import type { Holding } from './places.ts';
+import type { Holding, PortMemory } from './places.ts';
 
 /** A gRPC status as grpc-js takes it. */
 interface SentStatus {
@@ -108,6 +108,7 @@ type StatusError = Error & SentStatus;
 export class Guard {
   readonly #options: GuardOptions;
   readonly #streams = new Set<StreamContext>();
+  readonly #memory: PortMemory;
   readonly #members: MemberPlaces;
   /** Those of clients. */
   readonly #places: { readonly calls: Places; readonly streams: Places };
@@ -122,6 +123,7 @@ export class Guard {
 
   constructor(options: GuardOptions) {
     this.#options = options;
+    this.#memory = { all: options.requestMemory, reserveMax: () => options.room?.reservedBytes ?? 0, reserved: 0 };
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax, options.room),
@@ -202,7 +204,7 @@ export class Guard {
 
   /** One packet may hold thousands of messages, so they have their turns as calls do. */
   #pace(stream: PacedStream, place: string, context: StreamContext): void {
-    const memory = new RequestMemory(this.#options.requestMemory, place);
+    const memory = new RequestMemory(this.#memory, place);
     // A stream has one message in line at a time. Behind hundreds of calls of its own caller, the renewal of a lease would come too late.
     const line = `messages of ${place}`;
     stream.pace = (bytes, take) => {
@@ -372,9 +374,7 @@ export class Guard {
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
       const place = isMember ? undefined : sourceOf(call, caller);
       memory =
-        place === undefined
-          ? this.#members.take(what, call.getPeer(), caller)
-          : new RequestMemory(this.#options.requestMemory, place);
+        place === undefined ? this.#members.take(what, call.getPeer(), caller) : new RequestMemory(this.#memory, place);
       memory.take(bytes);
       memory.take(call.headerBytes ?? 0);
       if (place !== undefined) this.#places[what].take(place);

@@ -18,10 +18,10 @@ export class Places {
   /** Throws RESOURCE_EXHAUSTED if there is none for this caller. */
   take(caller: string): void {
     const { max, taken } = this.#shares;
-    const crowded = taken < max ? this.#room?.whyCrowded('calls', taken, max) : undefined;
+    const crowded = taken < max ? this.#whyCrowded(caller) : undefined;
     if (crowded !== undefined) throw new SynodError('RESOURCE_EXHAUSTED', `${crowded}; try again later or elsewhere`);
     if (this.#shares.take(caller)) {
-      if (this.#room !== undefined) this.#room.taken.calls++;
+      this.#room?.calls.take(caller);
       return;
     }
     const isFull = taken >= max;
@@ -37,7 +37,16 @@ export class Places {
 
   giveBack(caller: string): void {
     this.#shares.giveBack(caller);
-    if (this.#room !== undefined) this.#room.taken.calls--;
+    this.#room?.calls.giveBack(caller);
+  }
+
+  #whyCrowded(caller: string): string | undefined {
+    const [room, { max, taken }] = [this.#room, this.#shares];
+    // Without calls at other ports, the limits of this one are enough.
+    if (room === undefined || room.calls.taken === taken) return undefined;
+    const own = room.calls.takenBy(caller);
+    if (own < room.commonMax(max) / 2) return room.whyCrowded('calls', taken, max);
+    return `${String(own)} calls of this caller are in progress at all stores together, which is half of what calls.max and the learner's heap allow`;
   }
 }
 
@@ -51,31 +60,48 @@ export interface Holding {
   giveBack(): void;
 }
 
+/** Where the requests of the clients of one port count. */
+export interface PortMemory {
+  /** Shared with other ports. */
+  readonly all: Shares;
+  /** What this port may use beyond that, and how much of it is taken. */
+  readonly reserveMax: () => number;
+  reserved: number;
+}
+
 /** The memory that one request of a client holds, out of what all of them share. */
 export class RequestMemory implements Holding {
-  readonly #all: Shares;
+  readonly #port: PortMemory;
   readonly #caller: string;
   #bytes = 0;
+  #reserved = 0;
 
-  constructor(all: Shares, caller: string) {
-    this.#all = all;
+  constructor(port: PortMemory, caller: string) {
+    this.#port = port;
     this.#caller = caller;
   }
 
   /** Throws RESOURCE_EXHAUSTED if there is no room for so many more. */
   take(bytes: number, outcome: SynodError['outcome'] = 'none'): void {
     if (bytes <= FREE_BYTES) return;
-    if (!this.#all.take(this.#caller, bytes))
+    const { all, reserved, reserveMax } = this.#port;
+    if (all.take(this.#caller, bytes)) {
+      this.#bytes += bytes;
+      return;
+    }
+    if (reserved + bytes > reserveMax())
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `requests in progress hold ${String(this.#all.taken)} bytes here and the limit is ${String(this.#all.max)}, of which one caller gets half; try again later or elsewhere`,
+        `requests in progress hold ${String(all.taken)} bytes here and the limit is ${String(all.max)}, of which one caller gets half; try again later or elsewhere`,
         outcome,
       );
-    this.#bytes += bytes;
+    this.#port.reserved += bytes;
+    this.#reserved += bytes;
   }
 
   giveBack(): void {
-    if (this.#bytes > 0) this.#all.giveBack(this.#caller, this.#bytes);
-    this.#bytes = 0;
+    if (this.#bytes > 0) this.#port.all.giveBack(this.#caller, this.#bytes);
+    this.#port.reserved -= this.#reserved;
+    this.#bytes = this.#reserved = 0;
   }
 }

@@ -41,3 +41,22 @@ test('a member that has filled the reserve of connections gets no more, and lose
   });
   expect([refusals, ended]).toEqual([[undefined, undefined, 'members.connections.max', undefined], [1]]);
 });
+
+test('a certificate that has filled the common room at one port gives way to another one at any port', () => {
+  const room = new Room();
+  const ended: string[] = [];
+  const ports = ['first', 'second'].map((port) => {
+    room.servers.add([]);
+    return new Places({ ...SERVER_LIMITS, connectionsMax: 4 }, room, () => ended.push(port));
+  });
+  const connect = (port: number, name: string): string | undefined => {
+    const socket = Object.assign(new EventEmitter(), { remoteAddress: '192.0.2.1', remotePort: room.places.size });
+    const place = ports[port]!.accept(socket as unknown as Socket, true)!;
+    place.name = name;
+    return room.places.has(place) ? undefined : ports[port]!.claim(place)?.why;
+  };
+  for (let i = 0; i < 4; i++) connect(0, 'greedy');
+  expect([1, 2, 3].map(() => connect(1, 'modest'))).toEqual([undefined, undefined, undefined]);
+  expect(ended).toEqual(['first']);
+  expect(connect(1, 'modest')).toMatch(/^all stores together have 6 connections, so this one may have only 2;/);
+});

@@ -115,15 +115,22 @@ describe('the commands of many stores', () => {
           .catch(() => undefined);
     };
     /** Ends so many commands, the oldest first. Returns the stores of those that are on their way then. */
-    const settle = async (ends = 0): Promise<string> => {
+    const settle = async (ends = 0, sendsFirst = true): Promise<string> => {
       for (let left = ends; left >= 0; left--) {
         await nextTurn();
-        while (due.length > 0) due.shift()!();
+        while (due.length > 0 && (sendsFirst || left < ends)) due.shift()!();
         if (left > 0) flying.shift()!.end();
       }
       return flying.map(({ store }) => store).join('');
     };
-    return { put, settle };
+    const renew = (store: string): void => {
+      const request = { $case: 'leaseKeepAlive', value: { ID: 1n } } as const;
+      stores
+        .get(store)!
+        .submit({ request }, 'greedy')
+        .catch(() => undefined);
+    };
+    return { put, renew, settle };
   }
 
   test('have 16 MiB on their way together, stores take turns, and small requests pass (R14)', async () => {
@@ -135,6 +142,28 @@ describe('the commands of many stores', () => {
     expect(await settle()).toBe('aaaaaaaabbbbbbbbd');
     expect(await settle(5)).toBe('aaabbbbbbbbdcdcad');
     expect([await settle(36), common]).toEqual(['', { bytes: 0, waiting: new Set() }]);
+  });
+
+  test('do not jump the line if their store was about to send anyway', async () => {
+    const { put, settle } = storesWith({ bytes: 0, waiting: new Set() });
+    for (const store of ['a', 'b']) put(store, 8, LARGE);
+    put('c', 1, LARGE);
+    await settle();
+    put('d', 1, LARGE);
+    expect(await settle(1, false)).toBe('aaaaaaabbbbbbbbc');
+  });
+
+  test('let a renewal pass the large requests of its own caller, also those on their way', async () => {
+    const { put, renew, settle } = storesWith({ bytes: 0, waiting: new Set() });
+    for (const [store, count] of [
+      ['a', 8],
+      ['b', 7],
+      ['c', 2],
+    ] as const)
+      put(store, count, LARGE);
+    expect(await settle()).toBe('aaaaaaaabbbbbbbc');
+    renew('c');
+    expect(await settle()).toBe('aaaaaaaabbbbbbbcc');
   });
 
   test('control: each would have eight on their way', async () => {
