@@ -45,6 +45,8 @@ export type ProposeWire = ServerDuplexStream<ProposeStreamRequest, ProposeStream
 /** Limits on a stream's proposals that wait for an answer, and on their bytes (R14). A correct client stays within the session window. */
 const UNANSWERED_MAX = 4 * LIMITS.sessionWindow;
 const UNANSWERED_BYTES_MAX = 16 * 1024 * 1024;
+/** Lists of proposals in one message, which is handled in one step. Thousands would keep a leader from its heartbeats. */
+const LISTS_MAX = 256;
 /** If more bytes wait for a client, it gets answers, but no progress (R14). */
 const PROGRESS_BYTES_MAX = 1024 * 1024;
 /** The same limit for the progress messages of one turn. */
@@ -85,7 +87,7 @@ interface Answered {
 type State =
   | { readonly kind: 'new' }
   /** Proposals that arrive before the session is open wait for it. */
-  | { readonly kind: 'opening'; readonly hello: StreamHello; readonly held: Proposals[] }
+  | { readonly kind: 'opening'; readonly hello: StreamHello; readonly held: ProposalsDemand[] }
   | { readonly kind: 'open'; readonly log: string; readonly client: string; readonly session: number }
   | { readonly kind: 'closed' };
 
@@ -163,6 +165,12 @@ class OpenStream {
   #onMessage(message: ProposeStreamRequest | SynodError): void {
     if (this.#state.kind === 'closed') return;
     if (message instanceof SynodError) throw message;
+    if (message.proposals.length > LISTS_MAX)
+      throw new SynodError(
+        'INVALID_ARGUMENT',
+        `a message has ${String(message.proposals.length)} lists of proposals, and the limit is ${String(LISTS_MAX)}; put consecutive values into one list, or send more messages`,
+        'unknown',
+      );
     if (this.#state.kind === 'new') this.#greet(message);
     else if (message.hello !== undefined)
       throw new SynodError('INVALID_ARGUMENT', 'a stream of proposals has one hello, in its first message', 'unknown');
@@ -208,7 +216,7 @@ class OpenStream {
     if (this.#state.kind !== 'opening') return;
     const { held } = this.#state;
     this.#welcome(log, client, key, session);
-    for (const proposals of held) this.#propose(proposals);
+    for (const demand of held) this.#propose(demand);
     this.#maybeEnd();
   }
 
@@ -233,17 +241,21 @@ class OpenStream {
     if (payloads.length === 0) throw new SynodError('INVALID_ARGUMENT', 'a message of proposals has none', 'unknown');
     const count = payloads.length;
     const bytes = bytesIn(proposals);
+    let demand: ProposalsDemand;
     try {
+      // Before it is held: the refusals of all that waited for the session would be made in one step.
+      demand = readProposals(proposals);
       this.#requireRoom(count, bytes, retry);
     } catch (error) {
-      if (!(error instanceof SynodError)) throw error;
+      // None of these was proposed. A refusal needs sequence numbers; without them the stream ends.
+      if (!(error instanceof SynodError) || firstSequence < 1) throw error;
       this.#refuse(firstSequence, count, error, retry);
       return;
     }
     this.#unanswered += count;
     this.#unansweredBytes += bytes;
-    if (state.kind === 'opening') state.held.push({ ...proposals, payloads: payloads.map(copyOf) });
-    else this.#propose(proposals);
+    if (state.kind === 'opening') state.held.push({ ...demand, payloads: demand.payloads.map(copyOf) });
+    else this.#propose(demand);
   }
 
   /** Takes room for so many proposals. Throws RESOURCE_EXHAUSTED if this stream or its caller has too many. */
@@ -266,26 +278,11 @@ class OpenStream {
   }
 
   /** Proposes what was taken. */
-  #propose(proposals: Proposals): void {
+  #propose(demand: ProposalsDemand): void {
     const state = this.#state;
-    const { payloads, firstSequence, retry } = proposals;
-    const bytes = bytesIn(proposals);
+    const bytes = bytesIn(demand);
     // An earlier message may have ended the stream.
-    if (state.kind !== 'open') return this.#giveBack(payloads.length, bytes);
-    let demand: ProposalsDemand;
-    try {
-      demand = readProposals(proposals);
-    } catch (error) {
-      this.#giveBack(payloads.length, bytes);
-      // No proposal of this message was made. A refusal needs sequence numbers; without them the stream ends.
-      if (!(error instanceof SynodError) || firstSequence < 1) this.#fail(error);
-      else this.#refuse(firstSequence, payloads.length, error, retry);
-      return;
-    }
-    this.#submit(state, demand, bytes);
-  }
-
-  #submit(state: State & { kind: 'open' }, demand: ProposalsDemand, bytes: number): void {
+    if (state.kind !== 'open') return this.#giveBack(demand.payloads.length, bytes);
     const { intake, timeoutMs } = this.#ports;
     const { log, client, session } = state;
     const { payloads, firstSequence, acknowledged, retry, progress } = demand;
@@ -383,7 +380,7 @@ class OpenStream {
   }
 }
 
-function bytesIn({ payloads }: Proposals): number {
+function bytesIn({ payloads }: Pick<ProposalsDemand, 'payloads'>): number {
   return payloads.reduce((sum, payload) => sum + payload.length, 0);
 }
 

@@ -59,6 +59,8 @@ export class SortedNames {
 
 /** How long the work of callers may take in one turn of the event loop. Milliseconds. */
 const SLICE_MS = 10;
+/** The same for all stores or ports together. */
+const COMMON_SLICE_MS = 50;
 
 /**
  * Work that a short request may make long. In one turn of the event loop only some of it is done, so that others have theirs and answers
@@ -68,11 +70,32 @@ export class Slices {
   readonly #waiting = new FairQueue<() => void>();
   #spentMs = 0;
   #isPlanned = false;
+  #sliceMs = SLICE_MS;
+  #common: Slices | undefined;
+
+  /** Returns a function that makes slices which share each turn: those that find it used up have theirs in later ones, in order. */
+  static sharing(): () => Slices {
+    const common = new Slices();
+    common.#sliceMs = COMMON_SLICE_MS;
+    return () => {
+      const own = new Slices();
+      own.#common = common;
+      return own;
+    };
+  }
 
   /** Does the work at once, or in a later turn. */
   do(caller: string, work: () => void): void {
-    if (this.#waiting.length === 0 && this.#spentMs < SLICE_MS) this.#run(work);
-    else this.#waiting.push(caller, work);
+    const common = this.#common;
+    if (!this.#hasTime || (common !== undefined && !common.#hasTime)) {
+      this.#waiting.push(caller, work);
+      this.#plan();
+    } else if (common === undefined) this.#run(work);
+    else common.#run(() => this.#run(work));
+  }
+
+  get #hasTime(): boolean {
+    return this.#waiting.length === 0 && this.#spentMs < this.#sliceMs;
   }
 
   /** The same, with a result. */
@@ -88,15 +111,17 @@ export class Slices {
     });
   }
 
+  #plan(): void {
+    if (this.#isPlanned) return;
+    this.#isPlanned = true;
+    setImmediate(() => {
+      if (this.#common === undefined) this.#goOn();
+      else this.#common.do('', () => this.#goOn());
+    });
+  }
+
   #run(work: () => void): void {
-    if (!this.#isPlanned) {
-      this.#isPlanned = true;
-      setImmediate(() => {
-        this.#isPlanned = false;
-        this.#spentMs = 0;
-        this.#goOn();
-      });
-    }
+    this.#plan();
     const began = performance.now();
     try {
       work();
@@ -106,7 +131,9 @@ export class Slices {
   }
 
   #goOn(): void {
-    while (this.#spentMs < SLICE_MS) {
+    this.#isPlanned = false;
+    this.#spentMs = 0;
+    while (this.#spentMs < this.#sliceMs) {
       const work = this.#waiting.shift();
       if (work === undefined) return;
       this.#run(work);

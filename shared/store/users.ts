@@ -111,12 +111,13 @@ export function revokePermission(rows: WritableRows, request: AuthRoleRevokePerm
   putRole(rows, { ...role, keyPermission });
 }
 
-export function usersOf(rows: ReadableRows): User[] {
+function usersOf(rows: ReadableRows): User[] {
   return [...rows.range(...rowKeys.all(KIND.user))].map(({ value }) => User.decode(value));
 }
 
-export function rolesOf(rows: ReadableRows): Role[] {
-  return [...rows.range(...rowKeys.all(KIND.role))].map(({ value }) => Role.decode(value));
+/** In the order of their bytes. No row is decoded: the roles of one store may take 30 MB of the heap. */
+export function namesOf(rows: ReadableRows, kind: 'user' | 'role'): string[] {
+  return Array.from(rows.range(...rowKeys.all(KIND[kind])), ({ key }) => decodeText(key.subarray(1)));
 }
 
 interface KeyRange {

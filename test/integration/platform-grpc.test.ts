@@ -2,7 +2,7 @@
  * Goal: what the roles rely on in the gRPC layer, shown with real connections on loopback.
  * Method: one small service with JSON messages; every wait is for a condition.
  */
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { connect as connectHttp } from 'node:http2';
 import { connect as connectSocket, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
@@ -497,6 +497,31 @@ test('callers whose work waits have their turns one after the other', async () =
   expect(done).toEqual(['a1']);
   await all;
   expect(done).toEqual(['a1', 'a2', 'b1', 'a3']);
+});
+
+test.each([
+  ['many stores share a turn, and each still gets a whole slice', Slices.sharing(), 5],
+  ['control: each alone takes its slice in the same turn', () => new Slices(), 20],
+])('%s', async (_, newSlices, expected) => {
+  let [now, turn, isOver] = [0, 0, false];
+  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const count = (): void => {
+    turn++;
+    if (!isOver) setImmediate(count);
+  };
+  setImmediate(count);
+  const storesIn: Set<number>[] = [];
+  const work = (store: number) => (): void => {
+    now += 5;
+    (storesIn[turn] ??= new Set()).add(store);
+  };
+  const all = Array.from({ length: 20 }, newSlices).flatMap((slices, store) =>
+    [1, 2].map(() => slices.get('', work(store))),
+  );
+  await Promise.all(all);
+  isOver = true;
+  clock.mockRestore();
+  expect(storesIn.map(({ size }) => size)).toEqual(Array(20 / expected).fill(expected));
 });
 
 test('the calls of a member that come together leave turns to everything else', async () => {

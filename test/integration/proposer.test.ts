@@ -461,6 +461,20 @@ describe('a stream of proposals', () => {
     await until(() => s.count() === 10);
   });
 
+  test('takes 256 lists in one message, and ends at more', async () => {
+    const s = open(1);
+    const send = (first: number, length: number): void => {
+      const list = { payloads: [Buffer.from('v')], acknowledged: 0, retry: false, progress: false };
+      const proposals = Array.from({ length }, (_, i) => ({ ...list, firstSequence: first + i }));
+      s.stream.write({ hello: undefined, proposals });
+    };
+    send(1, 256);
+    await until(() => s.count() === 256);
+    send(257, 257);
+    await until(() => s.errors.length === 1);
+    expect(s.errors[0]).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('257 lists') });
+  });
+
   test('that has no values in a message is refused: such messages would count towards no limit', async () => {
     const s = open(1);
     s.send(1, 0);

@@ -3,7 +3,7 @@ import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readRights, ROOT, roleOf, userOf } from '../../../shared/store/rights.ts';
-import { rolesOf, usersOf } from '../../../shared/store/users.ts';
+import { namesOf } from '../../../shared/store/users.ts';
 import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
@@ -69,9 +69,9 @@ function unlimitedService(store: ServedStore): ServedService {
     userList: async (_request, call) => {
       const users = await store.look(call, false, (rows, _head, permits) => {
         permits.manage();
-        return usersOf(rows);
+        return namesOf(rows, 'user');
       });
-      return { header: store.header(), users: users.map(({ name }) => Buffer.from(name).toString()) };
+      return { header: store.header(), users };
     },
     userDelete: (value, call) => change(call, { $case: 'userDelete', value }),
     userChangePassword: async ({ name, password, hashedPassword: given }, call) => {
@@ -96,9 +96,9 @@ function unlimitedService(store: ServedStore): ServedService {
     roleList: async (_request, call) => {
       const roles = await store.look(call, false, (rows, _head, permits) => {
         permits.manage();
-        return rolesOf(rows);
+        return namesOf(rows, 'role');
       });
-      return { header: store.header(), roles: roles.map(({ name }) => Buffer.from(name).toString()) };
+      return { header: store.header(), roles };
     },
     roleDelete: (value, call) => change(call, { $case: 'roleDelete', value }),
     roleGrantPermission: (value, call) => change(call, { $case: 'roleGrantPermission', value }),

@@ -10,12 +10,13 @@ import type { Head } from '../../../shared/store/head.ts';
 import { leaseOf } from '../../../shared/store/leases.ts';
 import { eachKey, withValues } from '../../../shared/store/reading.ts';
 import type { Found } from '../../../shared/store/reading.ts';
-import { readRights } from '../../../shared/store/rights.ts';
+import { readRights, roleOf, userOf } from '../../../shared/store/rights.ts';
 import { idIn, KIND, rowKeys } from '../../../shared/store/rows.ts';
 import { CHECKSUM_BYTES, paddingAfter, SNAPSHOT_START, writeRecord } from '../../../shared/store/snapshot.ts';
 import { PAGE } from '../../../shared/store/steps.ts';
 import type { Steps } from '../../../shared/store/steps.ts';
-import { rolesOf, usersOf } from '../../../shared/store/users.ts';
+import { namesOf } from '../../../shared/store/users.ts';
+import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { writeTo } from '../streaming.ts';
 import type { ServedStore } from './served-store.ts';
@@ -105,9 +106,26 @@ function* beginning(rows: ReadableRows, { revision }: Head, now: number): Steps<
     from = last === undefined || page.length < PAGE ? undefined : after(last.key);
     if (from !== undefined) yield;
   }
-  for (const value of rolesOf(rows)) writeRecord(to, { $case: 'role', value });
-  for (const value of usersOf(rows)) writeRecord(to, { $case: 'user', value: { ...value, password: NOTHING } });
+  yield* writeRights(to, rows);
   return to.done();
+}
+
+function* writeRights(to: ByteWriter, rows: ReadableRows): Steps<void> {
+  let parts = 0;
+  for (const name of namesOf(rows, 'role')) {
+    const role = roleOf(rows, name) as Role;
+    writeRecord(to, { $case: 'role', value: role });
+    if ((parts += 1 + role.keyPermission.length) < PAGE) continue;
+    parts = 0;
+    yield;
+  }
+  for (const name of namesOf(rows, 'user')) {
+    const user = userOf(rows, name) as User;
+    writeRecord(to, { $case: 'user', value: { ...user, password: NOTHING } });
+    if ((parts += 1 + user.roles.length) < PAGE) continue;
+    parts = 0;
+    yield;
+  }
 }
 
 interface Part {

@@ -116,7 +116,7 @@ export class Guard {
   readonly #calls = new BusyMap<{ readonly context: CallContext; readonly answer: (error: unknown) => void }>();
   #lastCall = 0;
   /** What callers without a place of their own ask for: members need not wait for it. */
-  readonly #slices = new Slices();
+  readonly #slices: Slices;
   /** The unary calls of members, so that a faulty one does not keep the others waiting. */
   readonly #memberSlices = new Slices();
   #draining = false;
@@ -124,6 +124,7 @@ export class Guard {
   constructor(options: GuardOptions) {
     this.#options = options;
     this.#memory = { all: options.requestMemory, reserveMax: () => options.room?.reservedBytes ?? 0, reserved: 0 };
+    this.#slices = slicesIn(options.room);
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax, options.room),
@@ -400,6 +401,16 @@ export class Guard {
       ),
     );
   }
+}
+
+const slicesOfRooms = new WeakMap<Room, () => Slices>();
+
+/** The ports of a room share each turn of the event loop. */
+function slicesIn(room: Room | undefined): Slices {
+  if (room === undefined) return new Slices();
+  const newSlices = slicesOfRooms.get(room) ?? Slices.sharing();
+  slicesOfRooms.set(room, newSlices);
+  return newSlices();
 }
 
 /** Runs a handler, and finishes once with what comes of it, now or later. */

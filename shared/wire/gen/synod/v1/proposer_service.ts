@@ -113,7 +113,10 @@ export interface ProposeWithProgressResponse {
 
 export interface ProposeStreamRequest {
   /** Only in the first message. */
-  hello: ProposeStreamHello | undefined;
+  hello:
+    | ProposeStreamHello
+    | undefined;
+  /** Up to 256; with more, the stream ends with INVALID_ARGUMENT. */
   proposals: Proposals[];
 }
 
