@@ -217,6 +217,7 @@ class OpenStream {
     const { held } = this.#state;
     this.#welcome(log, client, key, session);
     for (const demand of held) this.#propose(demand);
+    if (held.length >= LISTS_MAX) this.#stream.resume();
     this.#maybeEnd();
   }
 
@@ -254,8 +255,9 @@ class OpenStream {
     }
     this.#unanswered += count;
     this.#unansweredBytes += bytes;
-    if (state.kind === 'opening') state.held.push({ ...demand, payloads: demand.payloads.map(copyOf) });
-    else this.#propose(demand);
+    if (state.kind !== 'opening') return this.#propose(demand);
+    // All that are held are proposed in one step, too.
+    if (state.held.push({ ...demand, payloads: demand.payloads.map(copyOf) }) === LISTS_MAX) this.#stream.pause();
   }
 
   /** Takes room for so many proposals. Throws RESOURCE_EXHAUSTED if this stream or its caller has too many. */

@@ -87,9 +87,7 @@ export class Places {
   #take(place: Place): void {
     this.#guests.delete(place);
     this.#taken.add(place);
-    this.#room.places.set(place, (reason) => {
-      this.#driveOut(place, reason);
-    });
+    this.#room.places.set(place, this);
     this.#byAddress.set(place.address, (this.#byAddress.get(place.address) ?? new Set<Place>()).add(place));
   }
 
@@ -99,7 +97,10 @@ export class Places {
     if (reason !== undefined) {
       const loser = this.#loser(guest, reason);
       if (loser === undefined) return reason;
-      this.#room.places.get(loser)?.({ ...reason, why: `another caller needs its place: ${reason.why}` });
+      (this.#room.places.get(loser) ?? this).#driveOut(loser, {
+        ...reason,
+        why: `another caller needs its place: ${reason.why}`,
+      });
     }
     this.#take(guest);
     return undefined;
@@ -111,7 +112,7 @@ export class Places {
     const isElsewhere = this.#taken.size < connectionsMax && guest.name !== undefined;
     const [rivals = [], max] =
       refusal === 'connections.max'
-        ? [isElsewhere ? this.#room.places.keys() : this.#taken, connectionsMax]
+        ? [isElsewhere ? this.#rivalsAnywhere() : this.#taken, connectionsMax]
         : [this.#byAddress.get(guest.address), connectionsPerAddressMax];
     // The guest comes first, so that it loses against an equal: else two callers would drive each other out without end.
     const losers = whoGivesWay([guest, ...rivals], () => 1, max);
@@ -119,6 +120,12 @@ export class Places {
     if (losers[0] !== guest) return idle ?? losers.at(-1);
     // One address may be that of many callers, as behind a balancer.
     return guest.name === undefined ? idle : undefined;
+  }
+
+  /** Not those of a port that has only its part: it would take another connection in exchange, and all together would have one more. */
+  #rivalsAnywhere(): Place[] {
+    const part = this.#room.partOf(this.#limits.connectionsMax);
+    return [...this.#room.places].filter(([, port]) => port === this || port.#taken.size > part).map(([each]) => each);
   }
 
   #invite(guest: Place, reason: Reason): void {

@@ -6,7 +6,7 @@ import { Budget } from './budget.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import { whoGivesWay } from './giving-way.ts';
-import type { Place, Reason } from './places.ts';
+import type { Place, Places } from './places.ts';
 import type { Held, RequestHub } from './requests.ts';
 import { TRUSTED_SLICE_MS, Turns } from './turns.ts';
 
@@ -32,8 +32,8 @@ export class Room implements Held, Iterable<Connection> {
   readonly http1Connections = new Budget(HTTP1_CONNECTIONS_BYTES_MAX);
   /** The open connections of each server. */
   readonly servers = new Set<Iterable<Connection>>();
-  /** The connections that have a place, each with the function that drives it out. */
-  readonly places = new Map<Place, (reason: Reason) => void>();
+  /** The connections that have a place, each with the places of its port. */
+  readonly places = new Map<Place, Places>();
   /** The calls of clients that are in progress. */
   readonly calls = new Shares(Infinity);
   readonly #ports: number;
@@ -53,13 +53,18 @@ export class Room implements Held, Iterable<Connection> {
     return Math.floor(max * this.#ports);
   }
 
+  /** What each port can have of that, whatever the others have. */
+  partOf(max: number): number {
+    return Math.ceil(this.commonMax(max) / this.servers.size);
+  }
+
   /**
    * Why a port that has `own` of its `max` places gets no further one; undefined if it does. Beyond `commonMax`, each port still gets an
    * equal part of that number. So none is shut out, and a fixed set of ports has at most twice as many.
    */
   whyCrowded(what: 'connections' | 'calls', own: number, max: number): string | undefined {
     const all = what === 'calls' ? this.calls.taken : this.places.size;
-    const part = Math.ceil(this.commonMax(max) / this.servers.size);
+    const part = this.partOf(max);
     if (all < this.commonMax(max) || own < part) return undefined;
     return `all stores together have ${all} ${what}, so this one may have only ${part}; raise ${what}.max, or the learner's heap`;
   }

@@ -67,31 +67,39 @@ const COMMON_SLICE_MS = 50;
  * leave. What waits is done for one caller after the other, however much each of them asks for.
  */
 export class Slices {
+  static readonly #commons = new WeakMap<object, Slices>();
   readonly #waiting = new FairQueue<() => void>();
   #spentMs = 0;
   #isPlanned = false;
   #sliceMs = SLICE_MS;
   #common: Slices | undefined;
+  #turn = 0;
+  /** The turn of `#common` in which this last worked. */
+  #lastTurn = -1;
 
-  /** Returns a function that makes slices which share each turn: those that find it used up have theirs in later ones, in order. */
-  static sharing(): () => Slices {
-    const common = new Slices();
+  /** Slices that share each turn with the others of this owner. Those that find it used up have theirs in later ones, in order. */
+  static sharedBy(owner: object): Slices {
+    const common = Slices.#commons.get(owner) ?? new Slices();
+    Slices.#commons.set(owner, common);
     common.#sliceMs = COMMON_SLICE_MS;
-    return () => {
-      const own = new Slices();
-      own.#common = common;
-      return own;
-    };
+    const own = new Slices();
+    own.#common = common;
+    return own;
   }
 
   /** Does the work at once, or in a later turn. */
   do(caller: string, work: () => void): void {
     const common = this.#common;
-    if (!this.#hasTime || (common !== undefined && !common.#hasTime)) {
+    if (!this.#hasTime || (common !== undefined && !common.#letsIn(this))) {
       this.#waiting.push(caller, work);
       this.#plan();
     } else if (common === undefined) this.#run(work);
     else common.#run(() => this.#run(work));
+  }
+
+  /** One call has several steps, and would otherwise wait for all others before each. */
+  #letsIn(part: Slices): boolean {
+    return this.#hasTime || (part.#lastTurn === this.#turn && this.#spentMs < 2 * this.#sliceMs);
   }
 
   get #hasTime(): boolean {
@@ -122,6 +130,7 @@ export class Slices {
 
   #run(work: () => void): void {
     this.#plan();
+    if (this.#common !== undefined) this.#lastTurn = this.#common.#turn;
     const began = performance.now();
     try {
       work();
@@ -132,6 +141,7 @@ export class Slices {
 
   #goOn(): void {
     this.#isPlanned = false;
+    this.#turn++;
     this.#spentMs = 0;
     while (this.#spentMs < this.#sliceMs) {
       const work = this.#waiting.shift();

@@ -209,13 +209,14 @@ describe('unary calls', () => {
     }
   });
 
-  test('one caller gets half of the calls of all ports that share their room', () => {
+  test('one caller gets half of the calls of all ports that share their room, and a few more at each', () => {
     const room = new Room();
+    room.servers.add([]).add([]);
     const [full, other] = [new Places('calls', 4, room), new Places('calls', 4, room)];
-    for (const places of [full, full]) places.take('greedy');
-    expect(() => other.take('greedy')).toThrow('2 calls of this caller are in progress at all stores together');
+    for (const places of [full, full, other]) places.take('greedy');
+    expect(() => other.take('greedy')).toThrow('3 calls of this caller are in progress at all stores together');
     other.take('modest');
-    full.giveBack('greedy');
+    for (const places of [full, full]) places.giveBack('greedy');
     other.take('greedy');
   });
 
@@ -500,7 +501,7 @@ test('callers whose work waits have their turns one after the other', async () =
 });
 
 test.each([
-  ['many stores share a turn, and each still gets a whole slice', Slices.sharing(), 5],
+  ['many stores share a turn, and each still gets a whole slice', () => Slices.sharedBy(Slices), 5],
   ['control: each alone takes its slice in the same turn', () => new Slices(), 20],
 ])('%s', async (_, newSlices, expected) => {
   let [now, turn, isOver] = [0, 0, false];
@@ -522,6 +523,22 @@ test.each([
   isOver = true;
   clock.mockRestore();
   expect(storesIn.map(({ size }) => size)).toEqual(Array(20 / expected).fill(expected));
+});
+
+test('a store that has had its turn beside busy ones goes on with its next steps in that turn', async () => {
+  let now = 0;
+  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const learner = {};
+  const busy = Array.from({ length: 20 }, () => Slices.sharedBy(learner)).flatMap((slices) =>
+    Array.from({ length: 10 }, () => slices.get('', () => (now += 10))),
+  );
+  const quiet = Slices.sharedBy(learner);
+  const times = new Set<number>();
+  for (let step = 0; step < 10; step++) times.add(await quiet.get('', () => now));
+  await Promise.all(busy);
+  clock.mockRestore();
+  // The second is when the others of that turn are done.
+  expect(times.size).toBe(2);
 });
 
 test('the calls of a member that come together leave turns to everything else', async () => {

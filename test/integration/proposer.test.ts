@@ -468,9 +468,11 @@ describe('a stream of proposals', () => {
       const proposals = Array.from({ length }, (_, i) => ({ ...list, firstSequence: first + i }));
       s.stream.write({ hello: undefined, proposals });
     };
+    // The second waits unread while the session is opened.
     send(1, 256);
-    await until(() => s.count() === 256);
-    send(257, 257);
+    send(257, 256);
+    await until(() => s.count() === 512);
+    send(513, 257);
     await until(() => s.errors.length === 1);
     expect(s.errors[0]).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('257 lists') });
   });

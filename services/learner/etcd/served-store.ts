@@ -61,8 +61,6 @@ const RENEWALS_MAX = 10_000;
 /** Of one transaction (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
-/** One answer of a quorum lets the reads of all stores go on. */
-const newSlices = Slices.sharing();
 
 /** Runs one renewal of a lease, at once or later. */
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
@@ -107,7 +105,7 @@ export class ServedStore {
   /** Each may wait for a read before it is proposed. Other changes are calls, which have places of their own. */
   readonly renewals = new Shares(RENEWALS_MAX);
 
-  readonly #slices = newSlices();
+  readonly #slices: Slices;
   /** The rows of reads that hold more than their part of what one answer may. */
   readonly #large = new WeakSet<ReadableRows>();
   readonly #sharing: Sharing = {
@@ -120,6 +118,8 @@ export class ServedStore {
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings, renewing: Renewing = (renew) => renew()) {
     this.node = node;
+    // One answer of a quorum lets the reads of all stores go on.
+    this.#slices = Slices.sharedBy(node.learner);
     this.renewing = renewing;
     this.identity = identity;
     this.settings = settings;

@@ -180,6 +180,11 @@ export class StoreNode {
     this.watches.close();
   }
 
+  /** The same object for all stores of a learner. */
+  get learner(): object {
+    return this.#common;
+  }
+
   /** What the store says of itself, as it was last applied here. */
   get head(): Head {
     this.#head ??= this.view(readHead);

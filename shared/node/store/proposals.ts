@@ -122,12 +122,15 @@ class Queue {
    * As many requests as fit into one value by their weights; the first always does. `version`: that of their command. A caller is passed
    * over if its next request would take them above `bytesMax`.
    */
-  take(version: number, bytesMax = Infinity): Waiting[] {
+  take(version: number, bytesMax = Infinity, onPassedOver?: () => void): Waiting[] {
     const batch: Waiting[] = [];
     let [size, bytes] = [0, 0];
     for (const [caller, own] of this.#waiting) {
       const next = own.peek() as Waiting;
-      if (bytes + next.bytes.length > bytesMax) continue;
+      if (bytes + next.bytes.length > bytesMax) {
+        onPassedOver?.();
+        continue;
+      }
       bytes += next.bytes.length;
       size += next.weight;
       if (batch.length > 0 && size > LIMITS.batchBytesMax) break;
@@ -209,19 +212,18 @@ export class Proposals {
 
   #sendOrdinary(): void {
     const { waiting } = this.#common;
-    let isHeld = false;
-    while (!isHeld && !this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX) {
+    while (!this.#ordinary.isEmpty) {
       const [first = this.#schedule] = waiting;
       const hasTurn = first === this.#schedule && this.#common.bytes < COMMON_BYTES_MAX;
-      if (hasTurn) waiting.delete(this.#schedule);
+      // A store that has waited uses its turn even if small requests have taken all its commands meanwhile.
+      const hasWaited = hasTurn && waiting.delete(this.#schedule);
+      if (this.#ordinary.inFlight >= IN_FLIGHT_MAX && !hasWaited) break;
       const bytesMax = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#passing.bytes;
-      const batch = this.#ordinary.take(this.#ports.version(), bytesMax);
-      isHeld = batch.length === 0;
-      if (!isHeld) void this.#send(this.#ordinary, batch, hasTurn ? this.#common : this.#passing);
+      const batch = this.#ordinary.take(this.#ports.version(), bytesMax, () => waiting.add(this.#schedule));
+      if (batch.length === 0) break;
+      void this.#send(this.#ordinary, batch, hasTurn ? this.#common : this.#passing);
     }
-    // A store whose small requests take all its commands keeps its place.
-    if (isHeld) waiting.add(this.#schedule);
-    else if (this.#ordinary.isEmpty || this.#common.bytes < COMMON_BYTES_MAX) waiting.delete(this.#schedule);
+    if (this.#ordinary.isEmpty) waiting.delete(this.#schedule);
     this.#wakeNext();
   }
 

@@ -124,7 +124,7 @@ export class Guard {
   constructor(options: GuardOptions) {
     this.#options = options;
     this.#memory = { all: options.requestMemory, reserveMax: () => options.room?.reservedBytes ?? 0, reserved: 0 };
-    this.#slices = slicesIn(options.room);
+    this.#slices = options.room === undefined ? new Slices() : Slices.sharedBy(options.room);
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax, options.room),
@@ -401,16 +401,6 @@ export class Guard {
       ),
     );
   }
-}
-
-const slicesOfRooms = new WeakMap<Room, () => Slices>();
-
-/** The ports of a room share each turn of the event loop. */
-function slicesIn(room: Room | undefined): Slices {
-  if (room === undefined) return new Slices();
-  const newSlices = slicesOfRooms.get(room) ?? Slices.sharing();
-  slicesOfRooms.set(room, newSlices);
-  return newSlices();
 }
 
 /** Runs a handler, and finishes once with what comes of it, now or later. */

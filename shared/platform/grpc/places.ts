@@ -45,8 +45,10 @@ export class Places {
     // Without calls at other ports, the limits of this one are enough.
     if (room === undefined || room.calls.taken === taken) return undefined;
     const own = room.calls.takenBy(caller);
-    if (own < room.commonMax(max) / 2) return room.whyCrowded('calls', taken, max);
-    return `${String(own)} calls of this caller are in progress at all stores together, which is half of what calls.max and the learner's heap allow`;
+    // One address may be that of all clients, so it keeps a little at each port: too little to crowd the room.
+    const hasFewHere = this.#shares.takenBy(caller) < room.partOf(max) / 4;
+    if (own < room.commonMax(max) / 2 || hasFewHere) return room.whyCrowded('calls', taken, max);
+    return `${String(own)} calls of this caller are in progress at all stores together, and one caller gets half of what calls.max and the learner's heap allow`;
   }
 }
 

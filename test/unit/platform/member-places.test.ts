@@ -59,4 +59,11 @@ test('a certificate that has filled the common room at one port gives way to ano
   expect([1, 2, 3].map(() => connect(1, 'modest'))).toEqual([undefined, undefined, undefined]);
   expect(ended).toEqual(['first']);
   expect(connect(1, 'modest')).toMatch(/^all stores together have 6 connections, so this one may have only 2;/);
+  // Once the first port has only its part, it loses no more.
+  expect([connect(0, 'greedy'), connect(1, 'third'), connect(1, 'fourth'), connect(1, 'fifth')].slice(1)).toEqual([
+    undefined,
+    undefined,
+    undefined,
+  ]);
+  expect([ended.filter((port) => port === 'first').length, room.places.size]).toEqual([2, 6]);
 });

@@ -153,6 +153,18 @@ describe('the commands of many stores', () => {
     expect(await settle(1, false)).toBe('aaaaaaabbbbbbbbc');
   });
 
+  test('give a store its turn although its small requests take all its commands', async () => {
+    const common = { bytes: 0, waiting: new Set<() => void>() };
+    const { put, settle } = storesWith(common);
+    for (const store of ['a', 'b']) put(store, 10, LARGE);
+    for (let i = 0; i < 8; i++) {
+      if (i === 7) put('c', 1, LARGE);
+      put('c', 1, SMALL, 'modest');
+      await settle();
+    }
+    expect(await settle(1)).toBe('aaaaaaabbbbbbbbccccccccc');
+  });
+
   test('let a renewal pass the large requests of its own caller, also those on their way', async () => {
     const { put, renew, settle } = storesWith({ bytes: 0, waiting: new Set() });
     for (const [store, count] of [
