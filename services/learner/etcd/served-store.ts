@@ -237,7 +237,9 @@ export class ServedStore {
     const { user, revision } = this.node.view((rows) => askerOf(rows, call));
     const hasLogin = user !== '' && !ADMITTED_LOCALLY.has(request.$case) && tokenOf(call) !== undefined;
     const login = hasLogin ? this.node.view((rows) => loginOf(rows, user)) : undefined;
-    const result = await this.node.submit({ user, authRevision: BigInt(revision), login, request }, call.source);
+    const result = await this.node.submit({ user, authRevision: BigInt(revision), login, request }, call.source, () =>
+      whyAbandoned(call),
+    );
     // Requests that came together all found room, and only the alarm stops those that still wait. If it fails, the next one tries again.
     if (growth > 0 && (this.node.known?.bytes ?? 0) >= this.settings.quotaBytes)
       this.#raiseAlarm(0).catch(() => undefined);

@@ -247,8 +247,8 @@ export class StoreNode {
   }
 
   /** `caller`: who asks; default: this learner. Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
-  submit(request: Partial<Request>, caller = ''): Promise<Result> {
-    return this.#proposals.submit(request, caller);
+  submit(request: Partial<Request>, caller = '', whyAbandoned?: () => Error | undefined): Promise<Result> {
+    return this.#proposals.submit(request, caller, whyAbandoned);
   }
 
   /** Moves the clock by `ms` milliseconds of virtual time, and resolves once the leases that are over have ended. One call at a time. */

@@ -47,8 +47,8 @@ export interface CommonCommands {
 
 /** Ordinary commands on their way. */
 const IN_FLIGHT_MAX = 8;
-/** When all stores have this many bytes on their way, their ordinary commands take turns. One store alone never has that many. */
-const COMMON_BYTES_MAX = 16 * 1024 * 1024;
+/** When several stores together have this many bytes on their way, their ordinary commands take turns. */
+const COMMON_BYTES_MAX = 4 * 1024 * 1024;
 /** What a store may send out of turn, so that small requests do not wait for the large ones of others. */
 const PASSING_BYTES_MAX = 64 * 1024;
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
@@ -80,6 +80,7 @@ interface Waiting {
   readonly needs: number;
   /** When it entered its queue. */
   readonly queuedAt: number;
+  readonly whyAbandoned: (() => Error | undefined) | undefined;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -153,8 +154,8 @@ export class Proposals {
   readonly #requests = new Shares(REQUESTS_MAX);
   readonly #bytes = new Shares(BYTES_MAX);
   readonly #common: CommonCommands;
-  /** Of the requests that were sent out of turn, and are on their way. */
-  readonly #passing = { bytes: 0 };
+  /** Of the requests on their way: those that count in `#common`, and those that were sent out of turn. */
+  readonly #bytesSent = { inTurn: 0, passing: 0 };
   #isScheduled = false;
 
   constructor(ports: ProposalPorts) {
@@ -167,8 +168,8 @@ export class Proposals {
     return this.#requests.taken;
   }
 
-  /** `caller`: who shares places with others. Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
-  submit(request: Partial<Request>, caller: string): Promise<Result> {
+  /** `caller`: who shares places with others. `whyAbandoned`: an error once it has left. Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
+  submit(request: Partial<Request>, caller: string, whyAbandoned?: () => Error | undefined): Promise<Result> {
     const { user = '', authRevision = 0n, login } = request;
     const whole = { user, authRevision, login, request: request.request } satisfies Record<keyof Request, unknown>;
     const bytes = encoded(Request, whole);
@@ -190,7 +191,10 @@ export class Proposals {
       const [needs, queuedAt] = [versionFor(whole, this.#ports.version()), this.#ports.clock.now()];
       // A renewal must not wait behind a large request of its caller that has no turn.
       const line = isRenewal ? `renewals of ${caller}` : caller;
-      this.#ordinary.push({ caller, bytes, weight, isRenewal, isRevocation, needs, queuedAt, resolve, reject }, line);
+      this.#ordinary.push(
+        { caller, bytes, weight, isRenewal, isRevocation, needs, queuedAt, whyAbandoned, resolve, reject },
+        line,
+      );
       this.#schedule();
     });
   }
@@ -214,14 +218,16 @@ export class Proposals {
     const { waiting } = this.#common;
     while (!this.#ordinary.isEmpty) {
       const [first = this.#schedule] = waiting;
-      const hasTurn = first === this.#schedule && this.#common.bytes < COMMON_BYTES_MAX;
+      const hasRoom = this.#common.bytes < COMMON_BYTES_MAX || this.#common.bytes === this.#bytesSent.inTurn;
+      const hasTurn = hasRoom && first === this.#schedule;
       // A store that has waited uses its turn even if small requests have taken all its commands meanwhile.
       const hasWaited = hasTurn && waiting.delete(this.#schedule);
       if (this.#ordinary.inFlight >= IN_FLIGHT_MAX && !hasWaited) break;
-      const bytesMax = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#passing.bytes;
+      const bytesMax = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#bytesSent.passing;
       const batch = this.#ordinary.take(this.#ports.version(), bytesMax, () => waiting.add(this.#schedule));
       if (batch.length === 0) break;
-      void this.#send(this.#ordinary, batch, hasTurn ? this.#common : this.#passing);
+      const wanted = batch.filter((each) => this.#isWanted(each));
+      if (wanted.length > 0) void this.#send(this.#ordinary, wanted, hasTurn ? 'inTurn' : 'passing');
     }
     if (this.#ordinary.isEmpty) waiting.delete(this.#schedule);
     this.#wakeNext();
@@ -229,7 +235,21 @@ export class Proposals {
 
   #wakeNext(): void {
     const [wake] = this.#common.waiting;
-    if (this.#common.bytes < COMMON_BYTES_MAX) wake?.();
+    if (wake !== this.#schedule) wake?.();
+  }
+
+  /** Refuses a large request whose caller has left: under overload, such requests would take all turns. */
+  #isWanted(request: Waiting): boolean {
+    const error = request.bytes.length > PASSING_BYTES_MAX ? request.whyAbandoned?.() : undefined;
+    if (error === undefined) return true;
+    this.#release(request);
+    request.reject(error);
+    return false;
+  }
+
+  #countSent(how: 'inTurn' | 'passing', bytes: number): void {
+    this.#bytesSent[how] += bytes;
+    if (how === 'inTurn') this.#common.bytes += bytes;
   }
 
   #sendCostly(): void {
@@ -242,16 +262,15 @@ export class Proposals {
         each.reject(new Refusal('too many requests'));
       }
     }
-    if (batch.length > 0) void this.#send(this.#costly, batch, this.#common);
+    if (batch.length > 0) void this.#send(this.#costly, batch, 'inTurn');
   }
 
-  /** `flight`: where its bytes count meanwhile. */
-  async #send(queue: Queue, batch: readonly Waiting[], flight: { bytes: number }): Promise<void> {
+  async #send(queue: Queue, batch: readonly Waiting[], how: 'inTurn' | 'passing'): Promise<void> {
     const isCostly = queue === this.#costly;
     const again = new Set<Waiting>();
     const bytes = batch.reduce((sum, each) => sum + each.bytes.length, 0);
     queue.inFlight++;
-    flight.bytes += bytes;
+    this.#countSent(how, bytes);
     try {
       const results = await this.#execute(batch, isCostly);
       for (const [at, each] of batch.entries()) {
@@ -265,7 +284,7 @@ export class Proposals {
       for (const { reject } of batch) reject(error);
     } finally {
       queue.inFlight--;
-      flight.bytes -= bytes;
+      this.#countSent(how, -bytes);
       this.#wakeNext();
       for (const each of batch) if (!again.has(each)) this.#release(each);
       if (isCostly) queue.putBack([...again]);

@@ -111,7 +111,9 @@ describe('the commands of many stores', () => {
       for (let i = 0; i < count; i++)
         stores
           .get(store)!
-          .submit({ request: { $case: 'put', value } }, caller)
+          .submit({ request: { $case: 'put', value } }, caller, () =>
+            caller === 'gone' ? new Error('it has left') : undefined,
+          )
           .catch(() => undefined);
     };
     /** Ends so many commands, the oldest first. Returns the stores of those that are on their way then. */
@@ -133,49 +135,61 @@ describe('the commands of many stores', () => {
     return { put, renew, settle };
   }
 
-  test('have 16 MiB on their way together, stores take turns, and small requests pass (R14)', async () => {
+  test('have 4 MiB on their way together, stores take turns, and small requests pass (R14)', async () => {
     const common = { bytes: 0, waiting: new Set<() => void>() };
     const { put, settle } = storesWith(common);
-    for (const store of ['a', 'b', 'c', 'd']) put(store, 10, LARGE);
-    expect(await settle()).toBe('aaaaaaaabbbbbbbb');
+    put('a', 2, LARGE);
+    for (const store of ['b', 'c', 'd']) put(store, 4, LARGE);
+    expect(await settle()).toBe('aabb');
     put('d', 1, SMALL, 'modest');
-    expect(await settle()).toBe('aaaaaaaabbbbbbbbd');
-    expect(await settle(5)).toBe('aaabbbbbbbbdcdcad');
-    expect([await settle(36), common]).toEqual(['', { bytes: 0, waiting: new Set() }]);
+    expect(await settle()).toBe('aabbd');
+    expect(await settle(4)).toBe('dbcdb');
+    expect([await settle(11), common]).toEqual(['', { bytes: 0, waiting: new Set() }]);
+  });
+
+  test('are not limited by that while only one store sends, until another one waits', async () => {
+    const { put, settle } = storesWith({ bytes: 0, waiting: new Set() });
+    put('a', 20, LARGE);
+    expect(await settle(1)).toBe('aaaaaaaa');
+    put('b', 1, LARGE);
+    expect(await settle(5)).toBe('aaab');
   });
 
   test('do not jump the line if their store was about to send anyway', async () => {
     const { put, settle } = storesWith({ bytes: 0, waiting: new Set() });
-    for (const store of ['a', 'b']) put(store, 8, LARGE);
+    for (const store of ['a', 'b']) put(store, 2, LARGE);
     put('c', 1, LARGE);
     await settle();
     put('d', 1, LARGE);
-    expect(await settle(1, false)).toBe('aaaaaaabbbbbbbbc');
+    expect(await settle(1, false)).toBe('abbc');
   });
 
   test('give a store its turn although its small requests take all its commands', async () => {
-    const common = { bytes: 0, waiting: new Set<() => void>() };
-    const { put, settle } = storesWith(common);
-    for (const store of ['a', 'b']) put(store, 10, LARGE);
+    const { put, settle } = storesWith({ bytes: 0, waiting: new Set() });
+    for (const store of ['a', 'b']) put(store, 2, LARGE);
     for (let i = 0; i < 8; i++) {
       if (i === 7) put('c', 1, LARGE);
       put('c', 1, SMALL, 'modest');
       await settle();
     }
-    expect(await settle(1)).toBe('aaaaaaabbbbbbbbccccccccc');
+    expect(await settle(1)).toBe('abbccccccccc');
   });
 
   test('let a renewal pass the large requests of its own caller, also those on their way', async () => {
     const { put, renew, settle } = storesWith({ bytes: 0, waiting: new Set() });
-    for (const [store, count] of [
-      ['a', 8],
-      ['b', 7],
-      ['c', 2],
-    ] as const)
-      put(store, count, LARGE);
-    expect(await settle()).toBe('aaaaaaaabbbbbbbc');
+    put('a', 3, LARGE);
+    put('c', 2, LARGE);
+    expect(await settle()).toBe('aaac');
     renew('c');
-    expect(await settle()).toBe('aaaaaaaabbbbbbbcc');
+    expect(await settle()).toBe('aaacc');
+  });
+
+  test('leave out a large request whose caller has left, but not a small one, which may clean up after it', async () => {
+    const common = { bytes: 0, waiting: new Set<() => void>() };
+    const { put, settle } = storesWith(common);
+    put('a', 3, LARGE, 'gone');
+    put('b', 1, SMALL, 'gone');
+    expect([await settle(), await settle(1), common.bytes]).toEqual(['b', '', 0]);
   });
 
   test('control: each would have eight on their way', async () => {
