@@ -4,7 +4,6 @@ import { peerOf } from './peer.ts';
 import { whoGivesWay } from './giving-way.ts';
 import type { Holder } from './giving-way.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
-import type { Room } from './relief.ts';
 
 export interface Reason {
   readonly refusal: Refusal;
@@ -20,9 +19,16 @@ export interface Place extends Holder {
   isIdle: () => boolean;
 }
 
+/** What the places of several ports share; see `Room`. */
+interface Common {
+  readonly places: Map<Place, Places>;
+  partOf(max: number): number;
+  whyCrowded(what: 'connections', own: number, max: number): string | undefined;
+}
+
 export class Places {
   readonly #limits: ServerLimits;
-  readonly #room: Room;
+  readonly #room: Common;
   readonly #refuse: (socket: Socket, reason: Reason) => void;
   /** In the order in which they were taken. */
   readonly #taken = new Set<Place>();
@@ -33,7 +39,7 @@ export class Places {
   readonly #reserve = new Set<Place>();
 
   /** `refuse` ends a connection. */
-  constructor(limits: ServerLimits, room: Room, refuse: (socket: Socket, reason: Reason) => void) {
+  constructor(limits: ServerLimits, room: Common, refuse: (socket: Socket, reason: Reason) => void) {
     this.#limits = limits;
     this.#room = room;
     this.#refuse = refuse;

@@ -222,7 +222,8 @@ describe('unary calls', () => {
 
   test.each([
     ['calls', { callsMax: 4 }],
-    ['connections', { limits: { 'connections.max': 4 } }],
+    // grpc-js has no limit for connections.
+    ['connections', { limits: { 'connections.max': 4 }, transport: 'synod' }],
   ] as const)(
     'once ports that share their room have the %s of a full one, each gets an equal part',
     async (what, limit) => {

@@ -6,7 +6,14 @@ import { outliveStreams } from './guarded-session.ts';
 import { serverOptions } from './options.ts';
 import type { Transport, TransportOptions } from './transport.ts';
 
-export function grpcJsTransport({ ageMsMax, streamWindowBytes, connectionWindowBytes }: TransportOptions): Transport {
+export function grpcJsTransport({
+  ageMsMax,
+  streamWindowBytes,
+  connectionWindowBytes,
+  room,
+}: TransportOptions): Transport {
+  // The room divides calls and memory by its servers, also if it does not see their connections.
+  const connections: never[] = [];
   const server = new Server({ ...serverOptions(ageMsMax), interceptors: [refuseCompressed] });
   openWindow(server, streamWindowBytes);
   return {
@@ -16,9 +23,10 @@ export function grpcJsTransport({ ageMsMax, streamWindowBytes, connectionWindowB
     listen: async (host, port) => {
       const bound = await bind(server, `${host.includes(':') ? `[${host}]` : host}:${String(port)}`);
       openConnections(server, connectionWindowBytes);
+      room?.servers.add(connections);
       return bound;
     },
-    close: (address, graceMs) => stop(server, address, graceMs),
+    close: (address, graceMs) => stop(server, address, graceMs).finally(() => room?.servers.delete(connections)),
   };
 }
 
