@@ -118,20 +118,20 @@ export class Places {
     const isElsewhere = this.#taken.size < connectionsMax && guest.name !== undefined;
     const [rivals = [], max] =
       refusal === 'connections.max'
-        ? [isElsewhere ? this.#rivalsAnywhere() : this.#taken, connectionsMax]
+        ? [isElsewhere ? this.#room.places.keys() : this.#taken, connectionsMax]
         : [this.#byAddress.get(guest.address), connectionsPerAddressMax];
     // The guest comes first, so that it loses against an equal: else two callers would drive each other out without end.
-    const losers = whoGivesWay([guest, ...rivals], () => 1, max);
+    const losers = whoGivesWay([guest, ...rivals], () => 1, max).filter((each) => this.#mayGiveWay(each));
     const idle = losers.find((each) => each !== guest && each.isIdle());
     if (losers[0] !== guest) return idle ?? losers.at(-1);
     // One address may be that of many callers, as behind a balancer.
     return guest.name === undefined ? idle : undefined;
   }
 
-  /** Not those of a port that has only its part: it would take another connection in exchange, and all together would have one more. */
-  #rivalsAnywhere(): Place[] {
-    const part = this.#room.partOf(this.#limits.connectionsMax);
-    return [...this.#room.places].filter(([, port]) => port === this || port.#taken.size > part).map(([each]) => each);
+  /** Not one of another port that has only its part: that would take a further connection in exchange, and all would have one more. */
+  #mayGiveWay(place: Place): boolean {
+    const port = this.#room.places.get(place) ?? this;
+    return port === this || port.#taken.size > this.#room.partOf(this.#limits.connectionsMax);
   }
 
   #invite(guest: Place, reason: Reason): void {

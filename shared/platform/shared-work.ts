@@ -59,7 +59,7 @@ export class SortedNames {
 
 /** How long the work of callers may take in one turn of the event loop. Milliseconds. */
 const SLICE_MS = 10;
-/** The same for all stores or ports together. */
+/** The same for all stores or ports together. Those that have begun go on until twice as long. */
 const COMMON_SLICE_MS = 50;
 
 /**

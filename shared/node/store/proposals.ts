@@ -39,16 +39,18 @@ export interface ProposalPorts {
 
 /** The commands of all stores of a learner share its streams, so each waits behind those of other stores that are on their way. */
 export interface CommonCommands {
-  /** Of the requests in them. */
+  /** Of the requests in those that were sent in turn; up to `OWN_BYTES_MAX` of each store. */
   bytes: number;
   /** Wakes a store that was held back. The one whose turn is next comes first. */
   readonly waiting: Set<() => void>;
 }
 
-/** Ordinary commands on their way. */
+/** Ordinary commands on their way; one more if the store has waited for its turn. */
 const IN_FLIGHT_MAX = 8;
 /** When several stores together have this many bytes on their way, their ordinary commands take turns. */
 const COMMON_BYTES_MAX = 4 * 1024 * 1024;
+/** A store with this many sends more only if no other one wants to. No more of them count, because its log may have stalled. */
+const OWN_BYTES_MAX = COMMON_BYTES_MAX / 2;
 /** What a store may send out of turn, so that small requests do not wait for the large ones of others. */
 const PASSING_BYTES_MAX = 64 * 1024;
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
@@ -68,6 +70,8 @@ const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
 const OP_BYTES = 1024;
 /** The field `requests` of a command, with its length before the bytes. */
 const REQUESTS_TAG = 0x2a;
+
+type Sent = 'inTurn' | 'passing' | 'costly';
 
 interface Waiting {
   readonly caller: string;
@@ -154,8 +158,8 @@ export class Proposals {
   readonly #requests = new Shares(REQUESTS_MAX);
   readonly #bytes = new Shares(BYTES_MAX);
   readonly #common: CommonCommands;
-  /** Of the requests on their way: those that count in `#common`, and those that were sent out of turn. */
-  readonly #bytesSent = { inTurn: 0, passing: 0 };
+  /** Of the requests on their way. Costly ones wait for no turn, so they must not use up the turns of others. */
+  readonly #bytesSent: Record<Sent, number> = { inTurn: 0, passing: 0, costly: 0 };
   #isScheduled = false;
 
   constructor(ports: ProposalPorts) {
@@ -218,19 +222,24 @@ export class Proposals {
     const { waiting } = this.#common;
     while (!this.#ordinary.isEmpty) {
       const [first = this.#schedule] = waiting;
-      const hasRoom = this.#common.bytes < COMMON_BYTES_MAX || this.#common.bytes === this.#bytesSent.inTurn;
+      const hasRoom = this.#hasEnough ? this.#common.bytes === OWN_BYTES_MAX : this.#common.bytes < COMMON_BYTES_MAX;
       const hasTurn = hasRoom && first === this.#schedule;
       // A store that has waited uses its turn even if small requests have taken all its commands meanwhile.
       const hasWaited = hasTurn && waiting.delete(this.#schedule);
       if (this.#ordinary.inFlight >= IN_FLIGHT_MAX && !hasWaited) break;
-      const bytesMax = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#bytesSent.passing;
-      const batch = this.#ordinary.take(this.#ports.version(), bytesMax, () => waiting.add(this.#schedule));
+      const room = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#bytesSent.passing;
+      const batch = this.#ordinary.take(this.#ports.version(), room, () => waiting.add(this.#schedule));
       if (batch.length === 0) break;
       const wanted = batch.filter((each) => this.#isWanted(each));
       if (wanted.length > 0) void this.#send(this.#ordinary, wanted, hasTurn ? 'inTurn' : 'passing');
     }
-    if (this.#ordinary.isEmpty) waiting.delete(this.#schedule);
+    // One that waits for its own commands must not hold up the line.
+    if (this.#ordinary.isEmpty || this.#hasEnough) waiting.delete(this.#schedule);
     this.#wakeNext();
+  }
+
+  get #hasEnough(): boolean {
+    return this.#bytesSent.inTurn >= OWN_BYTES_MAX;
   }
 
   #wakeNext(): void {
@@ -247,25 +256,28 @@ export class Proposals {
     return false;
   }
 
-  #countSent(how: 'inTurn' | 'passing', bytes: number): void {
+  #countSent(how: Sent, bytes: number): void {
+    const counted = (): number => Math.min(this.#bytesSent.inTurn, OWN_BYTES_MAX);
+    this.#common.bytes -= counted();
     this.#bytesSent[how] += bytes;
-    if (how === 'inTurn') this.#common.bytes += bytes;
+    this.#common.bytes += counted();
   }
 
   #sendCostly(): void {
     const since = this.#ports.clock.now() - WAIT_MS;
     const batch: Waiting[] = [];
     for (const each of this.#costly.take(this.#ports.version())) {
+      if (!this.#isWanted(each)) continue;
       if (each.queuedAt >= since) batch.push(each);
       else {
         this.#release(each);
         each.reject(new Refusal('too many requests'));
       }
     }
-    if (batch.length > 0) void this.#send(this.#costly, batch, 'inTurn');
+    if (batch.length > 0) void this.#send(this.#costly, batch, 'costly');
   }
 
-  async #send(queue: Queue, batch: readonly Waiting[], how: 'inTurn' | 'passing'): Promise<void> {
+  async #send(queue: Queue, batch: readonly Waiting[], how: Sent): Promise<void> {
     const isCostly = queue === this.#costly;
     const again = new Set<Waiting>();
     const bytes = batch.reduce((sum, each) => sum + each.bytes.length, 0);

@@ -42,12 +42,13 @@ test('a member that has filled the reserve of connections gets no more, and lose
   expect([refusals, ended]).toEqual([[undefined, undefined, 'members.connections.max', undefined], [1]]);
 });
 
-test('a certificate that has filled the common room at one port gives way to another one at any port', () => {
+/** Ports with a common limit. `connect` returns why it is refused; `ended` has the ports of those that were driven out. */
+function portsIn(names: readonly string[], connectionsMax: number) {
   const room = new Room();
   const ended: string[] = [];
-  const ports = ['first', 'second'].map((port) => {
+  const ports = names.map((port) => {
     room.servers.add([]);
-    return new Places({ ...SERVER_LIMITS, connectionsMax: 4 }, room, () => ended.push(port));
+    return new Places({ ...SERVER_LIMITS, connectionsMax }, room, () => ended.push(port));
   });
   const connect = (port: number, name: string): string | undefined => {
     const socket = Object.assign(new EventEmitter(), { remoteAddress: '192.0.2.1', remotePort: room.places.size });
@@ -55,6 +56,18 @@ test('a certificate that has filled the common room at one port gives way to ano
     place.name = name;
     return room.places.has(place) ? undefined : ports[port]!.claim(place)?.why;
   };
+  return { room, ended, connect };
+}
+
+test('a certificate with its part at many ports drives out none that has fewer connections in all', () => {
+  const { ended, connect } = portsIn(['a', 'b', 'c', 'd'], 12);
+  for (let i = 0; i < 6; i++) connect(0, 'modest');
+  for (const port of [1, 2, 3]) for (let i = 0; i < 3; i++) connect(port, 'greedy');
+  expect([connect(3, 'greedy'), ended]).toEqual([expect.stringContaining('all stores together'), []]);
+});
+
+test('a certificate that has filled the common room at one port gives way to another one at any port', () => {
+  const { room, ended, connect } = portsIn(['first', 'second'], 4);
   for (let i = 0; i < 4; i++) connect(0, 'greedy');
   expect([1, 2, 3].map(() => connect(1, 'modest'))).toEqual([undefined, undefined, undefined]);
   expect(ended).toEqual(['first']);

@@ -143,16 +143,17 @@ describe('the commands of many stores', () => {
     expect(await settle()).toBe('aabb');
     put('d', 1, SMALL, 'modest');
     expect(await settle()).toBe('aabbd');
-    expect(await settle(4)).toBe('dbcdb');
+    expect(await settle(4)).toBe('dcdcd');
     expect([await settle(11), common]).toEqual(['', { bytes: 0, waiting: new Set() }]);
   });
 
-  test('are not limited by that while only one store sends, until another one waits', async () => {
+  test('are not limited by that while only one store sends, which does not hold up another one if it stalls', async () => {
     const { put, settle } = storesWith({ bytes: 0, waiting: new Set() });
     put('a', 20, LARGE);
     expect(await settle(1)).toBe('aaaaaaaa');
-    put('b', 1, LARGE);
-    expect(await settle(5)).toBe('aaab');
+    put('b', 3, LARGE);
+    expect(await settle()).toBe('aaaaaaaabb');
+    expect(await settle(6)).toBe('aabb');
   });
 
   test('do not jump the line if their store was about to send anyway', async () => {
@@ -177,11 +178,11 @@ describe('the commands of many stores', () => {
 
   test('let a renewal pass the large requests of its own caller, also those on their way', async () => {
     const { put, renew, settle } = storesWith({ bytes: 0, waiting: new Set() });
-    put('a', 3, LARGE);
-    put('c', 2, LARGE);
-    expect(await settle()).toBe('aaac');
+    put('a', 2, LARGE);
+    put('c', 3, LARGE);
+    expect(await settle()).toBe('aacc');
     renew('c');
-    expect(await settle()).toBe('aaacc');
+    expect(await settle()).toBe('aaccc');
   });
 
   test('leave out a large request whose caller has left, but not a small one, which may clean up after it', async () => {
