@@ -1,4 +1,5 @@
 /** Keeps callers from having the same work done again and again while everybody else waits. */
+import { Fifo } from '../base/fifo.ts';
 import { partitionPoint } from '../base/search.ts';
 import { FairQueue } from '../base/shares.ts';
 
@@ -62,48 +63,64 @@ const SLICE_MS = 10;
 /** The same for all stores or ports together. Those that have begun go on until twice as long. */
 const COMMON_SLICE_MS = 50;
 
+/** The time of a turn that several `Slices` share. Those that find it used up have their slices in later turns, in order. */
+class CommonSlice {
+  turn = 0;
+  #spentMs = 0;
+  #isPlanned = false;
+  readonly #waiting = new Fifo<() => void>();
+
+  /** `lastTurn`: when the asker last worked. One call has several steps, and would otherwise wait for all others before each. */
+  hasTime(lastTurn = -1): boolean {
+    if (lastTurn === this.turn) return this.#spentMs < 2 * COMMON_SLICE_MS;
+    return this.#spentMs < COMMON_SLICE_MS && this.#waiting.length === 0;
+  }
+
+  do(slice: () => void): void {
+    if (this.hasTime()) slice();
+    else this.#waiting.push(slice);
+  }
+
+  spend(ms: number): void {
+    this.#spentMs += ms;
+    if (this.#isPlanned) return;
+    this.#isPlanned = true;
+    setImmediate(() => {
+      this.#isPlanned = false;
+      this.#spentMs = 0;
+      this.turn++;
+      while (this.#spentMs < COMMON_SLICE_MS && this.#waiting.length > 0) this.#waiting.shift()?.();
+    });
+  }
+}
+
+const commonSlices = new WeakMap<object, CommonSlice>();
+
 /**
  * Work that a short request may make long. In one turn of the event loop only some of it is done, so that others have theirs and answers
  * leave. What waits is done for one caller after the other, however much each of them asks for.
  */
 export class Slices {
-  static readonly #commons = new WeakMap<object, Slices>();
   readonly #waiting = new FairQueue<() => void>();
+  readonly #common: CommonSlice | undefined;
   #spentMs = 0;
   #isPlanned = false;
-  #sliceMs = SLICE_MS;
-  #common: Slices | undefined;
-  #turn = 0;
   /** The turn of `#common` in which this last worked. */
   #lastTurn = -1;
 
-  /** Slices that share each turn with the others of this owner. Those that find it used up have theirs in later ones, in order. */
-  static sharedBy(owner: object): Slices {
-    const common = Slices.#commons.get(owner) ?? new Slices();
-    Slices.#commons.set(owner, common);
-    common.#sliceMs = COMMON_SLICE_MS;
-    const own = new Slices();
-    own.#common = common;
-    return own;
+  /** `owner`: all of its slices share each turn. Default: these share it with none. */
+  constructor(owner?: object) {
+    if (owner === undefined) return;
+    this.#common = commonSlices.get(owner) ?? new CommonSlice();
+    commonSlices.set(owner, this.#common);
   }
 
   /** Does the work at once, or in a later turn. */
   do(caller: string, work: () => void): void {
-    const common = this.#common;
-    if (!this.#hasTime || (common !== undefined && !common.#letsIn(this))) {
-      this.#waiting.push(caller, work);
-      this.#plan();
-    } else if (common === undefined) this.#run(work);
-    else common.#run(() => this.#run(work));
-  }
-
-  /** One call has several steps, and would otherwise wait for all others before each. */
-  #letsIn(part: Slices): boolean {
-    return this.#hasTime || (part.#lastTurn === this.#turn && this.#spentMs < 2 * this.#sliceMs);
-  }
-
-  get #hasTime(): boolean {
-    return this.#waiting.length === 0 && this.#spentMs < this.#sliceMs;
+    const hasTime = this.#spentMs < SLICE_MS && this.#common?.hasTime(this.#lastTurn) !== false;
+    if (hasTime && this.#waiting.length === 0) return this.#run(work);
+    this.#waiting.push(caller, work);
+    if (!this.#isPlanned) this.#plan();
   }
 
   /** The same, with a result. */
@@ -120,30 +137,32 @@ export class Slices {
   }
 
   #plan(): void {
-    if (this.#isPlanned) return;
     this.#isPlanned = true;
+    // The common slice begins its next turn first.
+    this.#common?.spend(0);
     setImmediate(() => {
       if (this.#common === undefined) this.#goOn();
-      else this.#common.do('', () => this.#goOn());
+      else this.#common.do(() => this.#goOn());
     });
   }
 
   #run(work: () => void): void {
-    this.#plan();
-    if (this.#common !== undefined) this.#lastTurn = this.#common.#turn;
+    if (!this.#isPlanned) this.#plan();
+    this.#lastTurn = this.#common?.turn ?? -1;
     const began = performance.now();
     try {
       work();
     } finally {
-      this.#spentMs += performance.now() - began;
+      const ms = performance.now() - began;
+      this.#spentMs += ms;
+      this.#common?.spend(ms);
     }
   }
 
   #goOn(): void {
     this.#isPlanned = false;
-    this.#turn++;
     this.#spentMs = 0;
-    while (this.#spentMs < this.#sliceMs) {
+    while (this.#spentMs < SLICE_MS) {
       const work = this.#waiting.shift();
       if (work === undefined) return;
       this.#run(work);

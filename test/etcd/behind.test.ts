@@ -238,5 +238,8 @@ describe('a stream of renewals', () => {
 function callWith(token = ''): CallContext {
   const metadata = new Metadata();
   metadata.set('token', token);
-  return new CallContext({ getPeer: () => '', metadata, cancelled: false, once: () => undefined }, Infinity);
+  return new CallContext(
+    { getPeer: () => '', metadata, cancelled: false, once: () => undefined, off: () => undefined },
+    Infinity,
+  );
 }

@@ -115,7 +115,7 @@ test('requests that wait behind a watch keep nothing once their connection has e
 
 const callOf = (source: string): CallContext =>
   new CallContext(
-    { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined },
+    { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined, off: () => undefined },
     Infinity,
   );
 

@@ -93,7 +93,11 @@ const servedStore = (): ServedStore =>
     { quotaBytes: 2 ** 31, ttlMin: 2, progressMs: 600_000, answerBytesMax: Infinity },
   );
 const contextOf = ({ cancelled = false, caller }: { cancelled?: boolean; caller?: Caller }): CallContext =>
-  new CallContext({ getPeer: () => '', metadata: new Metadata(), cancelled, once: () => undefined }, Infinity, caller);
+  new CallContext(
+    { getPeer: () => '', metadata: new Metadata(), cancelled, once: () => undefined, off: () => undefined },
+    Infinity,
+    caller,
+  );
 
 /** Whether it is answered before `other`. */
 async function isBefore(answer: Promise<unknown>, other: Promise<unknown>): Promise<boolean> {

@@ -502,7 +502,7 @@ test('callers whose work waits have their turns one after the other', async () =
 });
 
 test.each([
-  ['many stores share a turn, and each still gets a whole slice', () => Slices.sharedBy(Slices), 5],
+  ['many stores share a turn, and each still gets a whole slice', () => new Slices(Slices), 5],
   ['control: each alone takes its slice in the same turn', () => new Slices(), 20],
 ])('%s', async (_, newSlices, expected) => {
   let [now, turn, isOver] = [0, 0, false];
@@ -530,10 +530,10 @@ test('a store that has had its turn beside busy ones goes on with its next steps
   let now = 0;
   const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
   const learner = {};
-  const busy = Array.from({ length: 20 }, () => Slices.sharedBy(learner)).flatMap((slices) =>
+  const busy = Array.from({ length: 20 }, () => new Slices(learner)).flatMap((slices) =>
     Array.from({ length: 10 }, () => slices.get('', () => (now += 10))),
   );
-  const quiet = Slices.sharedBy(learner);
+  const quiet = new Slices(learner);
   const times = new Set<number>();
   for (let step = 0; step < 10; step++) times.add(await quiet.get('', () => now));
   await Promise.all(busy);

@@ -262,7 +262,7 @@ test('streams of proposals that take no answers share one limit, and one that ha
   };
   const streams = new ProposeStreams(ports as never);
   const errors: string[] = [];
-  const proposals = Array(550).fill({ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('a')] });
+  const proposals = Array(110).fill({ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('a')] });
   const stall = async (): Promise<Stream> => {
     const stream = new Stream();
     streams.open(
@@ -270,9 +270,10 @@ test('streams of proposals that take no answers share one limit, and one that ha
       new StreamContext(stream as never, Infinity, undefined, (error) => errors.push(String(error)), stream.hold),
     );
     // The first answers fill the window, and the others wait.
-    stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals });
+    stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals: [] });
+    for (let i = 0; i < 5; i++) stream.emit('data', { proposals });
     await turn();
-    stream.emit('data', { proposals });
+    for (let i = 0; i < 5; i++) stream.emit('data', { proposals });
     return stream;
   };
   Object.assign(await stall(), { destroyed: true }).leave();

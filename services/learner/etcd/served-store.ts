@@ -119,7 +119,7 @@ export class ServedStore {
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings, renewing: Renewing = (renew) => renew()) {
     this.node = node;
     // One answer of a quorum lets the reads of all stores go on.
-    this.#slices = Slices.sharedBy(node.learner);
+    this.#slices = new Slices(node.learner);
     this.renewing = renewing;
     this.identity = identity;
     this.settings = settings;

@@ -9,6 +9,7 @@ interface AnyCall {
   readonly metadata: Metadata;
   readonly cancelled: boolean;
   once(event: 'cancelled', listener: () => void): unknown;
+  off(event: 'cancelled', listener: () => void): unknown;
 }
 
 /** With `tls.clients anybody`, the caller that shows none. */
@@ -28,6 +29,7 @@ export class CallContext {
   readonly #call: AnyCall;
   readonly #deadline: number;
   #isOver = false;
+  /** The callbacks of `onCancelled`, which also listen to the call. */
   #onCancelled: Set<() => void> | undefined;
   #isStopping = false;
   #onStopping: (() => void) | undefined;
@@ -63,20 +65,24 @@ export class CallContext {
   /** Calls back once when `isCancelled` becomes true. */
   onCancelled(callback: () => void): void {
     if (this.isCancelled) return callback();
-    if (this.#onCancelled === undefined) this.#call.once('cancelled', () => this.cancel());
+    this.#call.once('cancelled', callback);
     (this.#onCancelled ??= new Set()).add(callback);
   }
 
   /** Forgets a callback of `onCancelled`. */
   offCancelled(callback: () => void): void {
+    this.#call.off('cancelled', callback);
     this.#onCancelled?.delete(callback);
   }
 
   /** The call is over, although its handler may still be at work. */
   cancel(): void {
-    if (this.#isOver) return;
+    if (this.isCancelled) return;
     this.#isOver = true;
-    for (const callback of this.#onCancelled ?? []) callback();
+    for (const callback of this.#onCancelled ?? []) {
+      this.offCancelled(callback);
+      callback();
+    }
   }
 
   /**

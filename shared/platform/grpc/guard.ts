@@ -124,7 +124,7 @@ export class Guard {
   constructor(options: GuardOptions) {
     this.#options = options;
     this.#memory = { all: options.requestMemory, reserveMax: () => options.room?.reservedBytes ?? 0, reserved: 0 };
-    this.#slices = options.room === undefined ? new Slices() : Slices.sharedBy(options.room);
+    this.#slices = new Slices(options.room);
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax, options.room),

@@ -21,7 +21,7 @@ test('what is to happen in a month does not happen at once', () => {
 
 test('a call whose deadline is in a month has 24 days, which any timer can wait', () => {
   const { timeoutMs } = new CallContext(
-    { getPeer: () => '', metadata: new Metadata(), cancelled: false, once: jest.fn() },
+    { getPeer: () => '', metadata: new Metadata(), cancelled: false, once: jest.fn(), off: jest.fn() },
     Date.now() + MONTH_MS,
   );
   expect(timeoutMs).toBe(LONGEST_MS);
