@@ -144,8 +144,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
   // To find out what another user may do can take long.
   if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
-  if (request?.$case === 'txn') yield* admitTxn(head, request.value, permits);
-  else admit(head, request, permits);
+  yield* admit(head, request, permits);
   if (login !== undefined && state.version >= 3) permits.requireLogin(login);
   switch (request?.$case) {
     case 'put':
@@ -198,11 +197,16 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
 }
 
 /** Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also ask before they propose. */
-export function admit(head: Head, request: Exclude<Change, { $case: 'txn' }> | undefined, permits: Permits): void {
+export function* admit(head: Head, request: Change | undefined, permits: Permits): Steps<void> {
   switch (request?.$case) {
     case 'put':
-      permits.put(request.value);
-      return requireSpace(head);
+      yield* permits.put(request.value);
+      requireSpace(head);
+      return;
+    case 'txn':
+      yield* permits.txn(request.value);
+      if (mayPut(request.value)) requireSpace(head);
+      return;
     case 'deleteRange': {
       const { key, rangeEnd, prevKv } = request.value;
       permits.write(key, rangeEnd);
@@ -211,13 +215,16 @@ export function admit(head: Head, request: Exclude<Change, { $case: 'txn' }> | u
     }
     case 'leaseGrant':
       permits.identify();
-      return requireSpace(head);
+      requireSpace(head);
+      return;
     case 'leaseRevoke':
     case 'leaseKeepAlive':
       permits.identify();
-      return permits.useLease(request.value.ID);
+      return yield* permits.useLease(request.value.ID);
     case 'alarm':
-      return request.value.action === AlarmRequest_AlarmAction.GET ? permits.identify() : permits.manage();
+      if (request.value.action === AlarmRequest_AlarmAction.GET) permits.identify();
+      else permits.manage();
+      return;
     // Only learners ask for these.
     case 'sweep':
     case 'noSpace':
@@ -226,14 +233,8 @@ export function admit(head: Head, request: Exclude<Change, { $case: 'txn' }> | u
     case 'memberStart':
       return;
     default:
-      return permits.manage();
+      permits.manage();
   }
-}
-
-/** The same for a transaction, whose leases may take long to check. */
-export function* admitTxn(head: Head, request: TxnRequest, permits: Permits): Steps<void> {
-  yield* permits.txn(request);
-  if (mayPut(request)) requireSpace(head);
 }
 
 /** As if everything before had been compacted: who asks for it hears so. */

@@ -32,7 +32,7 @@ export interface Asker {
 }
 
 const NOTHING = new Uint8Array(0);
-/** Searches for keys of leases after which there is a pause, before the next lease. */
+/** Searches for keys of leases after which there is a pause. */
 const PAUSE_SEARCHES = 250;
 /** The same for bytes of the caller's row, which is read for each lease. */
 const PAUSE_BYTES = 8 * 1024 * 1024;
@@ -148,22 +148,23 @@ export class Permits {
     this.identify();
     if (!this.#rights.isOn || this.#isRoot()) return;
     for (const id of ids) {
-      this.#requireKeysOf(id, Permission_Type.READ);
+      yield* this.#requireKeysOf(id, Permission_Type.READ);
       if (this.#isTimeToPause()) yield;
     }
   }
 
   /** Whoever ends a lease, or hangs a key on it, decides over all its keys. */
-  useLease(id: bigint): void {
+  *useLease(id: bigint): Steps<void> {
     if (!this.#rights.isOn || this.#usable.has(idKey(id)) || leaseOf(this.#rows, id) === undefined || this.#isRoot())
       return;
-    this.#requireKeysOf(id, Permission_Type.WRITE);
+    yield* this.#requireKeysOf(id, Permission_Type.WRITE);
     this.#usable.add(idKey(id));
   }
 
-  put({ key, lease, prevKv }: PutRequest): void {
+  *put({ key, lease, prevKv }: PutRequest): Steps<void> {
+    if (!this.#rights.isOn) return;
     this.write(key, NOTHING);
-    this.useLease(lease);
+    yield* this.useLease(lease);
     if (prevKv) this.read(key, NOTHING);
   }
 
@@ -173,6 +174,7 @@ export class Permits {
     for (const { key, rangeEnd } of compare) this.read(key, rangeEnd);
     for (const op of [...success, ...failure]) {
       if (op.request?.$case === 'requestTxn') yield* this.txn(op.request.value);
+      else if (op.request?.$case === 'requestPut') yield* this.put(op.request.value);
       else this.#op(op);
       if (this.#isTimeToPause()) yield;
     }
@@ -187,7 +189,6 @@ export class Permits {
 
   #op({ request }: RequestOp): void {
     if (request?.$case === 'requestRange') this.read(request.value.key, request.value.rangeEnd);
-    if (request?.$case === 'requestPut') this.put(request.value);
     if (request?.$case !== 'requestDeleteRange') return;
     const { key, rangeEnd, prevKv } = request.value;
     if (prevKv) this.read(key, rangeEnd);
@@ -210,13 +211,14 @@ export class Permits {
    * Looks for keys of the lease where nothing is allowed, and not at each of its keys: all learners do this for every change with a lease, and
    * a user may hang any number of keys on it.
    */
-  #requireKeysOf(id: bigint, type: Permission_Type): void {
+  *#requireKeysOf(id: bigint, type: Permission_Type): Steps<void> {
     this.#searches++;
     for (let key = keyFrom(this.#rows, id, NOTHING); key !== undefined;) {
       const end = this.#allowed(type).endOf(key);
       if (end === undefined) return;
       if (compareBytes(end, key) === 0) throw new Refusal('permission denied');
       this.#searches++;
+      if (this.#isTimeToPause()) yield;
       key = keyFrom(this.#rows, id, end);
     }
   }

@@ -519,6 +519,38 @@ describe('with users', () => {
     expect(change).toHaveBeenCalledTimes(times);
   });
 
+  test.each([
+    [20_000, 1],
+    [20_001, 0],
+  ])('a put whose lease takes %i searches is proposed %i times', async (searches, times) => {
+    client.token = await enable();
+    const change = jest.spyOn(store.node, 'submit');
+    const spies = [
+      jest.spyOn(Permits.prototype, 'searches', 'get').mockReturnValue(searches),
+      jest.spyOn(Permits.prototype, 'useLease').mockImplementation(function* () {
+        yield;
+      }),
+    ];
+    await put('a');
+    for (const spy of spies) spy.mockRestore();
+    expect(change).toHaveBeenCalledTimes(times);
+  });
+
+  test('the learner is told who changes users or members, but not who writes or is refused', async () => {
+    const token = await enable();
+    const told: string[][] = [];
+    store.served.settings = { ...store.served.settings, onManaging: (change, user) => told.push([change, user]) };
+    await client.call(AuthService.roleAdd, { name: 'refused' });
+    client.token = token;
+    await put('a');
+    await client.call(ClusterService.memberAdd, { peerURLs: ['http://a:1'], isLearner: false });
+    await client.call(AuthService.authDisable, {});
+    expect(told).toEqual([
+      ['memberAdd', 'root'],
+      ['authDisable', 'root'],
+    ]);
+  });
+
   test('a short transaction is proposed although its caller has left, as one that gives up a place in line must be', async () => {
     await put('l/1');
     await enable();

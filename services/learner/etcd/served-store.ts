@@ -10,13 +10,13 @@ import { Slices } from '../../../shared/platform/shared-work.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import type { Head } from '../../../shared/store/head.ts';
-import { admit, admitTxn } from '../../../shared/store/machine.ts';
+import { admit } from '../../../shared/store/machine.ts';
 import { stateOf } from '../../../shared/store/reading.ts';
 import type { AnswerRows } from '../../../shared/store/reading.ts';
 import { loginOf, Permits, readRights, userOf } from '../../../shared/store/rights.ts';
 import type { Asker } from '../../../shared/store/rights.ts';
 import type { Steps } from '../../../shared/store/steps.ts';
-import type { RequestOp, ResponseHeader, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { LedStreams } from './led.ts';
 import { isNewer, readToken } from './tokens.ts';
@@ -28,6 +28,8 @@ export interface StoreSettings {
   readonly quotaNow?: () => Promise<number>;
   /** Told before this learner raises the alarm NOSPACE. */
   readonly onNoSpace?: (cause: 'quota' | 'disk') => void;
+  /** Told before this learner proposes a change of the store's members, users or roles. `user` is empty while the store has none. */
+  readonly onManaging?: (change: Change['$case'], user: string, call: CallContext) => void;
   /** The shortest time that a lease lives. Seconds. */
   readonly ttlMin: number;
   /** How often a watch hears that nothing has happened, if it wants that. Milliseconds. */
@@ -58,7 +60,7 @@ const WATCHES_MAX = 200_000;
 /** Of a store at one learner (R14). */
 const SNAPSHOTS_MAX = 8;
 const RENEWALS_MAX = 10_000;
-/** Of one transaction (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
+/** Of one change (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
 
@@ -85,6 +87,9 @@ const ADMITTED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
   'leaseGrant',
   'leaseKeepAlive',
 ]);
+
+/** The kinds of changes of members, users and roles. */
+const MANAGING = /^(?:member|auth|user|role)/;
 
 /** Places for as many watches as fit into so many bytes of the heap. */
 export function watchPlaces(bytes: number): Shares {
@@ -237,6 +242,7 @@ export class ServedStore {
     const { user, revision } = this.node.view((rows) => askerOf(rows, call));
     const hasLogin = user !== '' && !ADMITTED_LOCALLY.has(request.$case) && tokenOf(call) !== undefined;
     const login = hasLogin ? this.node.view((rows) => loginOf(rows, user)) : undefined;
+    if (MANAGING.test(request.$case)) this.settings.onManaging?.(request.$case, user, call);
     const result = await this.node.submit({ user, authRevision: BigInt(revision), login, request }, call.source, () =>
       whyAbandoned(call),
     );
@@ -258,19 +264,20 @@ export class ServedStore {
     }
   }
 
-  #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
-    if (request.$case === 'txn')
-      return this.read(call, serializable, (_rows, head, permits) => admitWithinLimit(head, request.value, permits));
-    const check = (rows: ReadableRows): void => {
-      admit(readHead(rows), request, this.permitsOf(rows, call));
-    };
+  async #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
+    if (request.$case !== 'txn' && (await this.#checkAtOnce(call, request, serializable))) return;
+    await this.read(call, serializable, (_rows, head, permits) => admitWithinLimit(head, request, permits));
+  }
+
+  /** False if it takes more than one step, because a lease has keys in many permitted ranges. */
+  #checkAtOnce(call: CallContext, request: Change, serializable: boolean): Promise<boolean> {
+    const check = (rows: ReadableRows): boolean =>
+      admit(readHead(rows), request, this.permitsOf(rows, call)).next().done === true;
     if (!serializable) return this.look(call, false, check);
     // The renewal of a lease must not wait behind its caller's reads and writes.
     const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
     // In a turn, because a user may have tens of thousands of permissions.
-    return this.#slices.get(line, () => {
-      this.node.view(check);
-    });
+    return this.#slices.get(line, () => this.node.view(check));
   }
 
   /** Whether the store would reach its quota with so many more bytes, or the disk has room for little more than deletions. */
@@ -312,12 +319,12 @@ export class ServedStore {
   }
 }
 
-function* admitWithinLimit(head: Head, request: TxnRequest, permits: Permits): Steps<void> {
-  for (const pause of admitTxn(head, request, permits)) {
+function* admitWithinLimit(head: Head, request: Change, permits: Permits): Steps<void> {
+  for (const pause of admit(head, request, permits)) {
     if (permits.searches > SEARCHES_MAX) throw new Refusal('request is too large');
     yield pause;
   }
-  // One that names no key needs no permission, and would still take space and time at all learners.
+  // A transaction that names no key needs no permission, and would still take space and time at all learners.
   permits.identify();
 }
 

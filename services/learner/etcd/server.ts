@@ -253,6 +253,13 @@ export class StoreServer {
       onNoSpace: (cause) => {
         this.#ports.host.log.warn({ store: this.#entry.name }, NO_SPACE[cause]);
       },
+      // No audit line, which has no limit: while a store has no users, every client may ask for these.
+      onManaging: (change, user, { caller, peer }) => {
+        this.#ports.host.log.info(
+          { store: this.#entry.name, change, user, by: caller?.name, peer },
+          'a caller asks to change the members, users or roles of a store',
+        );
+      },
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
       answerBytesMax: heapLimit() / MEMORY_PART,

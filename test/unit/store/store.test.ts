@@ -20,6 +20,7 @@ import { store as machine, STORE_VERSION } from '../../../shared/store/machine.t
 import { Permits, readRights } from '../../../shared/store/rights.ts';
 import type { Asker } from '../../../shared/store/rights.ts';
 import { KIND } from '../../../shared/store/rows.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
 import { shown, TestStore, utf8 } from '../../support/store.ts';
 
 const putOp = (key: string, value: string): RequestOp =>
@@ -681,11 +682,11 @@ describe('a lease with very many keys', () => {
       },
     };
     const permits = new Permits(rows, asker);
-    permits.useLease(1n);
+    atOnce(permits.useLease(1n));
     // Every learner does this for every change with the lease, and once for all of a transaction.
     expect(looked).toBeLessThan(20);
     looked = 0;
-    permits.useLease(1n);
+    atOnce(permits.useLease(1n));
     expect(looked).toBe(0);
     hang('b', { user: 'root', authRevision: as.authRevision });
     expect(() => hang('a', as)).toThrow('permission denied');
@@ -710,6 +711,30 @@ describe('a lease with very many keys', () => {
     const permits = (): Permits => new Permits(store.rows, asker);
     expect([...permits().txn({ compare: [], success: [], failure })]).toHaveLength(3);
     expect([...permits().seeLeases(ids)]).toHaveLength(3);
+  });
+
+  test.each<Request['request']>([
+    { $case: 'put', value: PutRequest.fromPartial({ key: utf8('k000/'), lease: 1n }) },
+    { $case: 'leaseKeepAlive', value: { ID: 1n } },
+  ])('is searched with pauses for one $$case, if its keys are in many permitted ranges', (request) => {
+    const store = new TestStore();
+    const names = Array.from({ length: 600 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
+    const { user, revision } = addAnn(
+      store,
+      names.map((name) => [name, `${name}x`]),
+    );
+    const as = { user, authRevision: BigInt(revision) };
+    const put = (key: string): Request =>
+      Request.fromPartial({ ...as, request: { $case: 'put', value: { key: utf8(key), lease: 1n } } });
+    const pauses = (): number => {
+      const requests = [Request.fromPartial({ ...as, request })];
+      const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
+      return [...(machine.apply(command, store.rows) as Generator<void>)].length;
+    };
+    store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }, as);
+    const before = pauses();
+    store.apply({ requests: names.map(put) });
+    expect(pauses() - before).toBe(2);
   });
 
   test('is looked through once for all changes of one caller, however many permissions there are', () => {
