@@ -1,8 +1,8 @@
 /** Puts messages together from the data of one call. Frames and messages do not align, and even a prefix may come in pieces. */
 import { PREFIX_BYTES } from './output.ts';
 
-/** Pieces below this size are copied, so that they do not keep alive everything that came with them. Bytes. */
-const COPIED_BYTES = 4_096;
+/** Pieces are joined up to this size: each buffer takes a hundred bytes, whatever is in it. Bytes. */
+const JOINED_BYTES = 4_096;
 
 /** A message that cannot be taken: the call ends with this status. */
 export interface MessageFault {
@@ -26,18 +26,20 @@ export class MessageReader {
     return this.#bytes;
   }
 
+  /** Takes a copy: a view would keep everything that came with the piece, and no limit counts that. */
   push(piece: Buffer): void {
     if (piece.length === 0) return;
     const last = this.#pieces.at(-1);
-    // Small pieces are joined: each buffer takes a hundred bytes, whatever is in it.
-    if (last !== undefined && last.length + piece.length < COPIED_BYTES)
-      this.#pieces[this.#pieces.length - 1] = join(last, piece);
-    else {
-      // A view keeps everything that came with it.
-      const isSmall = piece.length < COPIED_BYTES || 4 * piece.length < piece.buffer.byteLength;
-      this.#pieces.push(isSmall ? Buffer.from(piece) : piece);
-    }
+    if (last !== undefined && last.length + piece.length < JOINED_BYTES)
+      this.#pieces[this.#pieces.length - 1] = join([last, piece], last.length + piece.length);
+    else this.#pieces.push(join([piece], piece.length));
     this.#bytes += piece.length;
+  }
+
+  /** Drops what waits here, for a call that is over. */
+  clear(): void {
+    this.#pieces = [];
+    this.#bytes = 0;
   }
 
   /** The next whole message; undefined until it is there. */
@@ -76,14 +78,14 @@ export class MessageReader {
       left -= piece.length;
     }
     this.#pieces.splice(0, at);
-    return taken.length === 1 ? (taken[0] as Buffer) : Buffer.concat(taken, length);
+    return taken.length === 1 ? (taken[0] as Buffer) : join(taken, length);
   }
 }
 
-/** Both in memory of their own: a small buffer from Node's pool keeps the whole pool alive, which is 64 KiB in Node 24. */
-function join(first: Buffer, second: Buffer): Buffer {
-  const joined = Buffer.allocUnsafeSlow(first.length + second.length);
-  first.copy(joined);
-  second.copy(joined, first.length);
+/** In memory of its own: a small buffer from Node's pool keeps the whole pool alive. `length`: of all pieces together. */
+function join(pieces: readonly Buffer[], length: number): Buffer {
+  const joined = Buffer.allocUnsafeSlow(length);
+  let at = 0;
+  for (const piece of pieces) at += piece.copy(joined, at);
   return joined;
 }

@@ -364,6 +364,8 @@ export class Requests {
     if (this.#waiting.size > 0) this.#waiting.delete(call);
     this.#ports.sending.delete(call);
     this.#hold(call, -call.heldBytes);
+    // Its handler may keep the call for a while.
+    call.reader.clear();
     this.#ports.onGone();
   }
 

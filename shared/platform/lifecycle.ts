@@ -40,6 +40,9 @@ export interface LifecycleOptions {
 /** A signal that comes this soon after the first is its echo: a terminal and npm both pass Ctrl-C on. */
 const SAME_SIGNAL_MS = 500;
 
+/** Node's pool for small buffers, as in Node 20. One small buffer of a waiting call keeps a whole pool alive, and Node 24 makes it 64 KiB. */
+const POOL_BYTES = 8 * 1024;
+
 const REFUSED_EVERY_MS = 10_000;
 const SLOW_LOOKUP_MS = 1_000;
 
@@ -80,7 +83,7 @@ export class Lifecycle {
     this.#steps.push({ name, run });
   }
 
-  /** Begins to listen to signals, to errors that nobody caught, and, under a supervisor, to its end. */
+  /** Sets up the process: it listens to signals, to errors that nobody caught, and, under a supervisor, to its end. */
   install(hasTerminal = [0, 1, 2].some(isatty)): void {
     for (const signal of ['SIGTERM', 'SIGINT'] as const)
       this.#signals.on(signal, () => {
@@ -94,6 +97,7 @@ export class Lifecycle {
         this.#log.info({}, `${signal} does nothing here`);
       });
     closeStrayDebugger();
+    Buffer.poolSize = POOL_BYTES;
     this.#signals.on('uncaughtException', (thrown: unknown) => {
       const error = readable(thrown);
       if (isRefusedConnection(error)) this.#refusedConnection(error);

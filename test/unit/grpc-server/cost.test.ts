@@ -83,6 +83,49 @@ test('a message that comes byte by byte takes as much memory as is counted for i
   expect(bytes).toBeLessThan(10 * hub.room.unfinishedBytes);
 });
 
+const BEGUN = Buffer.concat([Buffer.from([0]), uint32(4 * MIB)]);
+
+test.each([2_048, 16_384])('frames of %i bytes keep nothing that came with them or between them', async (length) => {
+  const hub = makeHub(routes);
+  const caller = FakeCaller.greeted(hub);
+  caller.send(call(1, '/t/Unknown'));
+  const dropped = frame(FRAME.data, 0, 1, Buffer.alloc(16_300));
+  const bytes = await kept(() => {
+    for (let stream = 3; stream < 19; stream += 2) {
+      caller.send(call(stream, '/t/Large'), frame(FRAME.data, 0, stream, BEGUN));
+      for (let sent = 0; sent < MIB / 2; sent += length) {
+        caller.send(frame(FRAME.data, 0, stream, Buffer.alloc(length)), dropped, dropped, dropped);
+        // As other calls use Node's pool meanwhile.
+        for (let i = 0; i < 4; i++) Buffer.allocUnsafe(2_000);
+      }
+    }
+  });
+  expect([hub.refusals, hub.room.unfinishedBytes]).toEqual([[], 4 * MIB + 8 * BEGUN.length]);
+  expect(bytes).toBeLessThan(2 * hub.room.unfinishedBytes);
+});
+
+test('a stream that is reset keeps no half message, although its handler keeps the stream', async () => {
+  const streams: unknown[] = [];
+  const route: Route = {
+    kind: 'stream',
+    open: (each) => {
+      streams.push(each);
+      return { onMessage: () => undefined, onEnd: () => undefined };
+    },
+  };
+  const caller = FakeCaller.greeted(makeHub(new Map([['/t/Kept', route]])));
+  const bytes = await kept(() => {
+    for (let stream = 1; stream < 2_000; stream += 2)
+      caller.send(
+        call(stream, '/t/Kept'),
+        frame(FRAME.data, 0, stream, Buffer.concat([BEGUN, Buffer.alloc(16_000)])),
+        frame(FRAME.reset, 0, stream, uint32(CODE.cancel)),
+      );
+  });
+  expect(streams).toHaveLength(1_000);
+  expect(bytes).toBeLessThan(8 * MIB);
+});
+
 test('half requests of a caller that takes no answers give way to others, too', () => {
   const hub = makeHub(routes, { unfinishedBytesMax: 10_000 });
   const half = (stream: number, bytes: number): Buffer =>

@@ -24,6 +24,13 @@ function lifecycle(graceMs = 1_000, hasTerminal = false) {
 }
 
 describe('a process', () => {
+  test('lets no small buffer keep more than 8 KiB alive', () => {
+    Buffer.poolSize = 64 * 1024;
+    lifecycle();
+    const buffers = Array.from({ length: 100 }, () => Buffer.allocUnsafe(1_000));
+    expect(buffers.at(-1)?.buffer.byteLength).toBeLessThan(9 * 1024);
+  });
+
   test('stops step by step at SIGTERM and exits with 0', async () => {
     const { signals, codes, lifecycle: life } = lifecycle();
     const order: string[] = [];
