@@ -21,7 +21,7 @@ export const learnerSettings = z
     ),
     'reads.waiting.max': integer({
       describe: 'the maximum number of reads and session tables that wait for a slot; more are refused',
-      // One caller has half of calls.max, and a read of a created store takes two places: that must leave places for others.
+      // One caller of stores gets a quarter of this, which should not be less than its half of calls.max.
       default: '20000',
       min: 1,
       max: 1_000_000,

@@ -34,8 +34,9 @@ export class Room implements Held, Iterable<Connection> {
   readonly servers = new Set<Iterable<Connection>>();
   /** The connections that have a place, each with the places of its port. */
   readonly places = new Map<Place, Places>();
-  /** The calls of clients that are in progress. */
+  /** The calls of clients that are in progress, and their open streams. */
   readonly calls = new Shares(Infinity);
+  readonly streams = new Shares(Infinity);
   readonly #ports: number;
 
   /** `ports`: for how many full ports the memory is enough; 1 or more. */
@@ -62,8 +63,8 @@ export class Room implements Held, Iterable<Connection> {
    * Why a port that has `own` of its `max` places gets no further one; undefined if it does. Beyond `commonMax`, each port still gets an
    * equal part of that number. So none is shut out, and a fixed set of ports has at most twice as many.
    */
-  whyCrowded(what: 'connections' | 'calls', own: number, max: number): string | undefined {
-    const all = what === 'calls' ? this.calls.taken : this.places.size;
+  whyCrowded(what: 'connections' | 'calls' | 'streams', own: number, max: number): string | undefined {
+    const all = what === 'connections' ? this.places.size : this[what].taken;
     const part = this.partOf(max);
     if (all < this.commonMax(max) || own < part) return undefined;
     return `all stores together have ${all} ${what}, so this one may have only ${part}; raise ${what}.max, or the learner's heap`;

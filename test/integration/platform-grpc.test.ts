@@ -209,6 +209,25 @@ describe('unary calls', () => {
     }
   });
 
+  test('once ports that share their room have the streams of a full one, each gets an equal part', async () => {
+    const room = new Room();
+    const options = { room, streamsMax: 4 };
+    const count = (): void => undefined;
+    const [full, other] = [await start({ count }, options), await start({ count }, options)];
+    const errors: unknown[] = [];
+    for (const [opened, port] of [full, full, full, full, other, other, other].entries()) {
+      to(port)
+        .serverStream(Echo.count, { say: '' })
+        .resume()
+        .on('error', (error) => errors.push(error));
+      await until(() => room.streams.taken + errors.length > opened);
+    }
+    expect([full.streams, other.streams]).toEqual([4, 2]);
+    expect(String(errors[0])).toContain('all stores together have 6 streams');
+    await Promise.all([full.close(0), other.close(0)]);
+    await until(() => room.streams.taken === 0);
+  });
+
   test('one caller gets half of the calls of all ports that share their room, and a few more at each', () => {
     const room = new Room();
     room.servers.add([]).add([]);

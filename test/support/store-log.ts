@@ -78,7 +78,7 @@ export class StoreLearner {
     this.store = store;
     this.#log = log;
     this.#session = session;
-    this.waiting = new Waiting(log.clock, 1_000);
+    this.waiting = new Waiting(log.clock, 20_000);
     this.stopped = new StoppedLogs(silentLog, this.waiting);
     this.results.expect(session.client);
     this.node = new StoreNode(LOG, id, {

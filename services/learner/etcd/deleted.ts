@@ -10,6 +10,8 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { listedStores } from './listed.ts';
 import type { StorePorts } from './server.ts';
 
+const BUSY: ReadonlySet<SynodError['code']> = new Set(['RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED']);
+
 /** The same ways to propose and to read, but a command or a linearizable read is refused if its store was deleted before it began. */
 export function unlessDeleted(
   { barrier, store, stopped }: LearnerNode,
@@ -30,7 +32,10 @@ export function unlessDeleted(
     } catch (error) {
       if (stopped.of(STORES_LOG) !== undefined) return;
       const message = `it is not known whether this store still exists: ${messageOf(error)}`;
-      throw new SynodError('UNAVAILABLE', message, outcome, error);
+      // A read that finds this learner busy or behind says nothing about the cluster: `LedStreams` must not take it for one without a leader.
+      const code =
+        outcome === 'none' && error instanceof SynodError && BUSY.has(error.code) ? error.code : 'UNAVAILABLE';
+      throw new SynodError(code, message, outcome, error);
     }
   };
   // A read of a quorum each time, while the work is under way.

@@ -3,7 +3,7 @@
  * clock, and the sweeping after a compaction. All learners do so; who is first spares the others the work.
  */
 import { SynodError } from '../../base/errors.ts';
-import { Turns } from '../../base/shares.ts';
+import { Shares, Turns } from '../../base/shares.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
@@ -78,6 +78,8 @@ const PAUSES_AT_ONCE = 1;
 export const LONG_READS_MAX = 32;
 /** Reads that begin at a time while long ones of their callers wait: each may turn out to be long, too. */
 const BEGINNINGS_MAX = 16;
+/** So many reads may wait at each store whoever asks: one address may be that of all clients, and another store may stall. */
+const FREE_READERS = 4;
 const ROUND_MS = 500;
 /** A divisible large read is refused once it has kept those of other callers waiting for so long. */
 const LARGE_MS_MAX = 5_000;
@@ -93,6 +95,8 @@ const ALL_SNAPSHOTS_MAX = 64;
 interface CommonTurns {
   readonly snapshots: Turns;
   readonly large: Turns;
+  /** The reads that wait for a quorum, or for what it has named. */
+  readonly readers: Shares;
   readonly watches: CommonWatches;
   readonly commands: CommonCommands;
 }
@@ -102,6 +106,7 @@ function commonTurnsOf({ learner: { store }, soon }: StoreNodePorts): CommonTurn
   const turns = commonTurns.get(store) ?? {
     snapshots: new Turns(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
+    readers: new Shares(Infinity),
     watches: new CommonWatches(soon),
     commands: { bytes: 0, waiting: new Set() },
   };
@@ -123,6 +128,8 @@ export class StoreNode {
   /** Resolves once everything is applied here that was acknowledged before this start. */
   #current: Promise<void> | undefined;
   #isCurrent = false;
+  /** Reads of this store that wait in `#arrive`. */
+  #readers = 0;
   #isWorking = false;
   /** Below this slot are commands of this learner that were chosen, and given up before they were applied. */
   #givenUp = 0;
@@ -271,7 +278,7 @@ export class StoreNode {
     caller = '',
     sharing = ALONE,
   ): Promise<T> {
-    await this.#arrive(serializable, timeoutMs);
+    await this.#arrive(serializable, timeoutMs, caller);
     // Even the beginnings of long reads keep others waiting, if there are thousands. Short ones have no need to wait for each of them.
     if (this.#snapshots.hasWaiting(caller)) await this.#pause(caller, this.#beginnings);
     const begin = (rows: ReadableRows): { readonly value: T } | undefined => {
@@ -359,7 +366,7 @@ export class StoreNode {
     caller = '',
     sharing = ALONE,
   ): Promise<T> {
-    await this.#arrive(serializable, timeoutMs);
+    await this.#arrive(serializable, timeoutMs, caller);
     return sharing.inTurn(caller, () => {
       this.requireUnstopped();
       return this.view((rows) => read(rows, readHead(rows)));
@@ -367,9 +374,24 @@ export class StoreNode {
   }
 
   /** Everything that a reader must see is applied here. */
-  async #arrive(serializable: boolean, timeoutMs: number): Promise<void> {
+  async #arrive(serializable: boolean, timeoutMs: number, caller = ''): Promise<void> {
     if (serializable && this.#isCurrent) return;
-    await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);
+    const { barrier, waiting } = this.#ports.learner;
+    const { readers } = this.#common;
+    // One caller gets half of the places, and a read of a created store takes two.
+    if (caller !== '' && this.#readers >= FREE_READERS && readers.takenBy(caller) >= waiting.limit / 4)
+      throw new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `${String(readers.takenBy(caller))} reads of this caller wait at all stores together, and one caller gets a quarter of reads.waiting.max`,
+      );
+    readers.take(caller);
+    this.#readers++;
+    try {
+      await barrier.linearizable(this.log, Infinity, timeoutMs);
+    } finally {
+      readers.giveBack(caller);
+      this.#readers--;
+    }
     this.#isCurrent = true;
   }
 

@@ -128,7 +128,7 @@ export class Guard {
     this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax, options.room),
-      streams: new Places('streams', options.streamsMax),
+      streams: new Places('streams', options.streamsMax, options.room),
     };
   }
 

@@ -8,7 +8,7 @@ export class Places {
   readonly #shares: Shares;
   readonly #room: Room | undefined;
 
-  /** `room`: where calls also count for all ports together. Their work may outlast them, so closing connections would not free a full heap. */
+  /** `room`: where they also count for all ports together. Their work may outlast them, so closing connections would not free a full heap. */
   constructor(what: 'calls' | 'streams', max: number, room?: Room) {
     this.#room = room;
     this.#what = what;
@@ -21,7 +21,7 @@ export class Places {
     const crowded = taken < max ? this.#whyCrowded(caller) : undefined;
     if (crowded !== undefined) throw new SynodError('RESOURCE_EXHAUSTED', `${crowded}; try again later or elsewhere`);
     if (this.#shares.take(caller)) {
-      this.#room?.calls.take(caller);
+      this.#room?.[this.#what].take(caller);
       return;
     }
     const isFull = taken >= max;
@@ -37,18 +37,18 @@ export class Places {
 
   giveBack(caller: string): void {
     this.#shares.giveBack(caller);
-    this.#room?.calls.giveBack(caller);
+    this.#room?.[this.#what].giveBack(caller);
   }
 
   #whyCrowded(caller: string): string | undefined {
-    const [room, { max, taken }] = [this.#room, this.#shares];
-    // Without calls at other ports, the limits of this one are enough.
-    if (room === undefined || room.calls.taken === taken) return undefined;
-    const own = room.calls.takenBy(caller);
+    const [what, room, { max, taken }] = [this.#what, this.#room, this.#shares];
+    // If other ports have none, the limits of this one are enough.
+    if (room === undefined || room[what].taken === taken) return undefined;
+    const own = room[what].takenBy(caller);
     // One address may be that of all clients, so it keeps a little at each port: too little to crowd the room.
     const hasFewHere = this.#shares.takenBy(caller) < room.partOf(max) / 4;
-    if (own < room.commonMax(max) / 2 || hasFewHere) return room.whyCrowded('calls', taken, max);
-    return `${String(own)} calls of this caller are in progress at all stores together, and one caller gets half of what calls.max and the learner's heap allow`;
+    if (own < room.commonMax(max) / 2 || hasFewHere) return room.whyCrowded(what, taken, max);
+    return `${String(own)} ${what} of this caller are in progress at all stores together, and one caller gets half of what ${what}.max and the learner's heap allow`;
   }
 }
 

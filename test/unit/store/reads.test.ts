@@ -228,6 +228,41 @@ test('a change is answered while readers have all places, also in a store that m
   await expect(node.look(false, 1_000, () => undefined)).rejects.toThrow('reads wait here');
 });
 
+test('the reads of one caller at all stores leave places for those of others', async () => {
+  const { store, results, stopped, id } = await new StoreLog(realClock).join(1);
+  let answer = (_end: number): void => undefined;
+  const answered = new Promise<number>((resolve) => (answer = resolve));
+  const barrier = { linearizable: () => answered, applied: () => Promise.resolve() };
+  const ports = {
+    learner: { store, results, stopped, barrier, waiting: new Waiting(realClock, 24) },
+    clock: realClock,
+    soon: setImmediate,
+    version: () => 3,
+    others: () => [],
+    propose: () => Promise.resolve({ slot: 0 }),
+  };
+  const [first, second] = [new StoreNode(storeLog(1), id, ports), new StoreNode(storeLog(2), id, ports)];
+  const taken = async (node: StoreNode, caller: string): Promise<number> => {
+    const reads = await Promise.allSettled(Array.from({ length: 8 }, () => node.look(false, 1_000, () => 0, caller)));
+    return reads.filter(({ status }) => status === 'fulfilled').length;
+  };
+  const counts = [taken(first, 'greedy'), taken(second, 'greedy'), taken(second, 'modest')];
+  answer(0);
+  expect(await Promise.all(counts)).toEqual([6, 4, 6]);
+  expect(await taken(second, 'greedy')).toBe(6);
+});
+
+test.each(['RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
+  'a read of a created store fails with %s if the read of the list of stores does',
+  async (code) => {
+    const linearizable = (log: string): Promise<number> =>
+      log === storeLog(1) ? Promise.resolve(0) : Promise.reject(new SynodError(code, 'no list'));
+    const learner = { barrier: { linearizable }, stopped: { of: () => undefined } };
+    const { barrier } = unlessDeleted(learner as unknown as LearnerNode, () => Promise.resolve({ slot: 0 }));
+    await expect(barrier.linearizable(storeLog(1), Infinity, 1_000)).rejects.toMatchObject({ code });
+  },
+);
+
 test('while a command that was given up is not applied, no other is proposed', async () => {
   const learner = await new StoreLog(realClock).join(1);
   const late = (): Promise<never> => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'not applied'));
