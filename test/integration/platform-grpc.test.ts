@@ -11,6 +11,7 @@ import type { Client, ServiceError } from '@grpc/grpc-js';
 import { InvariantError } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { Shares } from '../../shared/base/shares.ts';
+import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
@@ -267,6 +268,27 @@ describe('unary calls', () => {
       await until(() => (what === 'calls' ? room.calls.taken : room.places.size) === 0);
     },
   );
+
+  test('the messages that a client writes in one turn go out in few frames', async () => {
+    const stream = to(await start()).bidi(Echo.talk);
+    const frames: string[] = [];
+    stream.on('data', ({ say }: Say) => frames.push(say)).on('error', noop);
+    const writer = new StreamWriter<string, Say>(stream, {
+      frame: (messages) => ({ say: messages.join('') }),
+      bytesOf: () => 1,
+      queueBytesMax: Infinity,
+      onOverflow: noop,
+    });
+    writer.write('x');
+    await until(() => frames.length === 1);
+    for (let i = 1; i < 100; i++) {
+      writer.write('x');
+      // As between two timers.
+      await new Promise((resolve) => process.nextTick(resolve));
+    }
+    await until(() => frames.join('').length === 100);
+    expect(frames.length).toBeLessThan(10);
+  });
 
   test('a stream that the server ends is cancelled for the work that outlasts it', async () => {
     const heard: boolean[] = [];
