@@ -23,8 +23,8 @@ For example, beside npm start in another terminal:
 
   npm run monitor -- --port 9091
 
-Members that are started later are found and scraped, too. Ctrl-C stops it; the data is kept. The program is looked up on the
-PATH. ${HOW_TO_GET}
+Members that are started later are found and scraped, too. One that you remove counts as down until you start this again.
+Ctrl-C stops it; the data is kept. The program is looked up on the PATH. ${HOW_TO_GET}
 
 Exit codes: 0 stopped as asked; 1 it could not be started or ended by itself; 2 wrong usage.
 `;

@@ -91,7 +91,7 @@ spec:
             description: For 30 s, proposals have been waiting in logs ({{ $value | humanize }}) of cluster {{ $labels.cluster }} that have no leader. Normally, a leader is found within a second.
             runbook: docs/runbooks/no-leader.md
         - alert: SynodLeaderFlapping
-          expr: (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(sum by (cluster) (synod_proposer_led_logs), 1) > 4
+          expr: (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(max_over_time(sum by (cluster) (synod_proposer_led_logs)[10m:15s]), 1) > 4
           labels:
             severity: warning
           annotations:

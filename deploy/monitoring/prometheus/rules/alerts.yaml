@@ -79,7 +79,7 @@ groups:
 
       - alert: SynodLeaderFlapping
         expr: |-
-          (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(sum by (cluster) (synod_proposer_led_logs), 1) > 4
+          (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(max_over_time(sum by (cluster) (synod_proposer_led_logs)[10m:15s]), 1) > 4
         labels:
           severity: warning
         annotations:

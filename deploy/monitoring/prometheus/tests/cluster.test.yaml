@@ -133,6 +133,13 @@ tests:
         values: '2+0x80'
       - series: 'synod_proposer_led_logs{cluster="calm",role="proposer",id="1"}'
         values: '1+0x80'
+      # Each log got one leader, and is without one after a change of the acceptors until it is written again.
+      - series: 'synod_proposer_leader_changes_total{cluster="changed",role="proposer",id="1",change="taken"}'
+        values: '0+1x12 12+0x68'
+      - series: 'synod_proposer_leader_changes_total{cluster="changed",role="proposer",id="1",change="resigned"}'
+        values: '0+0x80'
+      - series: 'synod_proposer_led_logs{cluster="changed",role="proposer",id="1"}'
+        values: '0+1x12 0+0x68'
     alert_rule_test:
       - eval_time: 1m
         alertname: SynodLeaderFlapping
