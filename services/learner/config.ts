@@ -20,7 +20,8 @@ export const learnerSettings = z
       text({ describe: 'a JavaScript module with state machines of your own, the same at all learners', form: 'FILE' }),
     ),
     'reads.waiting.max': integer({
-      describe: 'the maximum number of reads and session tables that wait for a slot; more are refused',
+      describe:
+        'the maximum number of reads and session tables that wait for a slot; more are refused, and one caller of stores gets a quarter',
       // One caller of stores gets a quarter of this, which should not be less than its half of calls.max.
       default: '20000',
       min: 1,

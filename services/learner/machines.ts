@@ -161,6 +161,7 @@ export class Machines {
           'FAILED_PRECONDITION',
           `the answer of the state machine "${request.machine}" has ${String(answer.length)} bytes; the limit is ${String(RESULT_BYTES_MAX)}. Ask for less, or let it answer in pages`,
         );
+      this.#slices.handOn(answer.length);
       return { answer, applied: store.progress(log)?.next ?? 0 };
     });
   }

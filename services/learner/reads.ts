@@ -41,7 +41,7 @@ export class Reads {
     const log = logName(request.log);
     const { from, to } = readRange(request.from, request.to);
     const { barrier } = this.#node;
-    if (!request.linearizable) return this.#answer(request, log, from, to, undefined);
+    if (!request.linearizable) return this.#slices.get(source, () => this.#answer(request, log, from, to, undefined));
     // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
     if ((to ?? Infinity) > (this.#node.gapOf(log) ?? Infinity) && this.#node.isLost(log)) throw lostError(log);
     const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
@@ -102,6 +102,7 @@ export class Reads {
         if (all || isShown(stored)) entries.push(toLearnedEntry(stored));
       }
     }
+    this.#slices.handOn(bytes);
     return { entries, next, applied, first: store.progress(log)?.first ?? 0 };
   }
 }

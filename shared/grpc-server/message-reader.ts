@@ -44,6 +44,15 @@ export class MessageReader {
 
   /** The next whole message; undefined until it is there. */
   next(): Buffer | MessageFault | undefined {
+    const message = this.#next();
+    const [first] = this.#pieces;
+    // What is left of a piece must not keep the messages that were taken from it.
+    if (message === undefined && first !== undefined && 2 * first.length < first.buffer.byteLength)
+      this.#pieces[0] = join([first], first.length);
+    return message;
+  }
+
+  #next(): Buffer | MessageFault | undefined {
     if (this.#length === undefined) {
       if (this.#bytes < PREFIX_BYTES) return undefined;
       const prefix = this.#take(PREFIX_BYTES);

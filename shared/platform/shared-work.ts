@@ -62,6 +62,8 @@ export class SortedNames {
 const SLICE_MS = 10;
 /** The same for all stores or ports together. Those that have begun go on until twice as long. */
 const COMMON_SLICE_MS = 50;
+/** About so many bytes of an answer are encoded and sent in a millisecond. */
+const BYTES_PER_MS = 512 * 1024;
 
 /** The time of a turn that several `Slices` share. Those that find it used up have their slices in later turns, in order. */
 class CommonSlice {
@@ -136,6 +138,20 @@ export class Slices {
     });
   }
 
+  /**
+   * The work has found so many bytes for its answer. That may take no time, as for a value that is still in memory. They are encoded after
+   * the slice, in the same turn, so they count now.
+   */
+  handOn(bytes: number): void {
+    if (!this.#isPlanned) this.#plan();
+    this.#spend(bytes / BYTES_PER_MS);
+  }
+
+  #spend(ms: number): void {
+    this.#spentMs += ms;
+    this.#common?.spend(ms);
+  }
+
   #plan(): void {
     this.#isPlanned = true;
     // The common slice begins its next turn first.
@@ -153,9 +169,7 @@ export class Slices {
     try {
       work();
     } finally {
-      const ms = performance.now() - began;
-      this.#spentMs += ms;
-      this.#common?.spend(ms);
+      this.#spend(performance.now() - began);
     }
   }
 

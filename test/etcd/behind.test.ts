@@ -170,6 +170,14 @@ test('a forged token from the future costs one quorum read for a call, and one f
   expect(quorumReads()).toBe(2);
 });
 
+test('the quorum read for a token from the future counts for its caller', async () => {
+  catchUp();
+  const look = jest.spyOn(stores[1].node, 'look');
+  behind.token = 'cm9vdA.forged.999999';
+  await watch(1);
+  expect(look.mock.calls.map(([, , , caller]) => caller)).toEqual([expect.stringContaining('127.0.0.1')]);
+});
+
 describe('a stream of renewals', () => {
   const FORGED = 'cm9vdA.forged.999999';
 

@@ -35,6 +35,7 @@ import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { takePlace, waitForTurn } from '../../services/learner/etcd/line.ts';
 import { ServedStore } from '../../services/learner/etcd/served-store.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import type { ReadableRows } from '../../shared/machine/state-machine.ts';
 import { Permits } from '../../shared/store/rights.ts';
 import { KIND } from '../../shared/store/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
@@ -92,6 +93,21 @@ const servedStore = (): ServedStore =>
     { member: 1n, cluster: 1n },
     { quotaBytes: 2 ** 31, ttlMin: 2, progressMs: 600_000, answerBytesMax: Infinity },
   );
+test('few reads of a large value that is still in memory are answered in one turn', async () => {
+  await get('a');
+  const served = servedStore();
+  const value = new Uint8Array(2 ** 20);
+  let done = 0;
+  const read = (rows: ReadableRows): void => {
+    served.answerable({ ...rows, get: () => value }).get(utf8('large'));
+    done++;
+  };
+  const reads = Array.from({ length: 50 }, () => served.look(contextOf({}), true, read));
+  await reads[0];
+  expect(done).toBeLessThanOrEqual(5);
+  await Promise.all(reads);
+});
+
 const contextOf = ({ cancelled = false, caller }: { cancelled?: boolean; caller?: Caller }): CallContext =>
   new CallContext(
     { getPeer: () => '', metadata: new Metadata(), cancelled, once: () => undefined, off: () => undefined },
@@ -536,7 +552,7 @@ describe('with users', () => {
     expect(change).toHaveBeenCalledTimes(times);
   });
 
-  test('the learner is told who changes users or members, but not who writes or is refused', async () => {
+  test('the learner is told who changes users or members, but not who writes or lacks the right', async () => {
     const token = await enable();
     const told: string[][] = [];
     store.served.settings = { ...store.served.settings, onManaging: (change, user) => told.push([change, user]) };

@@ -28,7 +28,7 @@ export interface StoreSettings {
   readonly quotaNow?: () => Promise<number>;
   /** Told before this learner raises the alarm NOSPACE. */
   readonly onNoSpace?: (cause: 'quota' | 'disk') => void;
-  /** Told before this learner proposes a change of the store's members, users or roles. `user` is empty while the store has none. */
+  /** Told before this learner proposes a change of the store's members, users or roles. `user` is empty while users are switched off. */
   readonly onManaging?: (change: Change['$case'], user: string, call: CallContext) => void;
   /** The shortest time that a lease lives. Seconds. */
   readonly ttlMin: number;
@@ -53,6 +53,8 @@ const HEALTH_MS = 5_000;
 const LEASE_BYTES = 64;
 /** What a key without its value counts in an answer. It needs several times as much. */
 const KEY_BYTES = 200;
+/** The bytes of an answer count for its slice in steps of this size. Fewer take no longer to encode than to read. */
+const HANDED_ON_BYTES = 4_096;
 /** What a key of an answer and a watch take of the heap, as measured. */
 const HEAP_BYTES = { key: 700, watch: 1_500 };
 /** Of all stores at one learner (R14). */
@@ -148,7 +150,7 @@ export class ServedStore {
   async ready(call: CallContext): Promise<void> {
     await this.node.ready();
     if (!this.#isBehind(call)) return;
-    await this.node.look(false, timeoutOf(call), () => undefined);
+    await this.node.look(false, timeoutOf(call), () => undefined, call.source);
     this.#caughtUp.add(call);
   }
 
@@ -203,8 +205,13 @@ export class ServedStore {
     const { answerBytesMax } = this.settings;
     let held = 0;
     let keys = 0;
+    let handedOn = 0;
     const take = (bytes: number): void => {
       held += bytes;
+      if (held - handedOn >= HANDED_ON_BYTES) {
+        this.#slices.handOn(held - handedOn);
+        handedOn = held;
+      }
       if (Math.max(held, keys * HEAP_BYTES.key) > answerBytesMax / LONG_READS_MAX) this.#large.add(rows);
       if (held > answerBytesMax) throw new Refusal('request is too large');
     };
@@ -274,7 +281,7 @@ export class ServedStore {
     const check = (rows: ReadableRows): boolean =>
       admit(readHead(rows), request, this.permitsOf(rows, call)).next().done === true;
     if (!serializable) return this.look(call, false, check);
-    // The renewal of a lease must not wait behind its caller's reads and writes.
+    // The renewal of a lease must not wait behind its caller's reads and writes. Only one that takes several steps does.
     const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
     // In a turn, because a user may have tens of thousands of permissions.
     return this.#slices.get(line, () => this.node.view(check));

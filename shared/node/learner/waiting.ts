@@ -45,6 +45,11 @@ export class Waiting {
     return this.#refused;
   }
 
+  /** A read was refused because its caller has too many. */
+  countRefusal(): void {
+    this.#refused++;
+  }
+
   /**
    * Takes one of the limited places while `work` for this log runs. Rejects with RESOURCE_EXHAUSTED if there is none (R14). Reads of a
    * log that does not advance could take all places, so one that has waited long gives its place to a read of another log.

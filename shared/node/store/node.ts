@@ -78,8 +78,8 @@ const PAUSES_AT_ONCE = 1;
 export const LONG_READS_MAX = 32;
 /** Reads that begin at a time while long ones of their callers wait: each may turn out to be long, too. */
 const BEGINNINGS_MAX = 16;
-/** So many reads may wait at each store whoever asks: one address may be that of all clients, and another store may stall. */
-const FREE_READERS = 4;
+/** Reads of one caller that may wait at each store, however many stores there are. */
+const READERS_MIN = 4;
 const ROUND_MS = 500;
 /** A divisible large read is refused once it has kept those of other callers waiting for so long. */
 const LARGE_MS_MAX = 5_000;
@@ -97,6 +97,8 @@ interface CommonTurns {
   readonly large: Turns;
   /** The reads that wait for a quorum, or for what it has named. */
   readonly readers: Shares;
+  /** Those that are started. */
+  readonly stores: Set<StoreNode>;
   readonly watches: CommonWatches;
   readonly commands: CommonCommands;
 }
@@ -107,6 +109,7 @@ function commonTurnsOf({ learner: { store }, soon }: StoreNodePorts): CommonTurn
     snapshots: new Turns(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
     readers: new Shares(Infinity),
+    stores: new Set(),
     watches: new CommonWatches(soon),
     commands: { bytes: 0, waiting: new Set() },
   };
@@ -129,7 +132,7 @@ export class StoreNode {
   #current: Promise<void> | undefined;
   #isCurrent = false;
   /** Reads of this store that wait in `#arrive`. */
-  #readers = 0;
+  readonly #readers = new Shares(Infinity);
   #isWorking = false;
   /** Below this slot are commands of this learner that were chosen, and given up before they were applied. */
   #givenUp = 0;
@@ -170,6 +173,7 @@ export class StoreNode {
 
   start(): void {
     const { clock, learner } = this.#ports;
+    this.#common.stores.add(this);
     this.#stops = [
       // Also when the log stops, and when a copy takes its place.
       learner.waiting.listen(this.log, () => {
@@ -184,6 +188,7 @@ export class StoreNode {
 
   stop(): void {
     for (const stop of this.#stops.splice(0)) stop();
+    this.#common.stores.delete(this);
     this.watches.close();
   }
 
@@ -376,23 +381,32 @@ export class StoreNode {
   /** Everything that a reader must see is applied here. */
   async #arrive(serializable: boolean, timeoutMs: number, caller = ''): Promise<void> {
     if (serializable && this.#isCurrent) return;
-    const { barrier, waiting } = this.#ports.learner;
-    const { readers } = this.#common;
-    // One caller gets half of the places, and a read of a created store takes two.
-    if (caller !== '' && this.#readers >= FREE_READERS && readers.takenBy(caller) >= waiting.limit / 4)
-      throw new SynodError(
-        'RESOURCE_EXHAUSTED',
-        `${String(readers.takenBy(caller))} reads of this caller wait at all stores together, and one caller gets a quarter of reads.waiting.max`,
-      );
-    readers.take(caller);
-    this.#readers++;
+    if (caller !== '') this.#requirePlace(caller);
+    const counts = [this.#readers, this.#common.readers];
+    for (const readers of counts) readers.take(caller);
     try {
-      await barrier.linearizable(this.log, Infinity, timeoutMs);
+      await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);
     } finally {
-      readers.giveBack(caller);
-      this.#readers--;
+      for (const readers of counts) readers.giveBack(caller);
     }
     this.#isCurrent = true;
+  }
+
+  /**
+   * One caller gets a quarter of the places for waiting reads, because a read of a created store takes two. Beyond that, it keeps a part at
+   * each store: one address may be that of all clients, and another store may stall.
+   */
+  #requirePlace(caller: string): void {
+    const { waiting } = this.#ports.learner;
+    const { readers, stores } = this.#common;
+    const [all, allMax] = [readers.takenBy(caller), waiting.limit / 4];
+    const part = Math.max(READERS_MIN, allMax / 2 / Math.max(1, stores.size));
+    if (all < allMax || this.#readers.takenBy(caller) < part) return;
+    waiting.countRefusal();
+    throw new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `${String(all)} reads of this caller wait at all stores together, and one caller gets a quarter of reads.waiting.max`,
+    );
   }
 
   /** Resolves once this learner shows nothing that is older than what it showed before its start. Rejects if that takes long. */

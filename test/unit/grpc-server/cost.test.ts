@@ -104,6 +104,18 @@ test.each([2_048, 16_384])('frames of %i bytes keep nothing that came with them 
   expect(bytes).toBeLessThan(2 * hub.room.unfinishedBytes);
 });
 
+test('the first byte of a message does not keep the message that came before it', async () => {
+  const route: Route = { kind: 'stream', open: () => ({ onMessage: () => undefined, onEnd: () => undefined }) };
+  const caller = FakeCaller.greeted(makeHub(new Map([['/t/Open', route]])));
+  const data = Buffer.concat([Buffer.from([0]), uint32(16_000), Buffer.alloc(16_001)]);
+  const bytes = await kept(() => {
+    for (let stream = 1; stream < 2_000; stream += 2)
+      caller.send(call(stream, '/t/Open'), frame(FRAME.data, 0, stream, data));
+  });
+  expect(caller.connection.calls.size).toBe(1_000);
+  expect(bytes).toBeLessThan(8 * MIB);
+});
+
 test('a stream that is reset keeps no half message, although its handler keeps the stream', async () => {
   const streams: unknown[] = [];
   const route: Route = {

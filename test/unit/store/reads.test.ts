@@ -234,7 +234,7 @@ test('the reads of one caller at all stores leave places for those of others', a
   const answered = new Promise<number>((resolve) => (answer = resolve));
   const barrier = { linearizable: () => answered, applied: () => Promise.resolve() };
   const ports = {
-    learner: { store, results, stopped, barrier, waiting: new Waiting(realClock, 24) },
+    learner: { store, results, stopped, barrier, waiting: new Waiting(realClock, 96) },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,
@@ -242,14 +242,17 @@ test('the reads of one caller at all stores leave places for those of others', a
     propose: () => Promise.resolve({ slot: 0 }),
   };
   const [first, second] = [new StoreNode(storeLog(1), id, ports), new StoreNode(storeLog(2), id, ports)];
+  for (const node of [first, second]) node.start();
   const taken = async (node: StoreNode, caller: string): Promise<number> => {
-    const reads = await Promise.allSettled(Array.from({ length: 8 }, () => node.look(false, 1_000, () => 0, caller)));
+    const reads = await Promise.allSettled(Array.from({ length: 30 }, () => node.look(false, 1_000, () => 0, caller)));
     return reads.filter(({ status }) => status === 'fulfilled').length;
   };
-  const counts = [taken(first, 'greedy'), taken(second, 'greedy'), taken(second, 'modest')];
+  const counts = [taken(first, 'greedy'), taken(second, 'other'), taken(second, 'greedy')];
   answer(0);
-  expect(await Promise.all(counts)).toEqual([6, 4, 6]);
-  expect(await taken(second, 'greedy')).toBe(6);
+  expect(await Promise.all(counts)).toEqual([24, 24, 6]);
+  expect(ports.learner.waiting.refused).toBe(36);
+  expect(await taken(second, 'greedy')).toBe(24);
+  for (const node of [first, second]) node.stop();
 });
 
 test.each(['RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
