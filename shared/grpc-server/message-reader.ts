@@ -31,8 +31,8 @@ export class MessageReader {
     if (piece.length === 0) return;
     const last = this.#pieces.at(-1);
     if (last !== undefined && last.length + piece.length < JOINED_BYTES)
-      this.#pieces[this.#pieces.length - 1] = join([last, piece], last.length + piece.length);
-    else this.#pieces.push(join([piece], piece.length));
+      this.#pieces[this.#pieces.length - 1] = join([last, piece]);
+    else this.#pieces.push(join([piece]));
     this.#bytes += piece.length;
   }
 
@@ -48,7 +48,7 @@ export class MessageReader {
     const [first] = this.#pieces;
     // What is left of a piece must not keep the messages that were taken from it.
     if (message === undefined && first !== undefined && 2 * first.length < first.buffer.byteLength)
-      this.#pieces[0] = join([first], first.length);
+      this.#pieces[0] = join([first]);
     return message;
   }
 
@@ -87,13 +87,13 @@ export class MessageReader {
       left -= piece.length;
     }
     this.#pieces.splice(0, at);
-    return taken.length === 1 ? (taken[0] as Buffer) : join(taken, length);
+    return taken.length === 1 ? (taken[0] as Buffer) : join(taken);
   }
 }
 
-/** In memory of its own: a small buffer from Node's pool keeps the whole pool alive. `length`: of all pieces together. */
-function join(pieces: readonly Buffer[], length: number): Buffer {
-  const joined = Buffer.allocUnsafeSlow(length);
+/** In memory of its own: a small buffer from Node's pool keeps the whole pool alive. */
+export function join(pieces: readonly Buffer[]): Buffer {
+  const joined = Buffer.allocUnsafeSlow(pieces.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const piece of pieces) at += piece.copy(joined, at);
   return joined;

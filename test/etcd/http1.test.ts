@@ -83,26 +83,30 @@ test('while there is no room for the answers of others, who has let most of them
 test.each([
   ['respond', 'end', '"longer"'],
   ['write', 'write', '{"result":"longer"}\n'],
-] as const)('JSON from %s waits outside the heap, and counts with its own length', async (how, sends, json) => {
-  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
-  callers.push(socket);
-  socket.write('GET /endless HTTP/1.1\r\nhost: x\r\n\r\n');
-  await until(() => answers.length > 0);
-  const response = answers[0]!;
-  const [sent, hold, release] = [
-    jest.spyOn(response, sends),
-    jest.spyOn(unread, 'hold'),
-    jest.spyOn(unread, 'release'),
-  ];
-  const method = { path: '', read: () => Buffer.of(), write: () => [Buffer.from('"longer"')] };
-  new HttpCall(response.req, response, { method, identity: undefined, isStream: how === 'write', unread })[how](
-    Buffer.of(1),
-  );
-  expect(sent.mock.calls[0]?.[0]).toEqual(Buffer.from(json));
-  expect(hold).toHaveBeenLastCalledWith(json.length);
-  await until(() => release.mock.calls.length > 0);
-  expect(release.mock.calls).toEqual([[json.length]]);
-});
+] as const)(
+  'JSON from %s waits outside the heap, in memory of its own, and counts with 2 KiB more',
+  async (how, sends, json) => {
+    const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+    callers.push(socket);
+    socket.write('GET /endless HTTP/1.1\r\nhost: x\r\n\r\n');
+    await until(() => answers.length > 0);
+    const response = answers[0]!;
+    const [sent, hold, release] = [
+      jest.spyOn(response, sends),
+      jest.spyOn(unread, 'hold'),
+      jest.spyOn(unread, 'release'),
+    ];
+    const method = { path: '', read: () => Buffer.of(), write: () => [Buffer.from('"longer"')] };
+    new HttpCall(response.req, response, { method, identity: undefined, isStream: how === 'write', unread })[how](
+      Buffer.of(1),
+    );
+    expect(sent.mock.calls[0]?.[0]).toEqual(Buffer.from(json));
+    expect((sent.mock.calls[0]?.[0] as Buffer).buffer.byteLength).toBe(json.length);
+    expect(hold).toHaveBeenLastCalledWith(json.length + 2_048);
+    await until(() => release.mock.calls.length > 0);
+    expect(release.mock.calls).toEqual([[json.length + 2_048]]);
+  },
+);
 
 test('a stream whose message has no room ends, but not within the write', async () => {
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);

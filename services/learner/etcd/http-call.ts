@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Unread } from '../../../shared/platform/grpc/http1.ts';
 import type { CallListener, ServedCall } from '../../../shared/grpc-server/call.ts';
+import { join } from '../../../shared/grpc-server/message-reader.ts';
 import { peerOf } from '../../../shared/grpc-server/peer.ts';
 import { Field, RequestHeaders } from '../../../shared/grpc-server/headers.ts';
 import { SERVER_LIMITS } from '../../../shared/grpc-server/limits.ts';
@@ -21,6 +22,8 @@ const MESSAGE_LENGTH_MAX = 1_000;
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 /** What a message that waits for its handler counts beyond its bytes. */
 const WAITING_BYTES = 256;
+/** The same for one that waits for its caller. Node keeps several objects for each write, about 500 bytes of the heap, which is far smaller than the limit. */
+const UNSENT_BYTES = 2_048;
 const { headersMax, headerBytesMax } = SERVER_LIMITS;
 
 export interface HttpCallOptions {
@@ -91,7 +94,7 @@ export class HttpCall implements ServedCall {
     if (json === undefined) return;
     if (!this.#response.headersSent) this.#response.writeHead(200, { 'content-type': 'application/json' });
     this.#response.write(json, () => {
-      if (this.#held > 0) this.#release(json.length);
+      if (this.#held > 0) this.#release(json.length + UNSENT_BYTES);
       onSent?.();
     });
   }
@@ -121,8 +124,8 @@ export class HttpCall implements ServedCall {
     // An answer that has no room is not encoded.
     if (!this.#hold(0)) return undefined;
     try {
-      const json = Buffer.concat([Buffer.from(before), ...this.#method.write(message), Buffer.from(after)]);
-      return this.#hold(json.length) ? json : undefined;
+      const json = join([Buffer.from(before), ...this.#method.write(message), Buffer.from(after)]);
+      return this.#hold(json.length + UNSENT_BYTES) ? json : undefined;
     } catch (error) {
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `the answer cannot be JSON: ${messageOf(error)}` });
       return undefined;

@@ -266,3 +266,9 @@ test('a value with more than 50,000 arrays or objects is shown as text, because 
     versionOf({ ...KV, value: Buffer.from('['.repeat(arrays) + ']'.repeat(arrays)) }, undefined).form;
   expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
 });
+
+test('so is a value with more than 50,000 elements', () => {
+  const formOf = (length: number): string =>
+    versionOf({ ...KV, value: Buffer.from(JSON.stringify(new Array<number>(length).fill(1))) }, undefined).form;
+  expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
+});

@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Call } from '../../../shared/grpc-server/call.ts';
-import type { Route } from '../../../shared/grpc-server/call.ts';
+import type { Route, ServedCall } from '../../../shared/grpc-server/call.ts';
 import { CODE, FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { ResponseHeaders } from '../../../shared/grpc-server/response-headers.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
@@ -102,6 +102,23 @@ test.each([2_048, 16_384])('frames of %i bytes keep nothing that came with them 
   });
   expect([hub.refusals, hub.room.unfinishedBytes]).toEqual([[], 4 * MIB + 8 * BEGUN.length]);
   expect(bytes).toBeLessThan(2 * hub.room.unfinishedBytes);
+});
+
+test('small messages that wait for their caller keep no pool alive', async () => {
+  const streams: ServedCall[] = [];
+  const caller = FakeCaller.greeted(
+    makeHub(new Map([['/t/Kept', { kind: 'single', handle: (_, each) => streams.push(each) }]])),
+  );
+  caller.send(frame(FRAME.settings, 0, 0, callWindow(0)), call(1, '/t/Kept'), request(1, Buffer.alloc(1)));
+  const bytes = await kept(() => {
+    for (let i = 0; i < 4_000; i++) {
+      streams[0]!.write(Buffer.alloc(1));
+      // As other calls use Node's pool meanwhile.
+      Buffer.allocUnsafe(4_000);
+    }
+  });
+  expect(caller.connection.calls.size).toBe(1);
+  expect(bytes).toBeLessThan(4 * MIB);
 });
 
 test('the first byte of a message does not keep the message that came before it', async () => {

@@ -14,7 +14,7 @@ import type { GrpcServerOptions } from '../../../shared/grpc-server/server.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from './certificate.ts';
-import { call, RawClient, request } from './raw-client.ts';
+import { call, frame, RawClient, request } from './raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';
 
 const certificate = makeCertificate();
@@ -139,6 +139,26 @@ test('a caller that leaves before the handshake is let go at once, and is not co
   const { server, port } = await serve({ firstRequestMsMax: 3_600_000 });
   await once(connectPlain(port, '127.0.0.1').end().resume(), 'close');
   expect([...server.refusals]).toEqual([]);
+});
+
+test('a call is cancelled without waiting for keepalive if its caller has closed the whole socket, as a killed process does', async () => {
+  let state = 'none';
+  const wait: Route = {
+    kind: 'single',
+    handle: (_, served) => {
+      state = 'waiting';
+      served.onCancelled = () => (state = 'cancelled');
+    },
+  };
+  const { open } = await serve({}, { routes: new Map([['/t/Wait', wait]]), limits: { keepaliveMs: Infinity } });
+  const socket = open({ ALPNProtocols: ['h2'] });
+  const caller = new RawClient(socket);
+  caller.send(call(1, '/t/Wait'), request(1, Buffer.from('a')), frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
+  // With unread bytes, the system would reset the connection instead.
+  await caller.next(FRAME.ping);
+  await until(() => state === 'waiting');
+  socket.destroy();
+  await until(() => state === 'cancelled');
 });
 
 test('a caller that closes its side after the handshake still gets its answers', async () => {

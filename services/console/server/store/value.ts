@@ -13,8 +13,8 @@ import { kubernetesOf } from './kubernetes.ts';
 const SHOWN_MAX = 65_536;
 const HEX_BYTES_MAX = 8_192;
 const ROW_BYTES = 16;
-/** A value with more of `[` and `{` is not shown as JSON: a million nested arrays take most of a second to parse. */
-const BRACKETS_MAX = 50_000;
+/** A value with more of `[`, `{` and `,` is not shown as JSON: a million parts take most of a second to parse and to list. */
+const PARTS_MAX = 50_000;
 
 /** In the form that is wanted if it suits the value, and otherwise in the best one. */
 export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
@@ -51,15 +51,15 @@ export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
 /** Only objects and arrays. */
 function jsonOf(text: string | undefined): unknown {
   try {
-    return text !== undefined && /^\s*[[{]/.test(text) && hasFewBrackets(text) ? JSON.parse(text) : undefined;
+    return text !== undefined && /^\s*[[{]/.test(text) && hasFewParts(text) ? JSON.parse(text) : undefined;
   } catch {
     return undefined;
   }
 }
 
-function hasFewBrackets(text: string): boolean {
-  const bracket = /[[{]/g;
-  for (let count = 0; count <= BRACKETS_MAX; count++) if (!bracket.test(text)) return true;
+function hasFewParts(text: string): boolean {
+  const part = /[[{,]/g;
+  for (let count = 0; count <= PARTS_MAX; count++) if (!part.test(text)) return true;
   return false;
 }
 
