@@ -14,6 +14,7 @@ import { Guard } from '../../../shared/platform/grpc/guard.ts';
 import { StreamWriter } from '../../../shared/platform/grpc/stream-writer.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
 import { silentLog } from '../../support/silent-log.ts';
+import { until } from '../../support/until.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
 import type { FakeHub } from './fake-caller.ts';
 import { call, frame, uint32 } from './raw-client.ts';
@@ -174,6 +175,25 @@ test.each([
 
 afterEach(() => {
   jest.useRealTimers();
+});
+
+test.each([
+  ['a stream is not read while its client leaves 4,000 answers unread, and goes on once it reads', false, 4_001],
+  ['control: that of a member is', true, 5_000],
+])('%s', async (_, isMember, taken) => {
+  const { streams, caller } = open(1, { bytesMax: Infinity, isMember });
+  const stream = streams[0]!;
+  let count = 0;
+  stream.on('data', (message: Buffer) => {
+    count++;
+    stream.write(message);
+  });
+  caller.send(...Array.from({ length: 5_000 }, () => frame(FRAME.data, 0, 1, Buffer.alloc(5))));
+  await until(() => count >= taken);
+  for (let turns = 0; turns < 10; turns++) await turn();
+  expect(count).toBe(taken);
+  caller.send(frame(FRAME.window, 0, 1, uint32(25_000)));
+  await until(() => count === 5_000);
 });
 
 test('the unread messages of members are apart from those of clients', () => {
