@@ -157,8 +157,14 @@ export class Subscriptions {
     stream: ServerWritableStream<unknown, SubscribeResponse>,
     caller: string,
   ): Promise<number> {
-    let page = await this.#slices.get(caller, read);
-    const bytes = page.reduce((sum, entry) => sum + entry.bytes.length, 0);
+    const readInTurn = (): Promise<StoredEntry[]> =>
+      this.#slices.get(caller, () => {
+        const entries = read();
+        this.#slices.handOn(bytesOf(entries));
+        return entries;
+      });
+    let page = await readInTurn();
+    const bytes = bytesOf(page);
     const mustWait = !this.#sending.take(caller, bytes);
     if (mustWait) {
       // It is read again when there is room, and takes none until then.
@@ -166,7 +172,7 @@ export class Subscriptions {
       if (!(await this.#hasRoom(caller, bytes, stream))) return from;
     }
     try {
-      if (mustWait) page = read();
+      if (mustWait) page = await readInTurn();
       const last = page.at(-1)?.slot;
       if (last === undefined)
         throw new SynodError('INTERNAL', `slot ${String(from)} of log "${log}" cannot be read here`);
@@ -202,6 +208,10 @@ export class Subscriptions {
       stream.once('cancelled', gone).once('close', gone).once('finish', gone);
     });
   }
+}
+
+function bytesOf(page: readonly StoredEntry[]): number {
+  return page.reduce((sum, entry) => sum + entry.bytes.length, 0);
 }
 
 function isOpen(stream: ServerWritableStream<unknown, unknown>): boolean {

@@ -20,6 +20,7 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { Result } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
@@ -209,6 +210,22 @@ describe('a stream of renewals', () => {
 
   test('with a forged token is refused after two quorum reads', async () => {
     expect([await renew(50), quorumReads()]).toEqual([[0, INVALID.text], 2]);
+  });
+
+  test('keeps the places of those that are done while they wait behind a slow one', async () => {
+    const { served } = stores[1];
+    const done = Result.fromPartial({});
+    let goOn = (): void => undefined;
+    const change = jest
+      .spyOn(served, 'change')
+      .mockResolvedValueOnce(done)
+      .mockReturnValueOnce(new Promise((resolve) => (goOn = () => resolve(done))))
+      .mockResolvedValue(done);
+    const renewed = renew(50);
+    await until(() => change.mock.calls.length === 50);
+    expect(served.renewals.taken).toBe(49);
+    goOn();
+    expect([await renewed, served.renewals.taken]).toEqual([[50, ''], 0]);
   });
 
   test('is refused before any work while there is no place for renewals, and gives its places back', async () => {

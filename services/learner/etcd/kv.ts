@@ -133,7 +133,7 @@ async function readTxn(store: ServedStore, request: TxnRequest, call: CallContex
       yield* permits.txn(request);
       return yield* txn(store.answerable(rows), head, request, undefined);
     },
-    isDivisible,
+    { isDivisible },
   );
   return { ...response, header: store.header(response.header?.revision) };
 }

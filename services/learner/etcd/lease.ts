@@ -92,8 +92,14 @@ function keepAlive(
     isOver = true;
     stream.pause();
   };
-  const answer = async (renewed: Promise<LeaseKeepAliveResponse>): Promise<void> => {
-    stream.write(await renewed);
+  /** A renewal keeps its place until it is answered: it may wait behind a slow one. */
+  const answer = async (renewed: Promise<LeaseKeepAliveResponse>, release: () => void): Promise<void> => {
+    const response = await renewed.finally(() => {
+      store.renewals.giveBack(source);
+      allRenewals.waiting--;
+      release();
+    });
+    stream.write(response);
     waiting--;
     waitingMax = WAITING_MAX;
     if (!isOver && stream.isPaused()) stream.resume();
@@ -115,12 +121,8 @@ function keepAlive(
     const others = ++allRenewals.waiting - own;
     if (++waiting === waitingMax || (own >= CROWDED.own && others >= CROWDED.others)) stream.pause();
     const [release, renewed] = [call.hold(), renew(request)];
-    void renewed.catch(stop).then(() => {
-      store.renewals.giveBack(source);
-      allRenewals.waiting--;
-      release();
-    });
-    before = before.then(() => answer(renewed)).catch(call.fail);
+    renewed.catch(stop);
+    before = before.then(() => answer(renewed, release)).catch(call.fail);
   });
   stream.on('end', () => {
     void before.then(() => stream.end());

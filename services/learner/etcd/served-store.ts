@@ -160,17 +160,17 @@ export class ServedStore {
     return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
   }
 
-  /** Reads as the caller; `work` asks `permits` what it may see. `isDivisible`: see `Sharing`. */
+  /** Reads as the caller; `work` asks `permits` what it may see. `isDivisible`: see `Sharing`. `line`: whose turns it takes. */
   async read<T>(
     call: CallContext,
     serializable: boolean,
     work: (rows: ReadableRows, head: Head, permits: Permits) => Steps<T>,
-    isDivisible = false,
+    { isDivisible = false, line = call.source } = {},
   ): Promise<T> {
     const sharing = { ...this.#sharing, isDivisible, whyAbandoned: () => whyAbandoned(call) };
     const steps = (rows: ReadableRows, head: Head): Steps<T> =>
       whileWanted(call, work(rows, head, this.permitsOf(rows, call)));
-    return this.node.read(serializable && !this.#isBehind(call), timeoutOf(call), steps, call.source, sharing);
+    return this.node.read(serializable && !this.#isBehind(call), timeoutOf(call), steps, line, sharing);
   }
 
   /** The same for what takes no time. */
@@ -272,17 +272,17 @@ export class ServedStore {
   }
 
   async #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
-    if (request.$case !== 'txn' && (await this.#checkAtOnce(call, request, serializable))) return;
-    await this.read(call, serializable, (_rows, head, permits) => admitWithinLimit(head, request, permits));
+    // The renewal of a lease must not wait behind its caller's reads and writes.
+    const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
+    if (request.$case !== 'txn' && (await this.#checkAtOnce(call, request, serializable, line))) return;
+    await this.read(call, serializable, (_rows, head, permits) => admitWithinLimit(head, request, permits), { line });
   }
 
   /** False if it takes more than one step, because a lease has keys in many permitted ranges. */
-  #checkAtOnce(call: CallContext, request: Change, serializable: boolean): Promise<boolean> {
+  #checkAtOnce(call: CallContext, request: Change, serializable: boolean, line: string): Promise<boolean> {
     const check = (rows: ReadableRows): boolean =>
       admit(readHead(rows), request, this.permitsOf(rows, call)).next().done === true;
     if (!serializable) return this.look(call, false, check);
-    // The renewal of a lease must not wait behind its caller's reads and writes. Only one that takes several steps does.
-    const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
     // In a turn, because a user may have tens of thousands of permissions.
     return this.#slices.get(line, () => this.node.view(check));
   }

@@ -36,6 +36,8 @@ import type { OwnOrigin } from './origin.ts';
 import { Places, RequestMemory } from './places.ts';
 import type { Holding, PortMemory } from './places.ts';
 
+const LARGE_BYTES = 64 * 1024;
+
 /** A gRPC status as grpc-js takes it. */
 interface SentStatus {
   readonly code: number;
@@ -173,7 +175,12 @@ export class Guard {
         else handle(() => handler(readable(decode(call.request), memory), context), finish);
       };
       if (place === undefined) this.#memberSlices.do(sourceOf(call, caller), run);
-      else this.#slices.do(place, run);
+      else
+        this.#slices.do(place, () => {
+          run();
+          // A large request is encoded again for the log.
+          if (call.request.length > LARGE_BYTES) this.#slices.handOn(call.request.length);
+        });
     };
   }
 
