@@ -21,8 +21,8 @@ export const learnerSettings = z
     ),
     'reads.waiting.max': integer({
       describe:
-        'the maximum number of reads and session tables that wait for a slot; more are refused, and one caller of stores gets a quarter',
-      // One caller of stores gets a quarter of this, which should not be less than its half of calls.max.
+        'the maximum number of reads and session tables that wait for a slot; more are refused, and one caller of stores may have about a quarter as many',
+      // A read of a created store takes two places. One caller's quarter should not be less than its half of calls.max.
       default: '20000',
       min: 1,
       max: 1_000_000,

@@ -139,8 +139,8 @@ export class Slices {
   }
 
   /**
-   * The work has found so many bytes for its answer. That may take no time, as for a value that is still in memory. They are encoded after
-   * the slice, in the same turn, so they count now.
+   * The work has found so many bytes for its answer. That may take no time, as for a value that is still in memory. They may be encoded
+   * after the slice, in the same turn, so they count now.
    */
   handOn(bytes: number): void {
     if (!this.#isPlanned) this.#plan();

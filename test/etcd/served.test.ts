@@ -95,6 +95,8 @@ const servedStore = (): ServedStore =>
   );
 test('few reads of a large value that is still in memory are answered in one turn', async () => {
   await get('a');
+  // The next turn has all its time.
+  await new Promise(setImmediate);
   const served = servedStore();
   const value = new Uint8Array(2 ** 20);
   let done = 0;
@@ -102,9 +104,11 @@ test('few reads of a large value that is still in memory are answered in one tur
     served.answerable({ ...rows, get: () => value }).get(utf8('large'));
     done++;
   };
+  const frozen = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
   const reads = Array.from({ length: 50 }, () => served.look(contextOf({}), true, read));
   await reads[0];
-  expect(done).toBeLessThanOrEqual(5);
+  frozen.mockRestore();
+  expect(done).toBe(5);
   await Promise.all(reads);
 });
 

@@ -22,7 +22,7 @@ const MESSAGE_LENGTH_MAX = 1_000;
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 /** What a message that waits for its handler counts beyond its bytes. */
 const WAITING_BYTES = 256;
-/** The same for one that waits for its caller. Node keeps several objects for each write, about 500 bytes of the heap, which is far smaller than the limit. */
+/** The same for one that waits for its caller. Node keeps about 500 bytes of the heap for each write. They count four times, because the heap fills first. */
 const UNSENT_BYTES = 2_048;
 const { headersMax, headerBytesMax } = SERVER_LIMITS;
 

@@ -160,7 +160,7 @@ export class ServedStore {
     return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
   }
 
-  /** Reads as the caller; `work` asks `permits` what it may see. `isDivisible`: see `Sharing`. `line`: whose turns it takes. */
+  /** Reads as the caller; `work` asks `permits` what it may see. `isDivisible`: see `Sharing`. `line`: for whom it counts in turns and limits. */
   async read<T>(
     call: CallContext,
     serializable: boolean,
@@ -200,15 +200,15 @@ export class ServedStore {
     });
   }
 
-  /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. */
-  answerable(rows: ReadableRows): AnswerRows {
+  /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. Watches have turns of their own, not slices. */
+  answerable(rows: ReadableRows, isWatch = false): AnswerRows {
     const { answerBytesMax } = this.settings;
     let held = 0;
     let keys = 0;
     let handedOn = 0;
     const take = (bytes: number): void => {
       held += bytes;
-      if (held - handedOn >= HANDED_ON_BYTES) {
+      if (!isWatch && held - handedOn >= HANDED_ON_BYTES) {
         this.#slices.handOn(held - handedOn);
         handedOn = held;
       }
@@ -272,7 +272,7 @@ export class ServedStore {
   }
 
   async #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
-    // The renewal of a lease must not wait behind its caller's reads and writes.
+    // The renewal of a lease that is allowed must not wait behind its caller's reads and writes.
     const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
     if (request.$case !== 'txn' && (await this.#checkAtOnce(call, request, serializable, line))) return;
     await this.read(call, serializable, (_rows, head, permits) => admitWithinLimit(head, request, permits), { line });

@@ -393,8 +393,8 @@ export class StoreNode {
   }
 
   /**
-   * One caller gets a quarter of the places for waiting reads, because a read of a created store takes two. Beyond that, it keeps a part at
-   * each store: one address may be that of all clients, and another store may stall.
+   * One caller gets half of the places for waiting reads, and a read of a created store takes two. Beyond that, it keeps a part at each
+   * store: one certificate may be that of all clients, and another store may stall.
    */
   #requirePlace(caller: string): void {
     const { waiting } = this.#ports.learner;

@@ -5,7 +5,7 @@ import { connect } from 'node:tls';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import type { Client } from '@grpc/grpc-js';
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Route, ServedCall } from '../../../shared/grpc-server/call.ts';
 import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import type { ServerLimits } from '../../../shared/grpc-server/limits.ts';
@@ -14,6 +14,8 @@ import type { GrpcServerOptions } from '../../../shared/grpc-server/server.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from './certificate.ts';
+import { Connection } from '../../../shared/grpc-server/connection.ts';
+import { Pulse } from '../../../shared/grpc-server/pulse.ts';
 import { call, frame, RawClient, request } from './raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';
 
@@ -141,7 +143,11 @@ test('a caller that leaves before the handshake is let go at once, and is not co
   expect([...server.refusals]).toEqual([]);
 });
 
-test('a call is cancelled without waiting for keepalive if its caller has closed the whole socket, as a killed process does', async () => {
+test.each([
+  ['by the first pings', () => jest.spyOn(Connection.prototype, 'tick')],
+  ['or by those of later looks', () => jest.spyOn(Pulse.prototype, 'probe')],
+])('a caller that has closed its whole socket, as a killed process does, is found out %s', async (_, spyOnOther) => {
+  const other = spyOnOther().mockReturnValue();
   let state = 'none';
   const wait: Route = {
     kind: 'single',
@@ -159,6 +165,7 @@ test('a call is cancelled without waiting for keepalive if its caller has closed
   await until(() => state === 'waiting');
   socket.destroy();
   await until(() => state === 'cancelled');
+  other.mockRestore();
 });
 
 test('a caller that closes its side after the handshake still gets its answers', async () => {

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { expect, jest, test } from '@jest/globals';
 import type { ServerWritableStream } from '@grpc/grpc-js';
+import { Reads } from '../../../services/learner/reads.ts';
 import { SessionTables } from '../../../services/learner/session-tables.ts';
 import { Subscriptions } from '../../../services/learner/subscriptions.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
@@ -157,6 +158,27 @@ test('a subscriber is sent to another learner if this one goes on lacking droppe
     `log "lacking" does not end at this learner's last slot: no other learner is connected`,
     expect.stringContaining('log "lost" that no learner has'),
   ]);
+});
+
+test.each(['readers', 'subscribers'])('few %s get a large entry in one turn, however fast it is read', async (who) => {
+  const entry = { slot: 0, ballot: BALLOT_ZERO, bytes: new Uint8Array(2 ** 20), entry: { kind: 'no-op' }, applied: {} };
+  const read = jest.fn(() => [entry]);
+  const node = {
+    waiting: { listen: () => () => undefined },
+    stopped: { of: () => undefined, require: () => undefined },
+    store: { progress: () => ({ first: 0, next: 1 }), read },
+  } as unknown as LearnerNode;
+  const [reads, subscriptions] = [new Reads(node), new Subscriptions(node, 100)];
+  const request = { header: undefined, log: 'x', from: 0, all: true };
+  const ask = (): Promise<unknown> =>
+    who === 'readers'
+      ? reads.read({ ...request, to: undefined, limit: 0, linearizable: false }, { source: 'a', timeoutMs: 1_000 })
+      : subscriptions.serve(request, caller(false).stream as never, 'a');
+  const frozen = jest.spyOn(performance, 'now').mockReturnValue(0);
+  for (let i = 0; i < 10; i++) void ask();
+  frozen.mockRestore();
+  expect(read).toHaveBeenCalledTimes(5);
+  await until(() => read.mock.calls.length >= 10);
 });
 
 test('a subscriber whose entries were trimmed while it waited for room gives that room back', async () => {

@@ -228,13 +228,16 @@ test('a change is answered while readers have all places, also in a store that m
   await expect(node.look(false, 1_000, () => undefined)).rejects.toThrow('reads wait here');
 });
 
-test('the reads of one caller at all stores leave places for those of others', async () => {
+test.each([
+  { max: 96, own: 24, part: 6 },
+  { max: 24, own: 6, part: 4 },
+])('of $max places, one caller has $own reads waiting, and $part at another store', async ({ max, own, part }) => {
   const { store, results, stopped, id } = await new StoreLog(realClock).join(1);
   let answer = (_end: number): void => undefined;
   const answered = new Promise<number>((resolve) => (answer = resolve));
   const barrier = { linearizable: () => answered, applied: () => Promise.resolve() };
   const ports = {
-    learner: { store, results, stopped, barrier, waiting: new Waiting(realClock, 96) },
+    learner: { store, results, stopped, barrier, waiting: new Waiting(realClock, max) },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,
@@ -249,9 +252,9 @@ test('the reads of one caller at all stores leave places for those of others', a
   };
   const counts = [taken(first, 'greedy'), taken(second, 'other'), taken(second, 'greedy')];
   answer(0);
-  expect(await Promise.all(counts)).toEqual([24, 24, 6]);
-  expect(ports.learner.waiting.refused).toBe(36);
-  expect(await taken(second, 'greedy')).toBe(24);
+  expect(await Promise.all(counts)).toEqual([own, own, part]);
+  expect(ports.learner.waiting.refused).toBe(90 - 2 * own - part);
+  expect(await taken(second, 'greedy')).toBe(own);
   for (const node of [first, second]) node.stop();
 });
 
