@@ -153,6 +153,23 @@ export function errorReader(
   };
 }
 
+/** The same reader for a member whose port for members is called: `called` is not the address that people know. */
+export function namingPort(
+  read: (status: ReceivedStatus) => SynodError,
+  called: string,
+): (status: ReceivedStatus) => SynodError {
+  return (status) => {
+    const error = read(status);
+    if (!(error instanceof ClientError) || !error.refused) return error;
+    const { code, message, outcome, address, cause } = error;
+    return new ClientError(code, `${message} (with TLS, members call it at ${called})`, outcome, {
+      address,
+      unreachable: true,
+      cause,
+    });
+  };
+}
+
 function notSent(address: string, details: string, tlsSetting: string): string {
   if (details.includes('ECONNREFUSED')) return `nobody answers at ${address}: the connection is refused`;
   if (NO_GRPC.test(details))

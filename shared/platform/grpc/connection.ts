@@ -12,7 +12,7 @@ import type {
 import type { SynodError } from '../../base/errors.ts';
 import { answerDecoder } from '../../wire/raw.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
-import { errorReader } from './call-error.ts';
+import { errorReader, namingPort } from './call-error.ts';
 import { GuardedCredentials } from './guarded-credentials.ts';
 import type { Method } from './methods.ts';
 import { isLookingUp, targetOf } from './names.ts';
@@ -74,7 +74,8 @@ export class Connection {
 
   constructor(address: string, options: ConnectOptions) {
     this.address = address;
-    this.#fromStatus = options.fromStatus ?? errorReader(address);
+    const [read, offset] = [options.fromStatus ?? errorReader(address), options.secured?.portOffset];
+    this.#fromStatus = offset === undefined ? read : namingPort(read, portAbove(address, offset));
     this.#options = options;
     this.#client = this.#open();
   }
