@@ -20,6 +20,8 @@ const LOG = storeLog(1);
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
 
 export class StoreLog {
+  /** `reads.waiting.max` of the learners that join. */
+  waitingMax = 20_000;
   readonly clock: Clock;
   /** Until a proposal is chosen, and until each learner applies it. Milliseconds; 0: at once. */
   readonly delayMs: () => number;
@@ -78,7 +80,7 @@ export class StoreLearner {
     this.store = store;
     this.#log = log;
     this.#session = session;
-    this.waiting = new Waiting(log.clock, 20_000);
+    this.waiting = new Waiting(log.clock, log.waitingMax);
     this.stopped = new StoppedLogs(silentLog, this.waiting);
     this.results.expect(session.client);
     this.node = new StoreNode(LOG, id, {

@@ -78,7 +78,7 @@ const PAUSES_AT_ONCE = 1;
 export const LONG_READS_MAX = 32;
 /** Reads that begin at a time while long ones of their callers wait: each may turn out to be long, too. */
 const BEGINNINGS_MAX = 16;
-/** Reads of one caller that may wait at each store, however many stores there are. */
+/** Further reads of one caller that may wait at each store, however many stores there are. */
 const READERS_MIN = 4;
 const ROUND_MS = 500;
 /** A divisible large read is refused once it has kept those of other callers waiting for so long. */
@@ -104,11 +104,12 @@ interface CommonTurns {
 }
 const commonTurns = new WeakMap<LearnerStore, CommonTurns>();
 
-function commonTurnsOf({ learner: { store }, soon }: StoreNodePorts): CommonTurns {
+function commonTurnsOf({ learner: { store, waiting }, soon }: StoreNodePorts): CommonTurns {
   const turns = commonTurns.get(store) ?? {
     snapshots: new Turns(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
-    readers: new Shares(Infinity),
+    // A read of a created store takes two places.
+    readers: new Shares(waiting.limit / 2),
     stores: new Set(),
     watches: new CommonWatches(soon),
     commands: { bytes: 0, waiting: new Set() },
@@ -131,8 +132,8 @@ export class StoreNode {
   /** Resolves once everything is applied here that was acknowledged before this start. */
   #current: Promise<void> | undefined;
   #isCurrent = false;
-  /** Reads of this store that wait in `#arrive`. */
-  readonly #readers = new Shares(Infinity);
+  /** Reads that wait here beyond the common places. */
+  readonly #furtherReaders = new Shares(Infinity);
   #isWorking = false;
   /** Below this slot are commands of this learner that were chosen, and given up before they were applied. */
   #givenUp = 0;
@@ -381,32 +382,28 @@ export class StoreNode {
   /** Everything that a reader must see is applied here. */
   async #arrive(serializable: boolean, timeoutMs: number, caller = ''): Promise<void> {
     if (serializable && this.#isCurrent) return;
-    if (caller !== '') this.#requirePlace(caller);
-    const counts = [this.#readers, this.#common.readers];
-    for (const readers of counts) readers.take(caller);
+    const readers = this.#common.readers.take(caller) ? this.#common.readers : this.#takeFromPart(caller);
     try {
       await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);
     } finally {
-      for (const readers of counts) readers.giveBack(caller);
+      readers.giveBack(caller);
     }
     this.#isCurrent = true;
   }
 
-  /**
-   * One caller gets half of the places for waiting reads, and a read of a created store takes two. Beyond that, it keeps a part at each
-   * store: one certificate may be that of all clients, and another store may stall.
-   */
-  #requirePlace(caller: string): void {
-    const { waiting } = this.#ports.learner;
+  /** Beyond the common places, a caller has a few more at each store: one certificate may be that of all clients, and another store may stall. */
+  #takeFromPart(caller: string): Shares {
     const { readers, stores } = this.#common;
-    const [all, allMax] = [readers.takenBy(caller), waiting.limit / 4];
-    const part = Math.max(READERS_MIN, allMax / 2 / Math.max(1, stores.size));
-    if (all < allMax || this.#readers.takenBy(caller) < part) return;
-    waiting.countRefusal();
-    throw new SynodError(
-      'RESOURCE_EXHAUSTED',
-      `${String(all)} reads of this caller wait at all stores together, and one caller gets a quarter of reads.waiting.max`,
-    );
+    const part = Math.max(READERS_MIN, readers.max / 4 / Math.max(1, stores.size));
+    if (caller !== '' && this.#furtherReaders.takenBy(caller) >= part) {
+      this.#ports.learner.waiting.countRefusal();
+      throw new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `${String(readers.taken)} reads wait at all stores together, ${String(readers.takenBy(caller))} of them this caller's; they get half of reads.waiting.max, and one caller a quarter`,
+      );
+    }
+    this.#furtherReaders.take(caller);
+    return this.#furtherReaders;
   }
 
   /** Resolves once this learner shows nothing that is older than what it showed before its start. Rejects if that takes long. */

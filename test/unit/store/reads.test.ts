@@ -231,13 +231,15 @@ test('a change is answered while readers have all places, also in a store that m
 test.each([
   { max: 96, own: 24, part: 6 },
   { max: 24, own: 6, part: 4 },
-])('of $max places, one caller has $own reads waiting, and $part at another store', async ({ max, own, part }) => {
-  const { store, results, stopped, id } = await new StoreLog(realClock).join(1);
+])('of $max places, one caller has $own reads waiting, and $part more at each store', async ({ max, own, part }) => {
+  const log = new StoreLog(realClock);
+  log.waitingMax = max;
+  const { store, results, stopped, waiting, id } = await log.join(1);
   let answer = (_end: number): void => undefined;
   const answered = new Promise<number>((resolve) => (answer = resolve));
   const barrier = { linearizable: () => answered, applied: () => Promise.resolve() };
   const ports = {
-    learner: { store, results, stopped, barrier, waiting: new Waiting(realClock, max) },
+    learner: { store, results, stopped, barrier, waiting },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,
@@ -247,14 +249,14 @@ test.each([
   const [first, second] = [new StoreNode(storeLog(1), id, ports), new StoreNode(storeLog(2), id, ports)];
   for (const node of [first, second]) node.start();
   const taken = async (node: StoreNode, caller: string): Promise<number> => {
-    const reads = await Promise.allSettled(Array.from({ length: 30 }, () => node.look(false, 1_000, () => 0, caller)));
+    const reads = await Promise.allSettled(Array.from({ length: 40 }, () => node.look(false, 1_000, () => 0, caller)));
     return reads.filter(({ status }) => status === 'fulfilled').length;
   };
   const counts = [taken(first, 'greedy'), taken(second, 'other'), taken(second, 'greedy')];
   answer(0);
-  expect(await Promise.all(counts)).toEqual([own, own, part]);
-  expect(ports.learner.waiting.refused).toBe(90 - 2 * own - part);
-  expect(await taken(second, 'greedy')).toBe(own);
+  expect(await Promise.all(counts)).toEqual([own + part, own + part, part]);
+  expect(waiting.refused).toBe(120 - 2 * own - 3 * part);
+  expect(await taken(second, 'greedy')).toBe(own + part);
   for (const node of [first, second]) node.stop();
 });
 
