@@ -106,6 +106,16 @@ export function heapLimit(flags = [process.env['NODE_OPTIONS'] ?? '', ...process
   return given === undefined ? getHeapStatistics().heap_size_limit : Number(given) * MIB;
 }
 
+/**
+ * What to tell operators if the space for young objects is too large for the heap; otherwise undefined. V8 makes only full collections
+ * once two thirds of that space no longer fit beside the old objects. That must not begin before `watchHeap` acts.
+ */
+export function youngSpaceAdvice(limit = heapLimit(), total = getHeapStatistics().heap_size_limit): string | undefined {
+  const slowFrom = limit - ((total - limit) * 2) / 3;
+  if (slowFrom >= limit * FULL_PART) return undefined;
+  return `once ${describe(Math.max(0, slowFrom), limit)}, this Node makes only full collections and the role becomes slow: add --max-semi-space-size=16 to NODE_OPTIONS, or raise the heap`;
+}
+
 function isFullCollection(entry: object): boolean {
   return (entry as { detail?: { kind?: number } }).detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }

@@ -40,7 +40,7 @@ import { serve } from './grpc/server.ts';
 import type { RunningServer, ServeOptions } from './grpc/server.ts';
 import type { LimitSettings } from './grpc/transport.ts';
 import { EventLoop } from './telemetry/event-loop.ts';
-import { heapLimit, watchHeap } from './heap.ts';
+import { heapLimit, watchHeap, youngSpaceAdvice } from './heap.ts';
 import { Member } from './member.ts';
 import type { Membership, MemberRole } from './membership.ts';
 import { membershipOf } from './membership-of.ts';
@@ -294,6 +294,8 @@ export class Host {
     for (const port of own) this.#servers.push(await serve(port));
     // The heap of an embedded role is the application's.
     if (ports.isEmbedded === true) return;
+    const advice = youngSpaceAdvice();
+    if (advice !== undefined) this.log.warn({}, advice);
     const stop = watchHeap((why) => {
       relieveHeap([...this.#room, ...own.flatMap(({ room }) => [...room])], why);
     });
