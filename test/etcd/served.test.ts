@@ -522,36 +522,21 @@ describe('with users', () => {
   });
 
   test.each([
-    [20_000, 1],
-    [20_001, 0],
-  ])('a transaction whose leases take %i searches is proposed %i times', async (searches, times) => {
+    ['txn', 20_000, 1],
+    ['txn', 20_001, 0],
+    ['put', 20_000, 1],
+    ['put', 20_001, 0],
+  ] as const)('a %s whose leases take %i searches is proposed %i times', async (kind, searches, times) => {
     client.token = await enable();
     const change = jest.spyOn(store.node, 'submit');
     const spies = [
       jest.spyOn(Permits.prototype, 'searches', 'get').mockReturnValue(searches),
-      jest.spyOn(Permits.prototype, 'txn').mockImplementation(function* () {
+      jest.spyOn(Permits.prototype, kind).mockImplementation(function* () {
         yield;
       }),
     ];
     const success = [{ request: { $case: 'requestPut', value: { key: utf8('a') } } } as const];
-    await client.call(KVService.txn, TxnRequest.fromPartial({ success }));
-    for (const spy of spies) spy.mockRestore();
-    expect(change).toHaveBeenCalledTimes(times);
-  });
-
-  test.each([
-    [20_000, 1],
-    [20_001, 0],
-  ])('a put whose lease takes %i searches is proposed %i times', async (searches, times) => {
-    client.token = await enable();
-    const change = jest.spyOn(store.node, 'submit');
-    const spies = [
-      jest.spyOn(Permits.prototype, 'searches', 'get').mockReturnValue(searches),
-      jest.spyOn(Permits.prototype, 'useLease').mockImplementation(function* () {
-        yield;
-      }),
-    ];
-    await put('a');
+    await (kind === 'put' ? put('a') : client.call(KVService.txn, TxnRequest.fromPartial({ success })));
     for (const spy of spies) spy.mockRestore();
     expect(change).toHaveBeenCalledTimes(times);
   });

@@ -662,6 +662,20 @@ function addAnn(store: TestStore, ranges: readonly (readonly [string, string])[]
   return { user: 'ann', revision: readRights(store.rows).revision };
 }
 
+/** A store in which Ann may use so many ranges, which begin at `names`. `put` hangs a key on lease 1. */
+function withRanges(count: number) {
+  const store = new TestStore();
+  const names = Array.from({ length: count }, (_, i) => `k${String(i).padStart(3, '0')}/`);
+  const { user, revision } = addAnn(
+    store,
+    names.map((name) => [name, `${name}x`]),
+  );
+  const as = { user, authRevision: BigInt(revision) };
+  const put = (key: string): Request =>
+    Request.fromPartial({ ...as, request: { $case: 'put', value: { key: utf8(key), lease: 1n } } });
+  return { store, names, as, put };
+}
+
 describe('a lease with very many keys', () => {
   test('is as fast to use for a user with few rights as one with few keys', () => {
     const store = new TestStore();
@@ -717,15 +731,7 @@ describe('a lease with very many keys', () => {
     { $case: 'put', value: PutRequest.fromPartial({ key: utf8('k000/'), lease: 1n }) },
     { $case: 'leaseKeepAlive', value: { ID: 1n } },
   ])('is searched with pauses for one $$case, if its keys are in many permitted ranges', (request) => {
-    const store = new TestStore();
-    const names = Array.from({ length: 600 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
-    const { user, revision } = addAnn(
-      store,
-      names.map((name) => [name, `${name}x`]),
-    );
-    const as = { user, authRevision: BigInt(revision) };
-    const put = (key: string): Request =>
-      Request.fromPartial({ ...as, request: { $case: 'put', value: { key: utf8(key), lease: 1n } } });
+    const { store, names, as, put } = withRanges(600);
     const pauses = (): number => {
       const requests = [Request.fromPartial({ ...as, request })];
       const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
@@ -738,15 +744,7 @@ describe('a lease with very many keys', () => {
   });
 
   test('is looked through once for all changes of one caller, however many permissions there are', () => {
-    const store = new TestStore();
-    const names = Array.from({ length: 200 }, (_, i) => `k${String(i).padStart(3, '0')}/`);
-    const { user, revision } = addAnn(
-      store,
-      names.map((name) => [name, `${name}x`]),
-    );
-    const as = { user, authRevision: BigInt(revision) };
-    const put = (key: string): Request =>
-      Request.fromPartial({ ...as, request: { $case: 'put', value: { key: utf8(key), lease: 1n } } });
+    const { store, names, as, put } = withRanges(200);
     store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }, as);
     store.apply({ requests: names.map(put) });
     const range = store.rows.range.bind(store.rows);
