@@ -21,7 +21,7 @@ export const learnerSettings = z
     ),
     'reads.waiting.max': integer({
       describe:
-        'the maximum number of reads and session tables that wait for a slot; more are refused, and one caller of stores may have about a quarter as many',
+        'the maximum number of reads and session tables that wait for a slot; more are refused, and one caller of stores may have a quarter to three eighths as many',
       // A read of a created store takes two places. One caller's quarter should not be less than its half of calls.max.
       default: '20000',
       min: 1,

@@ -62,7 +62,7 @@ export class SortedNames {
 const SLICE_MS = 10;
 /** The same for all stores or ports together. Those that have begun go on until twice as long. */
 const COMMON_SLICE_MS = 50;
-/** About so many bytes of an answer are encoded and sent in a millisecond. */
+/** About so many bytes are encoded and sent in a millisecond. */
 const BYTES_PER_MS = 512 * 1024;
 
 /** The time of a turn that several `Slices` share. Those that find it used up have their slices in later turns, in order. */
@@ -139,7 +139,7 @@ export class Slices {
   }
 
   /**
-   * The work has found so many bytes for its answer. That may take no time, as for a value that is still in memory. They may be encoded
+   * The work hands on so many bytes, in an answer or a command. Finding them may take no time, as for a value that is still in memory. They may be encoded
    * after the slice, in the same turn, so they count now.
    */
   handOn(bytes: number): void {

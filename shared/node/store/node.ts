@@ -391,7 +391,7 @@ export class StoreNode {
     this.#isCurrent = true;
   }
 
-  /** Beyond the common places, a caller has a few more at each store: one certificate may be that of all clients, and another store may stall. */
+  /** Beyond the common places, a caller has a part at each store: one certificate may be that of all clients, and another store may stall. */
   #takeFromPart(caller: string): Shares {
     const { readers, stores } = this.#common;
     const part = Math.max(READERS_MIN, readers.max / 4 / Math.max(1, stores.size));

@@ -153,7 +153,7 @@ export function errorReader(
   };
 }
 
-/** The same reader for a member whose port for members is called: `called` is not the address that people know. */
+/** Adds the address that was `called` to errors about connecting. With TLS, it is not the one that people have configured. */
 export function namingPort(
   read: (status: ReceivedStatus) => SynodError,
   called: string,

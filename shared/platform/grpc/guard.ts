@@ -36,6 +36,7 @@ import type { OwnOrigin } from './origin.ts';
 import { Places, RequestMemory } from './places.ts';
 import type { Holding, PortMemory } from './places.ts';
 
+/** A larger request counts for its slice by its size, too. */
 const LARGE_BYTES = 64 * 1024;
 
 /** A gRPC status as grpc-js takes it. */

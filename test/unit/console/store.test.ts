@@ -267,7 +267,7 @@ test('a value with more than 50,000 arrays or objects is shown as text, because 
   expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
 });
 
-test('so is a value with more than 50,000 elements', () => {
+test('a value with more than 50,000 elements is shown as text', () => {
   const formOf = (length: number): string =>
     versionOf({ ...KV, value: Buffer.from(JSON.stringify(new Array<number>(length).fill(1))) }, undefined).form;
   expect([formOf(50_000), formOf(50_001)]).toEqual(['json', 'text']);
