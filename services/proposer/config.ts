@@ -1,6 +1,7 @@
 /** The settings of a proposer. */
 import { z } from 'zod';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { BUSY_LOGS_MAX } from '../../shared/node/proposer/busy-logs.ts';
 import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/types.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/platform/config/common.ts';
@@ -18,6 +19,12 @@ export const proposerSettings = z
       describe:
         'the maximum number of proposals held by this proposer; one caller gets half, and stores may use a quarter more',
       default: String(PROPOSER_DEFAULTS.inFlightMax),
+      min: 1,
+      max: 1_000_000,
+    }),
+    'proposals.logs.max': integer({
+      describe: 'the maximum number of logs in which one caller has proposals under way; its others wait',
+      default: String(BUSY_LOGS_MAX),
       min: 1,
       max: 1_000_000,
     }),

@@ -33,6 +33,7 @@ export interface Gauges {
   readonly pendingMax: () => number;
   readonly leaderless: () => number;
   readonly waiting: () => number;
+  readonly waitingForLogs: () => number;
   readonly led: () => number;
   readonly peersAlive: () => number;
   readonly acceptorsConnected: () => number;
@@ -266,6 +267,11 @@ function exposeGauges(metrics: Metrics, ids: () => readonly string[], of: Gauges
   gauge('pending_max', 'Maximum number of proposals held by this proposer (proposals.in-flight.max)', of.pendingMax);
   gauge('leaderless_logs', 'Logs with proposals that wait because there is no leader', of.leaderless);
   gauge('session_waiting', "Proposals waiting for a number in this proposer's own session", of.waiting);
+  gauge(
+    'waiting_for_logs',
+    'Proposals waiting behind other logs of their caller (proposals.logs.max)',
+    of.waitingForLogs,
+  );
   gauge('led_logs', 'Logs that this proposer leads', of.led);
   gauge('peers_alive', 'Other proposers that are alive', of.peersAlive);
   gauge('acceptors_connected', 'Connected acceptors that take part', of.acceptorsConnected);

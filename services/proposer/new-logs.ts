@@ -7,7 +7,7 @@
 import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { Turns } from '../../shared/base/shares.ts';
-import type { Origin } from '../../shared/node/proposer/intake.ts';
+import type { Origin } from '../../shared/node/proposer/busy-logs.ts';
 
 /** How many logs an acceptor has, and its `logs.max`. */
 export interface LogCount {

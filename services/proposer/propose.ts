@@ -30,7 +30,8 @@ import type {
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { decreeIn, noDecree } from '../../shared/node/proposer/decree.ts';
 import { RefusedError } from '../../shared/node/proposer/intake.ts';
-import type { Intake, OnProgress, Origin, ProposalRoom } from '../../shared/node/proposer/intake.ts';
+import type { Origin } from '../../shared/node/proposer/busy-logs.ts';
+import type { Intake, OnProgress, ProposalRoom } from '../../shared/node/proposer/intake.ts';
 import type { OwnAnswer, OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
 import type { NewLogs } from './new-logs.ts';
 

@@ -269,6 +269,7 @@ class ProposerProcess implements RunningProposer {
       machine: machineOptions(config),
       openMs: config['call.deadline'],
       queueBytes: config['stream.queue.bytes'],
+      busyLogsMax: config['proposals.logs.max'],
       history: {
         proposalsMax: config['history.proposals'],
         bytesMax: config['history.bytes'],
@@ -381,6 +382,7 @@ class ProposerProcess implements RunningProposer {
       pendingMax: () => this.#config['proposals.in-flight.max'],
       leaderless: () => sumsOf(machine).leaderless,
       waiting: () => node.ownSessions.waiting,
+      waitingForLogs: () => node.busyLogs.waiting,
       led: () => machine.ledCount,
       peersAlive: () => node.livePeers().length,
       acceptorsConnected: () => bitCount(links.acceptors.connected),

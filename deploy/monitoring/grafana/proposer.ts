@@ -76,11 +76,12 @@ const TAKES: Row = {
     }),
     lines({
       title: 'Where they wait',
-      help: 'Sent but not yet chosen; waiting to be sent; waiting for a number in the session that this proposer uses for clients without their own.',
+      help: 'Sent but not yet chosen; waiting to be sent; waiting for a number in the session that this proposer uses for clients without their own; waiting behind other logs of their caller.',
       queries: [
         [`synod_proposer_in_flight{${MEMBER}}`, '{{id}} in flight'],
         [`synod_proposer_queued{${MEMBER}}`, '{{id}} queued'],
         [`synod_proposer_session_waiting{${MEMBER}}`, '{{id}} wait for a session'],
+        [`synod_proposer_waiting_for_logs{${MEMBER}}`, '{{id}} wait behind other logs'],
       ],
       unit: 'short',
     }),

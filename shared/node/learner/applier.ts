@@ -353,20 +353,18 @@ export class Applier {
     this.#queuedBytes += batch.bytes.length;
   }
 
-  /** Applies what waits, log by log, for a limited time. A log that pauses in a long command goes on in the next turn. */
+  /** Stores and state machines take turns among themselves, so that they never wait behind thousands of plain logs, nor these behind them. */
   #turn(): void {
     this.#isScheduled = false;
     if (this.#isStopped) return;
-    const until = this.#options.clock.now() + TURN_MS;
-    this.#putBack.passTurn(until - TURN_MS);
+    const now = this.#options.clock.now();
+    this.#putBack.passTurn(now);
     try {
-      for (const [log, work] of [...this.#work]) {
-        if (this.#waitsForMemory(log)) continue;
-        this.#work.delete(log);
-        if (!this.#advance(log, work, until)) this.#work.set(log, work);
-        this.#tellApplied(log);
-        if (this.#options.clock.now() >= until) break;
-      }
+      const all = [...this.#work];
+      const reserved = all.filter(([log]) => log.startsWith(RESERVED_LOG_PREFIX));
+      const plain = all.filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
+      const endedAt = this.#applySome(reserved, now);
+      this.#applySome(plain, endedAt);
       if (this.#work.size > 0) this.#options.onUnfinished?.();
     } catch (error) {
       this.#isStopped = true;
@@ -374,6 +372,21 @@ export class Applier {
     }
     if (this.#canGoOn()) this.#schedule();
     for (const listener of this.#onTurn) listener();
+  }
+
+  /** Applies these logs one by one, for a limited time, and returns when that ended. A log that pauses in a long command goes on in the next turn. */
+  #applySome(logs: readonly [string, Work][], from: number): number {
+    const until = from + TURN_MS;
+    let now = from;
+    for (const [log, work] of logs) {
+      if (this.#waitsForMemory(log)) continue;
+      this.#work.delete(log);
+      if (!this.#advance(log, work, until)) this.#work.set(log, work);
+      this.#tellApplied(log);
+      now = this.#options.clock.now();
+      if (now >= until) break;
+    }
+    return now;
   }
 
   #canGoOn(): boolean {

@@ -7,6 +7,7 @@ import type { Answer, Progress, Refused } from '../../paxos/peers.ts';
 import type { ProposerEvent } from '../../paxos/proposer/proposer.ts';
 import { PROPOSER_DEFAULTS } from '../../paxos/proposer/types.ts';
 import type { Protocol } from '../../wire/codec/client.ts';
+import type { BusyLogs, Origin, Place } from './busy-logs.ts';
 import type { Pacing } from './pacing.ts';
 
 /** Waits for answers. `submit` returns the token that an answer carries. */
@@ -17,13 +18,6 @@ export interface Caller {
 }
 
 export type OnProgress = (progress: Progress) => void;
-
-/** The call or stream that a proposal came on. */
-export interface Origin {
-  /** Names the caller: whose proposals count together. */
-  readonly source: string;
-  readonly isCancelled: boolean;
-}
 
 export interface Demand {
   readonly log: string;
@@ -39,6 +33,8 @@ export interface Demand {
   readonly progress?: boolean;
   /** Whether it waits behind the large values of its caller. Default true. */
   readonly isPaced?: boolean;
+  /** Whether it has a place in `BusyLogs` already. Default false. */
+  readonly hasPlace?: boolean;
   /** Default: it counts for no caller, and is never abandoned. */
   readonly origin?: Origin | undefined;
 }
@@ -90,6 +86,8 @@ export interface IntakePorts {
   readonly stoppedBecause: (log: string) => string | undefined;
   /** Default: every proposal goes to the machine at once. */
   readonly pacing?: Pacing | undefined;
+  /** Default: a caller may keep any number of logs busy. */
+  readonly busyLogs?: BusyLogs | undefined;
 }
 
 /** A proposal that may take longer ends when its caller has gone. Shorter ones are not worth the work. Milliseconds. */
@@ -100,6 +98,7 @@ export class Intake {
   readonly #callers = new BusyMap<Caller>();
   /** The origins of long proposals that the machine has, by token. */
   readonly #long = new Map<number, Origin>();
+  readonly #places = new BusyMap<Place>();
   #next = 1;
 
   constructor(ports: IntakePorts) {
@@ -126,7 +125,7 @@ export class Intake {
         bytes: entry.length,
         timeoutMs,
         start: (leftMs) => {
-          this.#post(token, demand, leftMs);
+          this.#enter(token, demand, leftMs);
         },
         isAbandoned: () => demand.origin?.isCancelled === true,
         expire: () => {
@@ -136,8 +135,25 @@ export class Intake {
           this.settle(token, { kind: 'refused', code: 'DEADLINE_EXCEEDED', message, outcome, leader: undefined });
         },
       });
-    else this.#post(token, demand, timeoutMs);
+    else this.#enter(token, demand, timeoutMs);
     return token;
+  }
+
+  #enter(token: number, demand: Demand, timeoutMs: number): void {
+    const { busyLogs } = this.#ports;
+    const { log, origin, retry, hasPlace = false } = demand;
+    if (hasPlace || origin === undefined || busyLogs?.counts(log) !== true) {
+      this.#post(token, demand, timeoutMs);
+      return;
+    }
+    const start = (place: Place, leftMs: number): void => {
+      this.#places.add(token, place);
+      this.#post(token, demand, leftMs);
+    };
+    const place = busyLogs.enter(log, origin);
+    if (place === undefined)
+      busyLogs.wait(log, origin, { timeoutMs, retry, start, expire: this.settle.bind(this, token) });
+    else start(place, timeoutMs);
   }
 
   #post(token: number, demand: Demand, timeoutMs: number): void {
@@ -214,7 +230,13 @@ export class Intake {
   settle(token: number, answer: Answer): void {
     const caller = this.#callers.get(token);
     this.#callers.delete(token);
-    this.#ports.pacing?.answered(token, answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED');
+    const isLate = answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED';
+    const place = this.#places.get(token);
+    if (place !== undefined) {
+      this.#places.delete(token);
+      this.#ports.busyLogs?.leave(place, isLate);
+    }
+    this.#ports.pacing?.answered(token, isLate);
     caller?.onAnswer(token, answer);
   }
 }

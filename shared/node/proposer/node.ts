@@ -24,6 +24,7 @@ import { Inbox } from '../inbox.ts';
 import type { ProposerTrace } from '../trace/proposer-trace.ts';
 import { traced } from '../trace/role-trace.ts';
 import { TurnTime } from '../turn-time.ts';
+import { BusyLogs } from './busy-logs.ts';
 import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
@@ -43,6 +44,8 @@ export interface ProposerNodeOptions {
   readonly history: HistoryOptions;
   /** Bytes that the stream to an acceptor holds. Default: the streams cost nothing, so large values neither wait nor add time. */
   readonly queueBytes?: number;
+  /** In how many logs one caller may have proposals under way. Default: any number. */
+  readonly busyLogsMax?: number;
 }
 
 export interface ProposerNodePorts {
@@ -78,6 +81,7 @@ export class ProposerNode {
   readonly intake: Intake;
   readonly ownSessions: OwnSessions;
   readonly history: History;
+  readonly busyLogs: BusyLogs;
   readonly #ports: ProposerNodePorts;
   readonly #inbox: Inbox<ProposerEvent, ProposerEffect>;
   readonly #pacing: Pacing | undefined;
@@ -91,7 +95,7 @@ export class ProposerNode {
   #onDrained = (): void => undefined;
 
   constructor(options: ProposerNodeOptions, ports: ProposerNodePorts) {
-    const { self, quorum, proposers, machine, openMs, queueBytes } = options;
+    const { self, quorum, proposers, machine, openMs, queueBytes, busyLogsMax = Infinity } = options;
     const { clock, newId, stoppedBecause } = ports;
     this.#ports = ports;
     this.machine = new Proposer(self, quorum, [...proposers], encodeEntry({ kind: 'no-op' }), machine);
@@ -101,9 +105,11 @@ export class ProposerNode {
     this.#load = queueBytes === undefined ? undefined : new Load();
     const { timeoutMs = PROPOSER_DEFAULTS.timeoutMs } = machine;
     this.#lateness = queueBytes === undefined ? undefined : new Lateness(quorum, timeoutMs);
-    this.intake = new Intake({ post: this.post.bind(this), stoppedBecause, pacing: this.#pacing });
+    const busyLogs = new BusyLogs(clock, busyLogsMax);
+    this.busyLogs = busyLogs;
+    this.intake = new Intake({ post: this.post.bind(this), stoppedBecause, pacing: this.#pacing, busyLogs });
     const waitingMax = machine.inFlightMax ?? LIMITS.inFlightMax;
-    this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs, waitingMax });
+    this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs, waitingMax, busyLogs });
   }
 
   start(): void {
@@ -112,6 +118,7 @@ export class ProposerNode {
       this.intake.tick();
       this.post({ kind: 'tick' });
       this.ownSessions.tick();
+      this.busyLogs.tick();
       this.#pacing?.tick(this.#added.lateMs > 0);
     });
   }
@@ -142,6 +149,7 @@ export class ProposerNode {
       this.#onDrained = resolve;
       this.post({ kind: 'drain' });
       this.#pacing?.flush();
+      this.busyLogs.flush();
     });
   }
 

@@ -12,7 +12,8 @@ import { FairQueue } from '../../base/shares.ts';
 import { encodeEntry } from '../../machine/entry.ts';
 import type { Answer, Refused } from '../../paxos/peers.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Caller, Intake, OnProgress, Origin } from './intake.ts';
+import type { BusyLogs, Origin, Place } from './busy-logs.ts';
+import type { Caller, Intake, OnProgress } from './intake.ts';
 
 /** An answer, with the id of the proposal. */
 export interface OwnAnswer {
@@ -31,6 +32,8 @@ export interface OwnSessionPorts {
   readonly openMs: number;
   /** How many proposals may wait for a sequence number, over all logs (R14). */
   readonly waitingMax: number;
+  /** Default: a caller may keep any number of logs busy. */
+  readonly busyLogs?: BusyLogs | undefined;
 }
 
 /** How many logs may have a session. Above that, the oldest idle session is dropped. */
@@ -72,11 +75,29 @@ export class OwnSessions {
     protocol: 'multi' | 'fast' = 'multi',
     origin?: Origin,
   ): Promise<OwnAnswer> {
-    return new Promise((done) => {
-      const deadline = this.#ports.clock.now() + timeoutMs;
-      const job: Job = { payload, protocol, deadline, done, onProgress, origin, tries: 0 };
-      this.#give(log, job);
+    const { clock, busyLogs } = this.#ports;
+    let place: Place | undefined;
+    const answered = new Promise<OwnAnswer>((done) => {
+      const job: Job = { payload, protocol, deadline: clock.now() + timeoutMs, done, onProgress, origin, tries: 0 };
+      if (origin === undefined || busyLogs?.counts(log) !== true) {
+        this.#give(log, job);
+        return;
+      }
+      // It waits before it opens a session: others may need that session, and must not wait behind this caller.
+      const start = (given: Place): void => {
+        place = given;
+        this.#give(log, job);
+      };
+      const free = busyLogs.enter(log, origin);
+      if (free === undefined)
+        busyLogs.wait(log, origin, { timeoutMs, retry: false, start, expire: finish.bind(undefined, job) });
+      else start(free);
     });
+    // Not in `done`: thousands that are refused as they start would then start one another, on one stack.
+    void answered.then(({ answer }) => {
+      if (place !== undefined) busyLogs?.leave(place, answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED');
+    });
+    return answered;
   }
 
   /** Refuses waiting proposals whose deadline has passed, and ends sessions that hold them up. To be called regularly. */
@@ -154,7 +175,7 @@ class OwnSession {
     const onAnswer: Caller['onAnswer'] = (_token, answer) => {
       this.#onOpened(answer, origin?.source);
     };
-    ports.intake.submit({ ...demand, isPaced: false }, { onAnswer });
+    ports.intake.submit({ ...demand, isPaced: false, hasPlace: true }, { onAnswer });
   }
 
   get isIdle(): boolean {
@@ -244,7 +265,8 @@ class OwnSession {
     };
     const progress = job.onProgress !== undefined;
     const { protocol, origin } = job;
-    intake.submit({ log: this.#log, entry, protocol, retry: false, timeoutMs, progress, origin }, caller);
+    const demand = { log: this.#log, entry, protocol, retry: false, timeoutMs, progress, origin, hasPlace: true };
+    intake.submit(demand, caller);
   }
 
   #onAnswer(job: Job, session: number, sequence: number, answer: Answer): void {

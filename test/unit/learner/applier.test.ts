@@ -312,7 +312,7 @@ describe('commands that are put back to free the heap (R14)', () => {
   });
 
   test('are dropped with their log, and are never those that end logs or delete stores', async () => {
-    const { applier, store, after } = await start('a', 'ended', RETENTION_LOG, STORES_LOG);
+    const { applier, store, after } = await start(RETENTION_LOG, STORES_LOG, 'a', 'ended');
     expect(applier.putBack('').map(({ log }) => log)).toEqual(['a', 'ended']);
     store.isEnded = (log) => log === 'ended';
     store.end('ended');
@@ -761,4 +761,19 @@ test.each([
   await Promise.allSettled(Array.from({ length: 5 }, () => machines.execute(request, call)));
   clock.mockRestore();
   expect([await firstTurn, reads]).toEqual([1, 5]);
+});
+
+test('a store does not wait behind the plain logs that came before it, nor a plain log behind stores', async () => {
+  const [plain, ofStore] = [(n: number) => `plain-${String(n)}`, (n: number) => machineLog(`store.${String(n)}`)];
+  for (const [many, one] of [
+    [plain, ofStore],
+    [ofStore, plain],
+  ] as const) {
+    const { applier, store, run } = await rigOf(1);
+    for (let n = 1; n <= 100; n++) applier.post(chosen(many(n), []));
+    applier.post(chosen(one(1), []));
+    run(1);
+    // The control: the last of the many still waits.
+    expect([store.progress(one(1))?.next, store.progress(many(100))?.next]).toEqual([1, undefined]);
+  }
 });

@@ -1,13 +1,14 @@
 /** Goal: opening a session counts for its caller, like any proposal (R14). Method: the handlers, before a machine that the test plays. */
 import { EventEmitter } from 'node:events';
-import { expect, jest, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { ProposeStreams } from '../../../services/proposer/propose-stream.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { BusyLogs } from '../../../shared/node/proposer/busy-logs.ts';
+import type { Origin } from '../../../shared/node/proposer/busy-logs.ts';
 import { Intake, proposalRooms } from '../../../shared/node/proposer/intake.ts';
-import type { Origin } from '../../../shared/node/proposer/intake.ts';
 import { OwnSessions } from '../../../shared/node/proposer/own-sessions.ts';
 import { Pacing } from '../../../shared/node/proposer/pacing.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
@@ -167,4 +168,96 @@ test.each([
     proposals: [{ firstSequence: 1, acknowledged: 0, payloads: [payload] }],
   });
   expect(lines).toMatchObject(Array.from({ length: count }, () => ({ audit: true, log, peer: 'there' })));
+});
+
+describe('the logs in which one caller has proposals under way', () => {
+  const LATE: Answer = { ...FULL, code: 'DEADLINE_EXCEEDED' };
+
+  function busyRig(max: number) {
+    const clock = new ManualClock();
+    const busyLogs = new BusyLogs(clock, max);
+    /** The log and the token of each proposal that has reached the machine. */
+    const posted: string[] = [];
+    const intake = new Intake({
+      post: (event) => event.kind === 'propose' && posted.push(`${event.log}${String(event.token)}`),
+      stoppedBecause: () => undefined,
+      busyLogs,
+    });
+    const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1, waitingMax: 9, busyLogs });
+    const ask = (log: string, origin = from('greedy'), timeoutMs = 5_000, retry = false): Promise<Answer> =>
+      intake.ask({ log, entry: Uint8Array.of(1), protocol: 'multi', retry, timeoutMs, origin });
+    const pass = (ms: number): void => {
+      clock.advance(ms);
+      busyLogs.tick();
+    };
+    return { busyLogs, intake, sessions, posted, ask, pass };
+  }
+
+  test('are limited, and neither other callers nor stores wait for that', () => {
+    const { busyLogs, posted, ask } = busyRig(2);
+    for (const log of ['a', 'b', 'a', 'c', machineLog('store.1')]) void ask(log);
+    void ask('c', from('modest'));
+    expect([posted, busyLogs.waiting]).toEqual([['a1', 'b2', 'a3', `${machineLog('store.1')}5`, 'c6'], 1]);
+  });
+
+  test('take turns, and the proposals that wait for one of them start together and in order', () => {
+    const { busyLogs, intake, posted, ask } = busyRig(1);
+    for (const log of ['a', 'b', 'a', 'b']) void ask(log);
+    intake.settle(1, CHOSEN);
+    intake.settle(2, CHOSEN);
+    expect(posted).toEqual(['a1', 'b2', 'b4']);
+    intake.settle(4, CHOSEN);
+    expect([posted.at(-1), busyLogs.waiting]).toEqual(['a3', 0]);
+  });
+
+  test.each(['is stuck', 'has run out of time'])('include for one second a log whose proposal %s', (how) => {
+    const { intake, posted, ask, pass } = busyRig(1);
+    for (const log of ['a', 'b', 'c']) void ask(log);
+    if (how !== 'is stuck') intake.settle(1, LATE);
+    pass(999);
+    expect(posted).toEqual(['a1']);
+    pass(1);
+    // An answer that comes after all frees no second place.
+    intake.settle(1, CHOSEN);
+    expect(posted).toEqual(['a1', 'b2']);
+  });
+
+  test('never include one whose proposals have ended while they waited; only a retry then has an unknown outcome (R15)', async () => {
+    const { busyLogs, intake, posted, ask, pass } = busyRig(1);
+    void ask('a');
+    const ended = [
+      ask('b', from('greedy'), 10),
+      ask('c', from('greedy'), 10, true),
+      ask('d', { source: 'greedy', isCancelled: true }),
+    ];
+    void ask('d');
+    pass(10);
+    intake.settle(1, CHOSEN);
+    expect([posted, busyLogs.waiting]).toEqual([['a1', 'd5'], 0]);
+    const message = expect.stringContaining('proposals.logs.max');
+    expect(await Promise.all(ended)).toMatchObject(
+      ['none', 'unknown', 'none'].map((outcome) => ({ code: 'DEADLINE_EXCEEDED', outcome, message })),
+    );
+  });
+
+  test('include those of proposals without a session, which open none while they wait', async () => {
+    const { intake, sessions, posted } = busyRig(1);
+    const propose = (log: string, caller: string): Promise<unknown> =>
+      sessions.propose(log, Uint8Array.of(1), 5_000, undefined, 'multi', from(caller));
+    const first = propose('a', 'greedy');
+    for (const log of ['b', 'c']) void propose(log, 'greedy');
+    void propose('c', 'modest');
+    for (const opening of [1, 2]) intake.settle(opening, CHOSEN);
+    expect(posted).toEqual(['a1', 'c2', 'a3', 'c4']);
+    intake.settle(3, CHOSEN);
+    await first;
+    expect(posted.slice(4)).toEqual(['b5']);
+  });
+
+  test('are not limited at a shutdown, so that the machine answers all', () => {
+    const { busyLogs, posted, ask } = busyRig(1);
+    for (const log of ['a', 'b', 'c']) void ask(log);
+    busyLogs.flush();
+    expect(posted).toEqual(['a1', 'b2', 'c3']);
+  });
 });
