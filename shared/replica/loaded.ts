@@ -63,6 +63,8 @@ export class LoadedLogs {
   #steps = 0;
   /** Whether tables that are not in memory are small. They do not change until they are loaded. */
   readonly #areSmall = new WeakMap<LogEntry, boolean>();
+  /** The digests at the ends of logs that gave way to others and are slow to load. They do not change until these are loaded, either. */
+  readonly #endDigests = new WeakMap<LogEntry, Uint8Array>();
 
   constructor(options: LoadedLogsOptions) {
     this.#options = options;
@@ -167,8 +169,10 @@ export class LoadedLogs {
   digestAt(entry: LogEntry, slot: number): Uint8Array | undefined {
     const { rows, checkpointSlots: block } = this.#options;
     if (slot % block === 0) return readDigest(rows, entry, slot / block, block);
-    const state = slot === entry.next ? this.of(entry) : undefined;
-    return state?.next === slot ? state.digest() : undefined;
+    if (slot !== entry.next) return undefined;
+    if (!this.#logs.has(entry) && this.#endDigests.has(entry)) return this.#endDigests.get(entry);
+    const state = this.of(entry);
+    return state.next === slot ? state.digest() : undefined;
   }
 
   /** The state of a log if it is in memory. */
@@ -178,6 +182,7 @@ export class LoadedLogs {
 
   drop(entry: LogEntry): void {
     this.#endLoading(entry);
+    this.#endDigests.delete(entry);
     const dropped = this.#logs.get(entry);
     if (dropped !== undefined) this.#areSmall.set(entry, dropped.bytes <= SMALL.bytes);
     this.#bytes -= dropped?.bytes ?? 0;
@@ -202,8 +207,14 @@ export class LoadedLogs {
     let others = this.#logs.size - 1;
     for (const [each, loaded] of this.#logs) {
       if (this.#bytes - largest.bytes <= this.#options.bytesMax || others-- === 0) return;
-      if (!each.isBusy && loaded !== largest && each !== this.#fresh) this.drop(each);
+      if (!each.isBusy && loaded !== largest && each !== this.#fresh) this.#giveWay(each, loaded.state);
     }
+  }
+
+  /** The log may have been loaded for a comparison that is still to come, and that cannot pause to load it again. */
+  #giveWay(entry: LogEntry, state: LogState): void {
+    this.drop(entry);
+    if (state.next === entry.next && !this.#isAtHand(entry)) this.#endDigests.set(entry, state.digest());
   }
 
   *#load(entry: LogEntry): Generator<void, LogState> {

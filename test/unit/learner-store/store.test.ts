@@ -265,6 +265,28 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     expect([store.digestAt('x', 5), store.sessionCount('x')]).toEqual([digest, 1]);
   });
 
+  test('a log that was slow to load and has given way to others is not loaded again for the digest at its end', async () => {
+    await store.close();
+    store = await home.open({ cacheBytesMax: 1 });
+    const values = [1, 2, 3, 4].map((i) => ({ ...command(0, 0, i), payload: new Uint8Array(1_000_000).fill(i) }));
+    const batches = batchesOf('x', [open(0), ...values], () => 1);
+    // The largest table always stays.
+    await applyAll(
+      store,
+      batchesOf('largest', [0, 1, 2, 3, 4].map(open), () => 5),
+    );
+    for (const end of [4, 5]) {
+      await applyAll(store, batches.slice(store.progress('x')?.next, end));
+      const digest = store.digestAt('x', end);
+      await applyAll(
+        store,
+        batchesOf(`other-${String(end)}`, [open(0)], () => 1),
+      );
+      expect([digest?.length, store.sessionCount('x')]).toEqual([32, undefined]);
+      expect([store.digestAt('x', end), store.sessionCount('x')]).toEqual([digest, undefined]);
+    }
+  });
+
   test('few small session tables are loaded side by side, and loads that were left hold up nobody (R14)', async () => {
     const logs = ['a', 'b', 'c', 'd', 'e', 'f'];
     const values = [1, 2, 3, 4, 5].map((i) => ({ ...command(0, 0, i), payload: new Uint8Array(1_100_000) }));
