@@ -14,11 +14,18 @@ const READS_MAX = 8;
 const READ_BYTES = 4 * 1024 * 1024;
 /** Nor once it has so many: each load looks at all votes of its log that the read finds. */
 const READ_LOADS = 1_024;
+/**
+ * Nor once it goes to so many places of the journal; a piece spans about 1 MiB at most. A read that has begun is not given up: its loads
+ * would all be asked for again, and a slow disk might never finish one. So it must be short.
+ */
+const READ_PLACES = 256;
 /** How long a load waits for its read. Proposers and learners ask again soon, an heir only when its call has ended. Milliseconds. */
 const WAIT_MS = { usual: 2_000, handOver: 10_000 };
 
 export interface LoadQueuePorts {
   readonly now: () => number;
+  /** As that of the journal: positions with the same result are one place. */
+  readonly fetchedWith: (position: number) => number;
   /** The votes that each load asks for, by its id. */
   readonly read: (loads: readonly Load[]) => Promise<Map<number, VoteRange[]>>;
   /** Without votes: the load was given up. */
@@ -50,11 +57,14 @@ export class LoadQueue {
 
   #next(): Load[] {
     const loads: Load[] = [];
-    for (let bytes = 0; bytes < READ_BYTES && loads.length < READ_LOADS;) {
+    const places = new Set<number>();
+    for (let bytes = 0; bytes < READ_BYTES && loads.length < READ_LOADS && places.size < READ_PLACES;) {
       const load = this.#waiting.shift()?.load;
       if (load === undefined) break;
       loads.push(load);
       bytes += load.bytes;
+      // An heir needs all logs (R17). Shorter reads would only go through the same places more often.
+      if (load.sender !== 'hand-over') for (const { first } of load.pieces) places.add(this.#ports.fetchedWith(first));
     }
     return loads;
   }

@@ -81,6 +81,7 @@ export class AcceptorNode {
     this.#synced = journal.synced;
     this.#loads = new LoadQueue({
       now: () => ports.now(),
+      fetchedWith: (position) => journal.fetchedWith(position),
       read: (loads) => this.#closed?.read(loads) ?? readLoads(journal, loads, ports),
       onLoaded: (id, votes) => {
         this.#inbox.post({ kind: 'loaded', id, votes });

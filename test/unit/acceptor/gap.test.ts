@@ -68,10 +68,34 @@ describe('old votes', () => {
     const sizes: number[] = [];
     const ignore = (): void => undefined;
     const read = (loads: readonly Load[]): Promise<never> => (sizes.push(loads.length), new Promise(ignore));
-    const queue = new LoadQueue({ now: () => 0, read, onLoaded: ignore, onFatal: ignore });
+    const queue = new LoadQueue({ now: () => 0, fetchedWith: () => Infinity, read, onLoaded: ignore, onFatal: ignore });
     for (let id = 0; id < 2_100; id++) queue.push({ ...loadOf(id, id), bytes: 260, sender: 'p' });
     queue.goOn();
     expect(sizes).toEqual([1_024, 1_024, 52]);
+  });
+
+  test.each([
+    ['that lie far apart are read from 256 places at once, and the rest is given up in time', 'p', 1, 128, 76],
+    ['that lie close together still share one read (control)', 'p', 100, 1_024, 0],
+    ['that an heir asks for still share one read, wherever they lie (control)', 'hand-over', 1, 1_024, 0],
+  ])('of many logs %s (R14)', (_, sender, together, largest, late) => {
+    let [now, givenUp] = [0, 0];
+    const sizes: number[] = [];
+    const queue = new LoadQueue({
+      now: () => now,
+      fetchedWith: (position) => position - (position % together) + together - 1,
+      read: (loads) => (sizes.push(loads.length), new Promise(() => undefined)),
+      onLoaded: (_id, votes) => void (givenUp += Number(votes === undefined)),
+      onFatal: () => undefined,
+    });
+    for (let id = 0; id < 1_100; id++) {
+      const pieces = [id, 2_000 + id].map((first) => ({ first, last: first }));
+      queue.push({ ...loadOf(id, id), pieces, bytes: 520, sender });
+    }
+    queue.goOn();
+    now = 10_000;
+    queue.goOn();
+    expect([Math.max(...sizes), givenUp]).toEqual([largest, late]);
   });
 
   test('outside the pieces of a load do not count, although another load reads them', async () => {
