@@ -43,6 +43,10 @@ export interface CommonCommands {
   bytes: number;
   /** Wakes a store that was held back. The one whose turn is next comes first. */
   readonly waiting: Set<() => void>;
+  /** Since when `bytes` has left no room for a turn. */
+  fullSince?: number | undefined;
+  /** Whether a command is on its way beyond the limit (`STALL_MS`). */
+  hasExtra?: boolean;
 }
 
 /** Ordinary commands on their way; one more if the store has waited for its turn. */
@@ -51,6 +55,11 @@ const IN_FLIGHT_MAX = 8;
 const COMMON_BYTES_MAX = 4 * 1024 * 1024;
 /** A store with this many sends more only if no other one wants to. No more of them count, because its log may have stalled. */
 const OWN_BYTES_MAX = COMMON_BYTES_MAX / 2;
+/**
+ * If no turn has come for so long, the logs that hold the room may have stalled. Then those who wait send one command at a time beyond the
+ * limit. No more than one, because the learner may be overloaded instead. Milliseconds.
+ */
+const STALL_MS = 1_000;
 /** What a store may send out of turn, so that small requests do not wait for the large ones of others. */
 const PASSING_BYTES_MAX = 64 * 1024;
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
@@ -71,7 +80,7 @@ const OP_BYTES = 1024;
 /** The field `requests` of a command, with its length before the bytes. */
 const REQUESTS_TAG = 0x2a;
 
-type Sent = 'inTurn' | 'passing' | 'costly';
+type Sent = 'inTurn' | 'extra' | 'passing' | 'costly';
 
 interface Waiting {
   readonly caller: string;
@@ -159,8 +168,9 @@ export class Proposals {
   readonly #bytes = new Shares(BYTES_MAX);
   readonly #common: CommonCommands;
   /** Of the requests on their way. Costly ones wait for no turn, so they must not use up the turns of others. */
-  readonly #bytesSent: Record<Sent, number> = { inTurn: 0, passing: 0, costly: 0 };
+  readonly #bytesSent: Record<Sent, number> = { inTurn: 0, extra: 0, passing: 0, costly: 0 };
   #isScheduled = false;
+  #hasTimer = false;
 
   constructor(ports: ProposalPorts) {
     this.#ports = ports;
@@ -223,7 +233,7 @@ export class Proposals {
     while (!this.#ordinary.isEmpty) {
       const [first = this.#schedule] = waiting;
       const hasRoom = this.#hasEnough ? this.#common.bytes === OWN_BYTES_MAX : this.#common.bytes < COMMON_BYTES_MAX;
-      const hasTurn = hasRoom && first === this.#schedule;
+      const hasTurn = (hasRoom || this.#msToExtra() <= 0) && first === this.#schedule;
       // A store that has waited uses its turn even if small requests have taken all its commands meanwhile.
       const hasWaited = hasTurn && waiting.delete(this.#schedule);
       if (this.#ordinary.inFlight >= IN_FLIGHT_MAX && !hasWaited) break;
@@ -231,11 +241,32 @@ export class Proposals {
       const batch = this.#ordinary.take(this.#ports.version(), room, () => waiting.add(this.#schedule));
       if (batch.length === 0) break;
       const wanted = batch.filter((each) => this.#isWanted(each));
-      if (wanted.length > 0) void this.#send(this.#ordinary, wanted, hasTurn ? 'inTurn' : 'passing');
+      const turn = hasRoom ? 'inTurn' : 'extra';
+      if (wanted.length > 0) void this.#send(this.#ordinary, wanted, hasTurn ? turn : 'passing');
     }
     // One that waits for its own commands must not hold up the line.
     if (this.#ordinary.isEmpty || this.#hasEnough) waiting.delete(this.#schedule);
     this.#wakeNext();
+    this.#wakeForExtra();
+  }
+
+  /** How long until this store may send a command beyond the limit. Infinity unless it is the first of those that wait. */
+  #msToExtra(): number {
+    const { waiting, fullSince = Infinity, hasExtra = false } = this.#common;
+    const [first] = waiting;
+    if (hasExtra || first !== this.#schedule || this.#hasEnough) return Infinity;
+    return fullSince + STALL_MS - this.#ports.clock.now();
+  }
+
+  /** While logs stall, no command ends that would wake this store. */
+  #wakeForExtra(): void {
+    const ms = this.#msToExtra();
+    if (this.#hasTimer || ms === Infinity) return;
+    this.#hasTimer = true;
+    this.#ports.clock.after(Math.max(0, ms), () => {
+      this.#hasTimer = false;
+      this.#schedule();
+    });
   }
 
   get #hasEnough(): boolean {
@@ -261,6 +292,9 @@ export class Proposals {
     this.#common.bytes -= counted();
     this.#bytesSent[how] += bytes;
     this.#common.bytes += counted();
+    if (this.#common.bytes < COMMON_BYTES_MAX) this.#common.fullSince = undefined;
+    else this.#common.fullSince ??= this.#ports.clock.now();
+    if (how === 'extra') this.#common.hasExtra = this.#bytesSent.extra > 0;
   }
 
   #sendCostly(): void {

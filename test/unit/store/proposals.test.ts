@@ -98,9 +98,10 @@ describe('the commands of many stores', () => {
   function storesWith(common: CommonCommands | undefined) {
     const due: (() => void)[] = [];
     const flying: { readonly store: string; readonly end: () => void }[] = [];
+    const clock = new ManualClock();
     const open = (store: string): Proposals =>
       new Proposals({
-        ...{ clock: new ManualClock(), time: new Timekeeper(), version: () => 2, round: () => 0 },
+        ...{ clock, time: new Timekeeper(), version: () => 2, round: () => 0 },
         soon: (callback) => void due.push(callback),
         execute: () => new Promise((resolve) => flying.push({ store, end: () => resolve(undefined) })),
         ...(common && { common }),
@@ -132,7 +133,17 @@ describe('the commands of many stores', () => {
         .submit({ request }, 'greedy')
         .catch(() => undefined);
     };
-    return { put, renew, settle };
+    /** Ends the oldest command of this store. */
+    const end = (store: string): Promise<string> => {
+      const at = flying.findIndex((each) => each.store === store);
+      flying.splice(at, 1)[0]!.end();
+      return settle();
+    };
+    const wait = (ms: number): Promise<string> => {
+      clock.advance(ms);
+      return settle();
+    };
+    return { put, renew, settle, end, wait };
   }
 
   test('have 4 MiB on their way together, stores take turns, and small requests pass (R14)', async () => {
@@ -154,6 +165,25 @@ describe('the commands of many stores', () => {
     put('b', 3, LARGE);
     expect(await settle()).toBe('aaaaaaaabb');
     expect(await settle(6)).toBe('aabb');
+  });
+
+  test('go on one at a time after a second in which two stalled stores have held all room', async () => {
+    const common = { bytes: 0, waiting: new Set<() => void>() };
+    const { put, settle, end, wait } = storesWith(common);
+    for (const store of ['a', 'b']) put(store, 3, LARGE);
+    for (const store of ['c', 'd']) put(store, 2, LARGE);
+    expect([await settle(), await wait(999), await wait(1)]).toEqual(['aaabb', 'aaabb', 'aaabbc']);
+    expect(await wait(5_000)).toBe('aaabbc');
+    expect([await end('c'), await end('d'), await end('c')]).toEqual(['aaabbd', 'aaabbc', 'aaabbd']);
+    expect([await settle(7), common.bytes, common.waiting.size]).toEqual(['', 0, 0]);
+  });
+
+  test('stay within their limit while turns come, however long a store waits for its own', async () => {
+    const { put, settle, wait } = storesWith({ bytes: 0, waiting: new Set() });
+    for (const store of ['a', 'b']) put(store, 2, LARGE);
+    for (const store of ['c', 'd']) put(store, 4, LARGE);
+    await settle();
+    for (let turn = 0; turn < 4; turn++) expect([(await wait(900)).length, (await settle(1)).length]).toEqual([4, 4]);
   });
 
   test('do not jump the line if their store was about to send anyway', async () => {
