@@ -8,6 +8,8 @@ import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { lineOf } from '../../services/learner/etcd/line.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
 import { watchPlaces } from '../../services/learner/etcd/served-store.ts';
+import { StorePlaces } from '../../services/learner/etcd/store-places.ts';
+import { Shares } from '../../shared/base/shares.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
@@ -42,7 +44,26 @@ test('the texts of a request are counted with two bytes for each character', () 
 });
 
 test('a store takes no more watches than fit into their part of the heap', () => {
-  expect(store.served.watches.max).toBe(4);
+  expect(store.served.watches.common.max).toBe(4);
+});
+
+test('a single store has no places beyond the common ones', () => {
+  const { watches } = store.served;
+  expect([watches.take('a', 2), watches.take('b', 2), watches.take('c')]).toEqual([true, true, false]);
+});
+
+test('each of several stores has its part of an eighth more places, half of it for one caller, and all come back', () => {
+  const common = new Shares(64);
+  const [one, other] = [new StorePlaces(common, () => 2), new StorePlaces(common, () => 2)];
+  const fill = (places: StorePlaces, caller: string): number => {
+    let count = 0;
+    while (places.take(caller)) count++;
+    return count;
+  };
+  expect(['a', 'b', 'c'].map((caller) => fill(one, caller))).toEqual([34, 34, 0]);
+  expect(['a', 'c', 'd'].map((caller) => fill(other, caller))).toEqual([2, 2, 0]);
+  one.giveBack('a', 34);
+  expect([common.taken, fill(one, 'c')]).toEqual([32, 34]);
 });
 
 test('a read of short keys is large by the memory that they take', async () => {

@@ -380,7 +380,7 @@ describe('a watch', () => {
     await watch({ key: Buffer.alloc(1_000_000, 'a'), rangeEnd: Buffer.alloc(1_000_000, 'b') });
     expect(kept).toBeLessThan(4_000);
     // So much would fill the memory if there were as many as of others.
-    expect(store.served.watches.taken).toBe(8);
+    expect(store.served.watches.common.taken).toBe(8);
     for (const key of ['a', 'a'.repeat(1_800), 'b', 'ab', 'c']) await put(key);
     await until(() => client.watched.get('0')?.length === 3);
     expect(client.watched.get('0')).toMatchObject(['created', { kv: { key: 'b' } }, { kv: { key: 'ab' } }]);

@@ -40,7 +40,8 @@ test('the list of stores shows a time to keep as it was given', async () => {
   expect(lines.join()).toContain('revisions of 1900ms');
 });
 
-test('the stores of a learner share one limit for watches', async () => {
+/** Starts a cluster whose learner serves the default store and `two`. */
+async function twoStores(): Promise<{ readonly urls: string[]; readonly stores: ServedStore[] }> {
   cluster = await TestCluster.startAll();
   await cluster.stopLearner();
   await cluster.startLearner(SERVING);
@@ -49,8 +50,42 @@ test('the stores of a learner share one limit for watches', async () => {
   await until(() => urls().length === 2);
   const asked = jest.spyOn(ServedStore.prototype, 'whyUnhealthy');
   for (const url of urls()) await getPage(`${url}/livez`);
-  const stores = asked.mock.contexts as ServedStore[];
-  expect([new Set(stores).size, new Set(stores.map(({ watches }) => watches)).size]).toEqual([2, 1]);
+  return { urls: urls(), stores: asked.mock.contexts as ServedStore[] };
+}
+
+/** The first line of the answer; a stream is then ended. */
+async function post(url: string, body: object): Promise<string> {
+  const response = await fetch(url, { method: 'POST', body: JSON.stringify(body), headers: { connection: 'close' } });
+  let text = '';
+  for await (const part of response.body!) {
+    text += Buffer.from(part as Uint8Array).toString();
+    if (text.includes('\n')) break;
+  }
+  return text;
+}
+
+test('the stores of a learner share one limit for watches', async () => {
+  const { stores } = await twoStores();
+  expect([new Set(stores).size, new Set(stores.map(({ watches }) => watches.common)).size]).toEqual([2, 1]);
+});
+
+test.each([
+  ['watches', '/v3/watch', { create_request: { key: 'YQ==' } }],
+  ['passwords', '/v3/auth/user/add', { name: 'ann', password: 'p' }],
+] as const)('callers that take all places for %s at one store leave some to another one', async (kind, path, body) => {
+  const { urls, stores } = await twoStores();
+  const places = stores[0]![kind];
+  const taken: string[] = [];
+  for (const caller of ['a', 'b']) while (places.take(caller)) taken.push(caller);
+  try {
+    expect(await post(`${urls[0]}${path}`, body)).toContain('too many requests');
+    const answer = await post(`${urls[1]}${path}`, body);
+    expect(answer).toContain('"header"');
+    expect(answer).not.toContain('too many requests');
+  } finally {
+    // The common places outlast the learner.
+    for (const caller of taken) places.giveBack(caller);
+  }
 });
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {

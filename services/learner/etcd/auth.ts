@@ -55,7 +55,8 @@ function unlimitedService(store: ServedStore): ServedService {
     userAdd: async ({ name, password, options }, call) => {
       // A hash takes long, so nobody else may ask for one.
       await store.requireRoot(call);
-      const hashedPassword = options?.noPassword === true ? '' : await hashPassword(password, call.source);
+      const hashedPassword =
+        options?.noPassword === true ? '' : await hashPassword(password, call.source, store.passwords);
       return change(call, { $case: 'userAdd', value: { name, options, hashedPassword, password: '' } });
     },
     userGet: async ({ name }, call) => {
@@ -79,7 +80,7 @@ function unlimitedService(store: ServedStore): ServedService {
       // etcd would store it as a hash of bcrypt, which no learner can check.
       if (given !== '') throw unsupported('hashedPassword is not supported: give the password itself');
       // Without a password, as in etcd, nobody can log in.
-      const hashedPassword = password === '' ? '' : await hashPassword(password, call.source);
+      const hashedPassword = password === '' ? '' : await hashPassword(password, call.source, store.passwords);
       return change(call, { $case: 'userChangePassword', value: { name, hashedPassword, password: '' } });
     },
     userGrantRole: (value, call) => change(call, { $case: 'userGrantRole', value }),
@@ -119,7 +120,7 @@ async function authenticate(
     const user = userOf(rows, name);
     return user && { hash: Buffer.from(user.password).toString(), token: makeToken(rights, name, user) };
   });
-  const isRight = login !== undefined && (await isPassword(password, login.hash, call.source));
+  const isRight = login !== undefined && (await isPassword(password, login.hash, call.source, store.passwords));
   if (!isRight) throw new Refusal('authentication failed, invalid user ID or password');
   return { header: store.header(), token: login.token };
 }

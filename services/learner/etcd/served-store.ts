@@ -19,7 +19,8 @@ import type { Steps } from '../../../shared/store/steps.ts';
 import type { RequestOp, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { LedStreams } from './led.ts';
-import { isNewer, readToken } from './tokens.ts';
+import { StorePlaces } from './store-places.ts';
+import { isNewer, passwordPlaces, readToken } from './tokens.ts';
 
 export interface StoreSettings {
   /** Bytes of keys and values; above it, nothing more is taken. */
@@ -106,7 +107,9 @@ export class ServedStore {
   readonly led: LedStreams;
   readonly renewing: Renewing;
   /** Each change is compared with each watch. */
-  readonly watches: Shares;
+  readonly watches: StorePlaces;
+  /** Those that wait for their hashes. */
+  readonly passwords: StorePlaces;
   /** Each holds all leases, users and roles in memory until its caller has taken them. */
   readonly snapshots = new Shares(SNAPSHOTS_MAX);
   /** Each may wait for a read before it is proposed. Other changes are calls, which have places of their own. */
@@ -130,7 +133,8 @@ export class ServedStore {
     this.renewing = renewing;
     this.identity = identity;
     this.settings = settings;
-    this.watches = settings.watches ?? watchPlaces(Infinity);
+    this.watches = new StorePlaces(settings.watches ?? watchPlaces(Infinity), () => node.storeCount);
+    this.passwords = new StorePlaces(passwordPlaces, () => node.storeCount);
     this.led = new LedStreams(node);
   }
 

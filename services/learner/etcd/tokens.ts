@@ -7,18 +7,19 @@ import { Refusal } from '../../../shared/store/errors.ts';
 import { userOf } from '../../../shared/store/rights.ts';
 import type { Asker, Rights } from '../../../shared/store/rights.ts';
 import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import type { StorePlaces } from './store-places.ts';
 
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 
 /** Passwords that wait for their hash, each some 50 ms of a core (R14). All stores share them. */
-const places = new Shares(200);
+export const passwordPlaces = new Shares(200);
 /** At a time: the threads that make them also write to disk. */
 const turns = new Turns(3);
 
 const derive = promisify(scrypt) as (password: string, salt: Buffer, length: number) => Promise<Buffer>;
 
-async function hashOf(password: string, salt: Buffer, caller: string): Promise<Buffer> {
+async function hashOf(password: string, salt: Buffer, caller: string, places: StorePlaces): Promise<Buffer> {
   if (!places.take(caller)) throw new Refusal('too many requests');
   try {
     return await turns.run(caller, () => derive(password, salt, HASH_BYTES));
@@ -28,16 +29,16 @@ async function hashOf(password: string, salt: Buffer, caller: string): Promise<B
 }
 
 /** What the store keeps of a password: `scrypt`, salt and hash. `caller`: who wants to know. */
-export async function hashPassword(password: string, caller: string): Promise<string> {
+export async function hashPassword(password: string, caller: string, places: StorePlaces): Promise<string> {
   const salt = randomBytes(SALT_BYTES);
-  return `scrypt.${salt.toString('base64url')}.${(await hashOf(password, salt, caller)).toString('base64url')}`;
+  return `scrypt.${salt.toString('base64url')}.${(await hashOf(password, salt, caller, places)).toString('base64url')}`;
 }
 
-export async function isPassword(given: string, kept: string, caller: string): Promise<boolean> {
+export async function isPassword(given: string, kept: string, caller: string, places: StorePlaces): Promise<boolean> {
   const [kind, salt = '', hash = ''] = kept.split('.');
   if (kind !== 'scrypt') return false;
   const wanted = Buffer.from(hash, 'base64url');
-  return timingSafeEqual(await hashOf(given, Buffer.from(salt, 'base64url'), caller), wanted);
+  return timingSafeEqual(await hashOf(given, Buffer.from(salt, 'base64url'), caller, places), wanted);
 }
 
 export function newTokenKey(): Buffer {

@@ -198,6 +198,11 @@ export class StoreNode {
     return this.#common;
   }
 
+  /** How many stores are started at this learner. */
+  get storeCount(): number {
+    return this.#common.stores.size;
+  }
+
   /** What the store says of itself, as it was last applied here. */
   get head(): Head {
     this.#head ??= this.view(readHead);
