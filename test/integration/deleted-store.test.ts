@@ -12,6 +12,7 @@ import { storeLog } from '../../shared/store/log.ts';
 import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { getPage } from '../support/page.ts';
 import { TestCluster } from '../support/proposer.ts';
+import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
 
 let cluster: TestCluster;
@@ -54,8 +55,9 @@ async function twoStores(): Promise<{ readonly urls: string[]; readonly stores: 
 }
 
 /** The first line of the answer; a stream is then ended. */
-async function post(url: string, body: object): Promise<string> {
-  const response = await fetch(url, { method: 'POST', body: JSON.stringify(body), headers: { connection: 'close' } });
+async function post(url: string, body: object, token?: string): Promise<string> {
+  const headers = { connection: 'close', ...(token !== undefined && { authorization: token }) };
+  const response = await fetch(url, { method: 'POST', body: JSON.stringify(body), headers });
   let text = '';
   for await (const part of response.body!) {
     text += Buffer.from(part as Uint8Array).toString();
@@ -86,6 +88,29 @@ test.each([
     // The common places outlast the learner.
     for (const caller of taken) places.giveBack(caller);
   }
+});
+
+test('a learner logs who asks to change the users or roles of a store, and which store, but no password', async () => {
+  const { urls } = await twoStores();
+  const info = jest.spyOn(silentLog, 'info');
+  const ask = (path: string, body: object, token?: string): Promise<string> =>
+    post(`${urls[1]}/v3/${path}`, body, token);
+  await ask('auth/user/add', { name: 'root', password: 'secret' });
+  await ask('auth/user/grant', { user: 'root', role: 'root' });
+  await ask('auth/enable', {});
+  const { token } = JSON.parse(await ask('auth/authenticate', { name: 'root', password: 'secret' })) as {
+    token: string;
+  };
+  await ask('kv/put', { key: 'YQ==' }, token);
+  await ask('auth/role/add', { name: 'reader' }, token);
+  const lines = info.mock.calls.filter(([, message]) => message.startsWith('a caller asks to change the members'));
+  const where = { store: 'two', peer: expect.stringContaining('127.0.0.1') };
+  expect(lines.map(([fields]) => fields)).toEqual([
+    { ...where, change: 'userAdd', user: '' },
+    { ...where, change: 'userGrantRole', user: '' },
+    { ...where, change: 'authEnable', user: '' },
+    { ...where, change: 'roleAdd', user: 'root' },
+  ]);
 });
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {
