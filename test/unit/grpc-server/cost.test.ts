@@ -83,6 +83,29 @@ test('a message that comes byte by byte takes as much memory as is counted for i
   expect(bytes).toBeLessThan(10 * hub.room.unfinishedBytes);
 });
 
+test('answers that have left but for their last bytes still count with all the memory that they keep', async () => {
+  const waiting: ServedCall[] = [];
+  const hub = makeHub(new Map([['/t/Later', { kind: 'single', handle: (_, each) => waiting.push(each) }]]), {
+    unfinishedBytesMax: 4 * MIB,
+  });
+  const caller = FakeCaller.greeted(hub);
+  const answer = Buffer.alloc(MIB / 4);
+  // The window leaves no room for the prefix of the message.
+  caller.send(frame(FRAME.settings, 0, 0, callWindow(answer.length)), frame(FRAME.window, 0, 0, uint32(2 ** 30)));
+  for (let stream = 1; stream < 200; stream += 2)
+    caller.send(call(stream, '/t/Later'), request(stream, Buffer.alloc(1)));
+  const bytes = await kept(() => {
+    for (const each of waiting) {
+      each.respond(answer);
+      caller.socket.taken.length = 0;
+    }
+  });
+  expect(bytes).toBeLessThan(4 * MIB);
+  expect([caller.connection.calls.size, hub.room.answers.bytes]).toEqual([8, 8 * (answer.length + 5)]);
+  caller.send(frame(FRAME.settings, 0, 0, callWindow(MIB)));
+  expect([caller.connection.calls.size, hub.room.answers.bytes]).toEqual([0, 0]);
+});
+
 const BEGUN = Buffer.concat([Buffer.from([0]), uint32(4 * MIB)]);
 
 test.each([2_048, 16_384])('frames of %i bytes keep nothing that came with them or between them', async (length) => {

@@ -118,7 +118,7 @@ describe('an answer that waits', () => {
     const later = performance.now() + 11_000;
     relieveAnswers(hub.open, hub, later);
     expect(callers.map(({ connection }) => connection.stuckBytes(later) > 0)).toEqual([false, true, true]);
-    expect(hub.room.answers.bytes).toBeLessThan(800_001);
+    expect(hub.room.answers.bytes).toBe(300_005 + 500_005);
   });
 
   /** A port with room for 1 MB. `refusedOf`: how many answers of these sizes a new connection that reads nothing is refused. */
