@@ -117,6 +117,9 @@ export interface CopyInPorts {
   readonly onClosed: (entry: LogEntry | undefined) => void;
 }
 
+/** For each disk, the last write of a large row that any copy has asked for. */
+const largeWrites = new WeakMap<Rows, Promise<void>>();
+
 /** A copy that is being taken. Until `finish`, none of it can be read. Close it in any case. */
 export class CopyIn {
   readonly #header: CopyHeader;
@@ -151,7 +154,19 @@ export class CopyIn {
    * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log. The code is
    * FAILED_PRECONDITION instead if the other learner knows that its log is damaged, and RESOURCE_EXHAUSTED if the rows do not fit on the disk.
    */
-  async add(rows: readonly CopiedRow[]): Promise<void> {
+  add(rows: readonly CopiedRow[]): Promise<void> {
+    // A row takes four times its size while it is joined and written. Only its last piece waits for a turn, so that no slow giver holds up other copies.
+    const endsLargeRow = this.#pieces.bytes >= COMMIT_BYTES && rows.some(({ more }) => !more);
+    if (!endsLargeRow) return this.#write(rows);
+    const written = Promise.resolve(largeWrites.get(this.#ports.rows)).then(() => this.#write(rows));
+    largeWrites.set(
+      this.#ports.rows,
+      written.catch(() => undefined),
+    );
+    return written;
+  }
+
+  async #write(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
     let bytes = 0;
     for (const row of this.#checked(rows)) {

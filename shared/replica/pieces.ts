@@ -24,6 +24,11 @@ export class Pieces {
     this.#log = log;
   }
 
+  /** Bytes that have come of the value that is arriving. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** The whole row, if this is its last piece. Throws DATA_LOSS above `VALUE_MAX`. */
   join(piece: CopiedRow): CopiedRow | undefined {
     if (!piece.more && this.#pieces.length === 0) return piece;

@@ -264,6 +264,30 @@ describe('the rows of a copy', () => {
     expect(counts).toEqual([3, 2, 1]);
   });
 
+  test('that are large are written for one copy at a time, and neither a slow nor a failed copy holds up the others', async () => {
+    const large: ((error?: Error) => void)[] = [];
+    const commit = (changes: readonly Change[]): Promise<void> =>
+      new Promise((resolve, reject) => {
+        if (changes.every(({ value }) => value!.length < 2 ** 23)) resolve();
+        else large.push((error) => (error === undefined ? resolve() : reject(error)));
+      });
+    const ports = { rows: { commit } };
+    const copy = (): CopyIn => new CopyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) }, 1, ports as never);
+    const [slow, failing, sound] = [copy(), copy(), copy()];
+    for (const each of [slow, failing, sound]) await each.add([piece(2 ** 23)]);
+    const last = [{ ...piece(1), more: false }];
+    const added = Promise.allSettled([failing.add(last), sound.add(last)]);
+    await copy().add(last);
+    await slow.add([piece(1)]);
+    await new Promise(setImmediate);
+    expect(large).toHaveLength(1);
+    large[0]!(new Error('no space'));
+    await new Promise(setImmediate);
+    expect(large).toHaveLength(2);
+    large[1]!();
+    expect((await added).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+  });
+
   test.each([
     ['retention', 'orders', '{"below":3,"later":true}', ['no JSON', '{}', '{"below":0.5}', '{"below":3,"log":""}']],
     ['stores', '~', '{"last":2,"revision":0}', ['null', '{"last":"2","revision":0}']],
