@@ -49,7 +49,7 @@ import { Peers } from './peers.ts';
 import { Reads } from './reads.ts';
 import { learnerService, staysWithoutQuorum } from './service.ts';
 import { SessionTables } from './session-tables.ts';
-import { behindOrDoubted, sparing } from './sparing.ts';
+import { sparing } from './sparing.ts';
 import { StatusPages } from './status.ts';
 import { StuckLogs } from './stuck.ts';
 import { Subscriptions } from './subscriptions.ts';
@@ -362,7 +362,7 @@ class LearnerProcess implements RunningLearner {
   }
 
   #sparing<T>(pass: () => T): () => T {
-    return sparing(pass, behindOrDoubted(this.#node), this.#host.clock);
+    return sparing(pass, this.#node.machine, this.#host.clock);
   }
 
   #missingSlots(): number {

@@ -2,7 +2,6 @@
  * Readiness and status go through all logs that are behind, and are asked several times a second. After the loss of a disk there may be 100,000
  * such logs, and those passes would leave no time to copy them.
  */
-import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 
 /** With fewer logs behind, every answer is fresh. */
@@ -28,14 +27,5 @@ export function sparing<T>(pass: () => T, machine: { readonly behind: number }, 
     )
       last = { answer: pass(), logs: behind, at: clock.now() };
     return last.answer;
-  };
-}
-
-/** What `sparing` counts for a pass that goes through damaged and disputed logs, too. */
-export function behindOrDoubted({ machine, stopped }: LearnerNode): { readonly behind: number } {
-  return {
-    get behind() {
-      return machine.behind + stopped.doubted;
-    },
   };
 }

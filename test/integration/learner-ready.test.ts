@@ -5,7 +5,6 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Comparison } from '../../shared/node/learner/comparison.ts';
-import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { DnsServer } from '../support/dns-server.ts';
@@ -140,18 +139,4 @@ test('an error in a timer of the node is fatal, and is not left to a handler tha
   });
   await passUntil(() => cluster.fatals.length > 0);
   expect(cluster.fatals.splice(0)).toEqual(['a bug']);
-});
-
-test('checks of readiness do not each go through a thousand damaged logs', async () => {
-  await startCluster();
-  const { host, store } = await cluster.startLearner(1);
-  await passUntil(() => host.notReady().length === 0);
-  const damage = (log: string): void => store.onStopped({ log, slot: 0, reason: 'damage', isDamaged: true });
-  for (let log = 0; log < 1_000; log++) damage(`log-${log}`);
-  expect(host.notReady()).toEqual([expect.stringContaining('1000 to go')]);
-  const passes = jest.spyOn(LearnerNode.prototype, 'lacking');
-  damage('one-more');
-  expect([host.notReady(), passes.mock.calls.length]).toEqual([[expect.stringContaining('1000 to go')], 0]);
-  clock.advance(100);
-  expect(host.notReady()).toEqual([expect.stringContaining('1001 to go')]);
 });

@@ -79,11 +79,6 @@ export class StoppedLogs {
     return [...this.#differing.keys()];
   }
 
-  /** The lengths of `damaged` and `disputed` together. */
-  get doubted(): number {
-    return this.#damaged.size + this.#differing.size;
-  }
-
   /** The logs that have stopped, gone on, or changed their kind of stop since the last call. For one caller. */
   takeChanged(): string[] {
     const logs = [...this.#changed];
