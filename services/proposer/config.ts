@@ -23,7 +23,8 @@ export const proposerSettings = z
       max: 1_000_000,
     }),
     'proposals.logs.max': integer({
-      describe: 'the maximum number of logs in which one caller has proposals under way; its others wait',
+      describe:
+        'how many logs one caller keeps busy before its other proposals wait; a log counts for a second at most',
       default: String(BUSY_LOGS_MAX),
       min: 1,
       max: 1_000_000,

@@ -320,9 +320,11 @@ class ProposerProcess implements RunningProposer {
 
   #queues(): Queue[] {
     const limit = this.#config['proposals.in-flight.max'];
+    const { machine, ownSessions, busyLogs } = this.node;
     return [
-      { name: 'proposals.in-flight.max', length: this.node.machine.pending, limit, refused: 0 },
-      { name: 'session.waiting', length: this.node.ownSessions.waiting, limit, refused: 0 },
+      { name: 'proposals.in-flight.max', length: machine.pending + busyLogs.waiting, limit, refused: 0 },
+      { name: 'session.waiting', length: ownSessions.waiting, limit, refused: 0 },
+      { name: 'logs.waiting', length: busyLogs.waiting, limit, refused: 0 },
     ];
   }
 
@@ -378,7 +380,7 @@ class ProposerProcess implements RunningProposer {
       logsRefused: () => this.newLogs.refused,
       inFlight: () => sumsOf(machine).inFlight,
       queued: () => sumsOf(machine).queued,
-      pending: () => machine.pending,
+      pending: () => machine.pending + node.busyLogs.waiting,
       pendingMax: () => this.#config['proposals.in-flight.max'],
       leaderless: () => sumsOf(machine).leaderless,
       waiting: () => node.ownSessions.waiting,

@@ -341,10 +341,10 @@ export class Requests {
     this.#deliver(call);
   }
 
-  /** So many more bytes of answers wait to be sent, or fewer. */
-  queued(bytes: number): void {
+  /** So many more bytes of answers wait to be sent, and are kept in memory; or fewer. */
+  queued(bytes: number, keptBytes: number): void {
     this.queuedBytes += bytes;
-    this.#hub.room.answers.add(this.#ports.carrier.caller, bytes, this.#hub.limits.unfinishedBytesMax);
+    this.#hub.room.answers.add(this.#ports.carrier.caller, keptBytes, this.#hub.limits.unfinishedBytesMax);
   }
 
   whyNoRoom(): string | undefined {

@@ -1,6 +1,6 @@
 import { Shares } from '../../../shared/base/shares.ts';
 
-/** The parts of all stores together are this much of the common places. They take memory, too. */
+/** The parts of all stores together are this much of the common places, but each has one at least. They take memory, too. */
 const FURTHER_PART = 1 / 8;
 
 /**

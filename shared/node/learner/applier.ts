@@ -49,7 +49,7 @@ export interface ApplierOptions {
 export const NO_SPACE =
   "this learner's disk is nearly full, so large logs wait: give it more space, or drop values (synodctl log trim, keep or end)";
 
-/** After so long, other events of the process get their turn. Milliseconds. */
+/** What stores and state machines get of a turn, and plain logs as much again. Then other events of the process come. Milliseconds. */
 const TURN_MS = 10;
 
 /** How often the space on the disk is looked at, and the size from which a plain log gets none of its last bytes. */

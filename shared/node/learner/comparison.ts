@@ -74,7 +74,7 @@ export class Comparison {
   #filling = new Set<string>();
   #disputes: Iterator<Dispute & { readonly log: string }> | undefined;
   #isLoading = false;
-  /** Logs that were loaded with pauses. If one does not stay in memory, the store keeps its digest. Loaded again, it might never be compared. */
+  /** Logs that were loaded with pauses. None is loaded twice, because it might be dropped each time before it is compared: the store keeps its digest instead. */
   readonly #loaded = new Set<string>();
   readonly #time: PeerTime;
 

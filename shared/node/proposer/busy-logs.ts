@@ -29,7 +29,7 @@ export interface Waiter {
   readonly retry: boolean;
   /** Its turn has come, and so many milliseconds of its time are left. */
   readonly start: (place: Place, timeoutMs: number) => void;
-  /** Its time ended, or its caller left. */
+  /** Too little of its time is left, or its caller has gone. */
   readonly expire: (answer: Refused) => void;
 }
 
@@ -51,6 +51,14 @@ interface CallerLogs {
   readonly places: Map<string, Place>;
   /** By log, in the order of their turns. */
   readonly lines: Map<string, Waiting[]>;
+}
+
+/**
+ * A proposal is refused once it has only so many milliseconds left. Otherwise, after one stall, all would start too late, each would keep
+ * its place until that is overdue, and a caller with a steady load would never recover.
+ */
+function reserveOf({ timeoutMs }: Waiter): number {
+  return Math.min(timeoutMs / 2, OVERDUE_MS);
 }
 
 export class BusyLogs {
@@ -148,7 +156,8 @@ export class BusyLogs {
   }
 
   #takeExpired({ lines }: CallerLogs, now: number): Waiting[] {
-    const isOver = ({ deadline, origin }: Waiting): boolean => deadline <= now || origin.isCancelled;
+    const isOver = ({ waiter, deadline, origin }: Waiting): boolean =>
+      deadline - now <= reserveOf(waiter) || origin.isCancelled;
     const expired: Waiting[] = [];
     for (const [log, line] of lines) {
       if (!line.some(isOver)) continue;
@@ -162,7 +171,7 @@ export class BusyLogs {
   }
 
   #lateAnswer({ timeoutMs, retry }: Waiter): Refused {
-    const message = `not proposed within ${String(Math.round(timeoutMs))} ms: it waited behind proposals of this caller to ${String(this.#max)} other logs (proposals.logs.max); use fewer logs at once, allow more time, or see synodctl status`;
+    const message = `not proposed: it waited for most of its ${String(Math.round(timeoutMs))} ms behind proposals of this caller to ${String(this.#max)} other logs (proposals.logs.max); use fewer logs at once, allow more time, or see synodctl status`;
     // R15: an earlier attempt may have taken effect.
     const outcome = retry ? 'unknown' : 'none';
     return { kind: 'refused', code: 'DEADLINE_EXCEEDED', message, outcome, leader: undefined };

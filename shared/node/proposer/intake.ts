@@ -112,10 +112,29 @@ export class Intake {
 
   /** Proposes. The caller gets exactly one answer, after this call has returned. Tokens count up by one. */
   submit(demand: Demand, caller: Caller): number {
-    const { log, entry, retry, timeoutMs } = demand;
-    const { pacing } = this.#ports;
+    const { log, origin, retry, timeoutMs, hasPlace = false } = demand;
+    const { busyLogs } = this.#ports;
     const token = this.#next++;
     this.#callers.add(token, caller);
+    if (hasPlace || origin === undefined || busyLogs?.counts(log) !== true) {
+      this.#pace(token, demand, timeoutMs);
+      return token;
+    }
+    // The place comes first: a large value that waits for one must not hold room in a lane that all callers share.
+    const start = (place: Place, leftMs: number): void => {
+      this.#places.add(token, place);
+      this.#pace(token, demand, leftMs);
+    };
+    const place = busyLogs.enter(log, origin);
+    if (place === undefined)
+      busyLogs.wait(log, origin, { timeoutMs, retry, start, expire: this.settle.bind(this, token) });
+    else start(place, timeoutMs);
+    return token;
+  }
+
+  #pace(token: number, demand: Demand, timeoutMs: number): void {
+    const { log, entry, retry } = demand;
+    const { pacing } = this.#ports;
     const source = demand.origin?.source ?? '';
     if (demand.isPaced !== false && pacing?.holds(log, source, entry.length) === true)
       pacing.add({
@@ -125,35 +144,17 @@ export class Intake {
         bytes: entry.length,
         timeoutMs,
         start: (leftMs) => {
-          this.#enter(token, demand, leftMs);
+          this.#post(token, demand, leftMs);
         },
         isAbandoned: () => demand.origin?.isCancelled === true,
         expire: () => {
-          const message = `not proposed within ${String(Math.round(timeoutMs))} ms: it waited behind large values that are not chosen yet; send fewer at once, or allow more time`;
+          const message = `not proposed within ${String(Math.round(demand.timeoutMs))} ms: it waited behind large values that are not chosen yet; send fewer at once, or allow more time`;
           // R15: an earlier attempt may have taken effect.
           const outcome = retry ? 'unknown' : 'none';
           this.settle(token, { kind: 'refused', code: 'DEADLINE_EXCEEDED', message, outcome, leader: undefined });
         },
       });
-    else this.#enter(token, demand, timeoutMs);
-    return token;
-  }
-
-  #enter(token: number, demand: Demand, timeoutMs: number): void {
-    const { busyLogs } = this.#ports;
-    const { log, origin, retry, hasPlace = false } = demand;
-    if (hasPlace || origin === undefined || busyLogs?.counts(log) !== true) {
-      this.#post(token, demand, timeoutMs);
-      return;
-    }
-    const start = (place: Place, leftMs: number): void => {
-      this.#places.add(token, place);
-      this.#post(token, demand, leftMs);
-    };
-    const place = busyLogs.enter(log, origin);
-    if (place === undefined)
-      busyLogs.wait(log, origin, { timeoutMs, retry, start, expire: this.settle.bind(this, token) });
-    else start(place, timeoutMs);
+    else this.#post(token, demand, timeoutMs);
   }
 
   #post(token: number, demand: Demand, timeoutMs: number): void {

@@ -148,8 +148,8 @@ export class ProposerNode {
     return new Promise((resolve) => {
       this.#onDrained = resolve;
       this.post({ kind: 'drain' });
-      this.#pacing?.flush();
       this.busyLogs.flush();
+      this.#pacing?.flush();
     });
   }
 

@@ -106,7 +106,7 @@ function answerTo(request: Prepare | Accept): FromAcceptor {
 }
 
 /** A proposer without sockets, in virtual time. Its acceptors need `REQUEST_MS` for each request, and agree to all. */
-function overloaded() {
+function overloaded(busyLogsMax = Infinity) {
   const clock = new ManualClock();
   const requests: (Prepare | Accept)[] = [];
   const soon: (() => void)[] = [];
@@ -121,6 +121,7 @@ function overloaded() {
       openMs: 1_000,
       history: { proposalsMax: 0, bytesMax: 0, wallNow: now, steadyNow: now },
       queueBytes: 16 * MIB,
+      busyLogsMax,
     },
     {
       clock,
@@ -163,6 +164,23 @@ test('200 new logs whose acceptors need two seconds for one phase of all are eac
   for (let i = 0; i < 200; i++) propose(`log-${String(i)}`, encodeEntry({ kind: 'open-session', client: CLIENT }));
   pass(10_000);
   expect(seen).toEqual({ campaigns: 200, chosen: 200 });
+});
+
+test('a proposer holds back the further logs of a caller, for a second if nothing answers, and answers them all at a shutdown', async () => {
+  const { node, clock, pass } = overloaded(2);
+  const origin = { source: 'greedy', isCancelled: false };
+  const entry = encodeEntry({ kind: 'open-session', client: CLIENT });
+  const answers = ['a', 'b', 'c', 'd', 'e'].map((log) =>
+    node.intake.ask({ log, entry, protocol: 'multi', retry: false, timeoutMs: 60_000, origin }),
+  );
+  void node.ownSessions.propose('f', entry, 60_000, undefined, 'multi', origin);
+  expect(node.busyLogs.waiting).toBe(4);
+  clock.advance(1_000);
+  expect(node.busyLogs.waiting).toBe(2);
+  void node.drain();
+  expect(node.busyLogs.waiting).toBe(0);
+  pass(1_000);
+  expect((await Promise.all(answers)).map(({ kind }) => kind)).toEqual([...Array<string>(4).fill('chosen'), 'refused']);
 });
 
 test.each([

@@ -181,6 +181,7 @@ describe('the logs in which one caller has proposals under way', () => {
     const intake = new Intake({
       post: (event) => event.kind === 'propose' && posted.push(`${event.log}${String(event.token)}`),
       stoppedBecause: () => undefined,
+      pacing: new Pacing(clock, 1024 * 1024),
       busyLogs,
     });
     const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1, waitingMax: 9, busyLogs });
@@ -252,6 +253,33 @@ describe('the logs in which one caller has proposals under way', () => {
     intake.settle(3, CHOSEN);
     await first;
     expect(posted.slice(4)).toEqual(['b5']);
+  });
+
+  test.each([
+    [5_000, 4_000],
+    [100, 50],
+  ])(
+    'do not get a proposal of %d ms that has waited for %d ms, which would only fail and keep its place',
+    (ms, waited) => {
+      const { busyLogs, ask, pass } = busyRig(1);
+      for (const log of ['a', 'b', 'c', 'd', 'e', 'f']) void ask(log, from('greedy'), 60_000);
+      void ask('late', from('greedy'), ms);
+      pass(waited - 1);
+      const before = busyLogs.waiting;
+      pass(1);
+      expect(busyLogs.waiting).toBe(before - 1);
+    },
+  );
+
+  test('hold back large values without taking room from those of other callers', () => {
+    const { intake, posted, ask } = busyRig(1);
+    void ask('a');
+    const large = { entry: new Uint8Array(1024 * 1024), protocol: 'multi', retry: false, timeoutMs: 5_000 } as const;
+    void intake.ask({ ...large, log: 'b', origin: from('greedy') });
+    void intake.ask({ ...large, log: 'c', origin: from('modest') });
+    // The control: a large value that is under way does take that room.
+    void intake.ask({ ...large, log: 'd', origin: from('third') });
+    expect(posted).toEqual(['a1', 'c3']);
   });
 
   test('are not limited at a shutdown, so that the machine answers all', () => {
