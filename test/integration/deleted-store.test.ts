@@ -1,4 +1,4 @@
-/** Goal: the keys of a deleted store are removed, and a store that cannot be served harms no other. Method: a cluster with real gRPC in one process; every wait is for a condition. */
+/** Goal: the keys of a deleted store are removed, and the stores of a learner keep apart: one that cannot be served, or whose callers are greedy, harms no other. Method: a cluster with real gRPC in one process; every wait is for a condition. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';

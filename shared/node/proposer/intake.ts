@@ -112,7 +112,7 @@ export class Intake {
 
   /** Proposes. The caller gets exactly one answer, after this call has returned. Tokens count up by one. */
   submit(demand: Demand, caller: Caller): number {
-    const { log, origin, retry, timeoutMs, hasPlace = false } = demand;
+    const { log, entry, origin, retry, timeoutMs, hasPlace = false } = demand;
     const { busyLogs } = this.#ports;
     const token = this.#next++;
     this.#callers.add(token, caller);
@@ -125,10 +125,10 @@ export class Intake {
       this.#places.add(token, place);
       this.#pace(token, demand, leftMs);
     };
-    const place = busyLogs.enter(log, origin);
-    if (place === undefined)
-      busyLogs.wait(log, origin, { timeoutMs, retry, start, expire: this.settle.bind(this, token) });
-    else start(place, timeoutMs);
+    const expire = (answer: Answer): void => {
+      this.settle(token, answer);
+    };
+    busyLogs.enter({ log, origin, bytes: entry.length, timeoutMs, retry, start, expire });
     return token;
   }
 
@@ -231,13 +231,12 @@ export class Intake {
   settle(token: number, answer: Answer): void {
     const caller = this.#callers.get(token);
     this.#callers.delete(token);
-    const isLate = answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED';
     const place = this.#places.get(token);
     if (place !== undefined) {
       this.#places.delete(token);
-      this.#ports.busyLogs?.leave(place, isLate);
+      this.#ports.busyLogs?.leave(place, answer);
     }
-    this.#ports.pacing?.answered(token, isLate);
+    this.#ports.pacing?.answered(token, answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED');
     caller?.onAnswer(token, answer);
   }
 }

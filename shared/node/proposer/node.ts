@@ -44,7 +44,7 @@ export interface ProposerNodeOptions {
   readonly history: HistoryOptions;
   /** Bytes that the stream to an acceptor holds. Default: the streams cost nothing, so large values neither wait nor add time. */
   readonly queueBytes?: number;
-  /** In how many logs one caller may have proposals under way. Default: any number. */
+  /** How many logs one caller may keep busy (`proposals.logs.max`). Default: any number. */
   readonly busyLogsMax?: number;
 }
 
@@ -148,7 +148,7 @@ export class ProposerNode {
     return new Promise((resolve) => {
       this.#onDrained = resolve;
       this.post({ kind: 'drain' });
-      this.busyLogs.flush();
+      this.busyLogs.lift();
       this.#pacing?.flush();
     });
   }

@@ -88,14 +88,14 @@ export class OwnSessions {
         place = given;
         this.#give(log, job);
       };
-      const free = busyLogs.enter(log, origin);
-      if (free === undefined)
-        busyLogs.wait(log, origin, { timeoutMs, retry: false, start, expire: finish.bind(undefined, job) });
-      else start(free);
+      const expire = (answer: Answer): void => {
+        finish(job, answer);
+      };
+      busyLogs.enter({ log, origin, bytes: payload.length, timeoutMs, retry: false, start, expire });
     });
     // Not in `done`: thousands that are refused as they start would then start one another, on one stack.
     void answered.then(({ answer }) => {
-      if (place !== undefined) busyLogs?.leave(place, answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED');
+      if (place !== undefined) busyLogs?.leave(place, answer);
     });
     return answered;
   }

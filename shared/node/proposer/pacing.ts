@@ -11,7 +11,7 @@ import { isStoreLog } from '../../machine/stores.ts';
 import type { Clock } from '../../ports/clock.ts';
 
 /** Entries up to this size do not wait for larger ones of other logs. */
-const MEDIUM_BYTES = 64 * 1024;
+export const MEDIUM_BYTES = 64 * 1024;
 /** After so long without an answer, a proposal no longer holds up other logs: its own log may be stuck. Milliseconds. */
 const OVERDUE_MS = 4_000;
 /** The part of a lane that is used while the members are overloaded. Small values wait in the streams behind all that has started. */

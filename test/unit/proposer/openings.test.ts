@@ -173,6 +173,8 @@ test.each([
 describe('the logs in which one caller has proposals under way', () => {
   const LATE: Answer = { ...FULL, code: 'DEADLINE_EXCEEDED' };
 
+  const large = { entry: new Uint8Array(1024 * 1024), protocol: 'multi', retry: false, timeoutMs: 5_000 } as const;
+
   function busyRig(max: number) {
     const clock = new ManualClock();
     const busyLogs = new BusyLogs(clock, max);
@@ -272,9 +274,8 @@ describe('the logs in which one caller has proposals under way', () => {
   );
 
   test('hold back large values without taking room from those of other callers', () => {
-    const { intake, posted, ask } = busyRig(1);
-    void ask('a');
-    const large = { entry: new Uint8Array(1024 * 1024), protocol: 'multi', retry: false, timeoutMs: 5_000 } as const;
+    const { intake, posted } = busyRig(1);
+    void intake.ask({ ...large, entry: new Uint8Array(100_000), log: 'a', origin: from('greedy') });
     void intake.ask({ ...large, log: 'b', origin: from('greedy') });
     void intake.ask({ ...large, log: 'c', origin: from('modest') });
     // The control: a large value that is under way does take that room.
@@ -282,10 +283,33 @@ describe('the logs in which one caller has proposals under way', () => {
     expect(posted).toEqual(['a1', 'c3']);
   });
 
+  test('are counted by the size of their values, but no value overtakes one for the same log', () => {
+    const { intake, posted, ask } = busyRig(1);
+    for (const log of ['a', 'b']) void intake.ask({ ...large, log, origin: from('greedy') });
+    for (const log of ['b', 'c']) void ask(log);
+    void intake.ask({ ...large, entry: new Uint8Array(3_000), log: 'd', origin: from('greedy') });
+    intake.settle(4, CHOSEN);
+    expect(posted).toEqual(['a1', 'c4', 'd5']);
+    intake.settle(1, CHOSEN);
+    expect(posted.slice(3)).toEqual(['b2', 'b3']);
+  });
+
+  test('are counted apart once they were stuck, until they choose a value again', () => {
+    const { intake, posted, ask, pass } = busyRig(1);
+    void ask('stuck');
+    pass(1_000);
+    for (const log of ['stuck', 'a']) void ask(log);
+    expect(posted).toEqual(['stuck1', 'stuck2', 'a3']);
+    intake.settle(2, CHOSEN);
+    void ask('stuck');
+    expect(posted).toHaveLength(3);
+  });
+
   test('are not limited at a shutdown, so that the machine answers all', () => {
     const { busyLogs, posted, ask } = busyRig(1);
     for (const log of ['a', 'b', 'c']) void ask(log);
-    busyLogs.flush();
-    expect(posted).toEqual(['a1', 'b2', 'c3']);
+    busyLogs.lift();
+    void ask('d');
+    expect(posted).toEqual(['a1', 'b2', 'c3', 'd4']);
   });
 });
