@@ -214,7 +214,7 @@ async function onForget(
   if (core.gate !== undefined)
     throw new SynodError('UNAVAILABLE', 'it is still inheriting logs, so it does not know yet what the disk holds');
   const before = lostWith(core.machine, disk);
-  // R14: the acceptor keeps a record of every forgotten disk permanently, so only a disk that it counted on can be forgotten.
+  // R14: each forgotten disk takes a record in the journal, so only a disk that it counted on can be forgotten.
   if (!before.known) return before;
   // It would be shut out, and report its disk again.
   if ([...followers.status()].some((learner) => learner.disk === disk))

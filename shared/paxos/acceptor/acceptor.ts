@@ -63,7 +63,7 @@ import {
 } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, AcceptorRecord, Any, Fetch, Prepare, RejectReason, TipQuestion, VoteRange } from '../messages.ts';
-import { dropDisk, dropHolder, keyOf, whyNeeded } from './holders.ts';
+import { addForgotten, dropDisk, dropHolder, keyOf, whyNeeded } from './holders.ts';
 import type { Weight } from './vote-index.ts';
 import type { Machine, Moment, NoteEffect } from '../step.ts';
 
@@ -683,7 +683,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #forget(disk: string): void {
-    this.#forgotten.add(disk);
+    addForgotten(this.#forgotten, disk);
     this.#ended.forget(disk);
     dropDisk(this.#logs.values(), disk);
   }

@@ -2,6 +2,16 @@
 import type { LogRecord } from './log.ts';
 import type { Holder } from './types.ts';
 
+/** A faulty learner can greet with ever new disks, and have each forgotten (R14). */
+const FORGOTTEN_MAX = 1_000;
+
+/** Keeps only the latest disks. An older one gains nothing by that: it can report only after a greeting, and then counts again anyway. */
+export function addForgotten(forgotten: Set<string>, disk: string): void {
+  forgotten.add(disk);
+  const [oldest = disk] = forgotten;
+  if (forgotten.size > FORGOTTEN_MAX) forgotten.delete(oldest);
+}
+
 export function keyOf({ learner, disk }: Holder): string {
   return `${String(learner)} ${disk}`;
 }

@@ -102,6 +102,13 @@ describe('the head of a segment', () => {
     }
   });
 
+  test('names only the last 1,000 of them, however many a learner has had forgotten (R14)', () => {
+    const a = new AcceptorRig();
+    for (let n = 0; n <= 1_000; n++) a.step({ kind: 'forget', from: 'x', disk: `disk-${String(n)}`, force: false });
+    for (const { machine } of [a, fromHead(a), a.restarted()])
+      expect(['disk-0', 'disk-1', 'disk-1000'].map((disk) => machine.isForgotten(disk))).toEqual([false, true, true]);
+  });
+
   test('and older promises in any order behind it leave the greatest one, and who leads', () => {
     const records: AcceptorRecord[] = [
       { kind: 'promise', log: LOG, ballot: classic(7), lead: true },
