@@ -19,7 +19,7 @@ import { Lists } from './lists.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
-import { Permits } from './rights.ts';
+import { Permits, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
 import { decodeCommand, requireSound } from './sound.ts';
 import { atOnce } from './steps.ts';
@@ -48,9 +48,9 @@ import { Writing } from './writing.ts';
  * ended (`rights.ts`), and puts off those that need more than the budget of their command (`work.ts`). Version 4 adds, updates and
  * promotes members, and version 5 does not remove the last one (`members.ts`). Version 6 reads earlier revisions before a transaction
  * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`). Version 7 sweeps the
- * history that `begin` compacts.
+ * history that `begin` compacts. Version 8 limits the searches for keys of leases that the rights of a request take (`rights.ts`).
  */
-export const STORE_VERSION = 7;
+export const STORE_VERSION = 8;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
 export const STORE_MACHINE = 'store.*';
 
@@ -144,6 +144,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
   // To find out what another user may do can take long.
   if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
+  if (state.version >= SEARCHES_VERSION) permits.limitSearches();
   yield* admit(head, request, permits);
   if (login !== undefined && state.version >= 3) permits.requireLogin(login);
   switch (request?.$case) {

@@ -31,6 +31,14 @@ export interface Asker {
   readonly revision: number;
 }
 
+/** From this version of commands on, the searches of a request are limited when it is applied: its leases may have got keys on its way. */
+export const SEARCHES_VERSION = 8;
+/**
+ * It decides results, so it belongs to that version. The learner that takes a request allows 20,000, but looks only at pauses. What it lets
+ * through must pass here, unless its leases have changed.
+ */
+const APPLIED_SEARCHES_MAX = 20_250;
+
 const NOTHING = new Uint8Array(0);
 /** Searches for keys of leases after which there is a pause. */
 const PAUSE_SEARCHES = 250;
@@ -83,6 +91,7 @@ export class Permits {
   /** Leases that the caller may use: it may hang thousands of keys on one. */
   readonly #usable = new Set<string>();
   #searches = 0;
+  #searchesMax = Infinity;
   #pauseAt = PAUSE_SEARCHES;
   #hasRootRole: boolean | undefined;
   #bytesSincePause = 0;
@@ -96,6 +105,11 @@ export class Permits {
   /** Searches for keys of leases so far: one for each lease, and one for each permitted range in which it has keys. */
   get searches(): number {
     return this.#searches;
+  }
+
+  /** Limits the searches of the request that begins now. Those of the caller's earlier requests do not count. */
+  limitSearches(): void {
+    this.#searchesMax = this.#searches + APPLIED_SEARCHES_MAX;
   }
 
   /** Whether these are those of the same caller. They stay right until somebody else changes something. */
@@ -212,15 +226,19 @@ export class Permits {
    * a user may hang any number of keys on it.
    */
   *#requireKeysOf(id: bigint, type: Permission_Type): Steps<void> {
-    this.#searches++;
+    this.#countSearch();
     for (let key = keyFrom(this.#rows, id, NOTHING); key !== undefined;) {
       const end = this.#allowed(type).endOf(key);
       if (end === undefined) return;
       if (compareBytes(end, key) === 0) throw new Refusal('permission denied');
-      this.#searches++;
+      this.#countSearch();
       if (this.#isTimeToPause()) yield;
       key = keyFrom(this.#rows, id, end);
     }
+  }
+
+  #countSearch(): void {
+    if (++this.#searches > this.#searchesMax) throw new Refusal('request is too large');
   }
 
   #allowed(type: Permission_Type): Spans {

@@ -63,7 +63,10 @@ const WATCHES_MAX = 200_000;
 /** Of a store at one learner (R14). */
 const SNAPSHOTS_MAX = 8;
 const RENEWALS_MAX = 10_000;
-/** Of one change (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second. */
+/**
+ * Of one change (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second.
+ * It cannot be raised alone: `Permits.limitSearches` holds when the change is applied.
+ */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
 

@@ -15,7 +15,8 @@ import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Advance } from '../../store/leases.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
-import { MEMBERS_VERSION, versionFor } from '../../store/versions.ts';
+import { SEARCHES_VERSION } from '../../store/rights.ts';
+import { maySearch, MEMBERS_VERSION, versionFor } from '../../store/versions.ts';
 import { opsIn } from '../../store/work.ts';
 import { encoded } from '../../wire/encoded.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
@@ -91,6 +92,8 @@ interface Waiting {
   readonly isRevocation: boolean;
   /** Its command must name at least this version. */
   readonly needs: number;
+  /** Whether its rights may take searches for keys of leases. */
+  readonly searches: boolean;
   /** When it entered its queue. */
   readonly queuedAt: number;
   readonly whyAbandoned: (() => Error | undefined) | undefined;
@@ -203,10 +206,11 @@ export class Proposals {
       const isRenewal = request.request?.$case === 'leaseKeepAlive';
       const isRevocation = request.request?.$case === 'leaseRevoke';
       const [needs, queuedAt] = [versionFor(whole, this.#ports.version()), this.#ports.clock.now()];
+      const searches = maySearch(whole);
       // A renewal must not wait behind a large request of its caller that has no turn.
       const line = isRenewal ? `renewals of ${caller}` : caller;
       this.#ordinary.push(
-        { caller, bytes, weight, isRenewal, isRevocation, needs, queuedAt, whyAbandoned, resolve, reject },
+        { caller, bytes, weight, isRenewal, isRevocation, needs, searches, queuedAt, whyAbandoned, resolve, reject },
         line,
       );
       this.#schedule();
@@ -349,7 +353,7 @@ export class Proposals {
     const proposed = clock.now();
     const { clock: from, elapsedMs, until } = { ...time.advance(proposed), ...given };
     const head = Command.encode({
-      version: batch.reduce((most, { needs }) => Math.max(most, needs), Math.min(version(), MEMBERS_VERSION - 1)),
+      version: versionOf(batch, isCostly, version()),
       clock: BigInt(from),
       elapsedMs: BigInt(elapsedMs),
       round: BigInt(round()),
@@ -367,6 +371,13 @@ export class Proposals {
     if (now > 0n) time.moved(Number(now), until);
     return results;
   }
+}
+
+/** `known`: the version that all learners know. */
+function versionOf(batch: readonly Waiting[], costly: boolean, known: number): number {
+  const limitsSearches = costly && batch[0]?.searches === true && known >= SEARCHES_VERSION;
+  const least = limitsSearches ? SEARCHES_VERSION : Math.min(known, MEMBERS_VERSION - 1);
+  return batch.reduce((most, { needs }) => Math.max(most, needs), least);
 }
 
 /** In an ordinary command each caller has work of its own, so that nobody can have the requests of others put off. */

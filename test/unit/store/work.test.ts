@@ -343,3 +343,70 @@ describe('the renewal of a lease by a user', () => {
     expect(done).toBe(100);
   });
 });
+
+describe('a transaction whose leases get keys while it is on its way', () => {
+  const leases = times(81, (at) => BigInt(at + 1));
+
+  /** The user may write in 250 ranges. A lease takes one search, and one more for each of these in which it has keys. */
+  function setUp(): { store: TestStore; as: (request: Request, user?: string) => Request } {
+    const store = new TestStore();
+    for (const lease of leases) store.grant(Number(lease), 1_000);
+    const perm = (at: number): object => ({ permType: 2, key: utf8(`${at}/`), rangeEnd: utf8(`${at}/x`) });
+    store.apply({
+      requests: [
+        of({ $case: 'roleAdd', value: { name: 'r' } }),
+        ...times(250, (at) => of({ $case: 'roleGrantPermission', value: { name: 'r', perm: perm(at) } })),
+        ...['root', 'u'].flatMap((name) => [
+          of({ $case: 'userAdd', value: { name } }),
+          of({ $case: 'userGrantRole', value: { user: name, role: name === 'root' ? name : 'r' } }),
+        ]),
+        of({ $case: 'authEnable', value: { tokenKey: utf8('key') } }),
+      ],
+    });
+    const authRevision = BigInt(readRights(store.rows).revision);
+    return { store, as: (request, user = 'u') => ({ ...request, user, authRevision }) };
+  }
+
+  const request = txn({ success: leases.map((lease) => op('requestPut', `0/new${lease}`, { lease })) });
+  const versionsOf = (log: Uint8Array[]): number[] => log.map((command) => Command.decode(command).version);
+
+  test.each([
+    ['is refused without an effect above the limit of searches', 250, STORE_VERSION, 'request is too large', [3, 8]],
+    ['control: is carried out with as many as a learner lets through', 249, STORE_VERSION, '', [3, 8]],
+    ['control: is carried out as before while a learner knows only version 7', 250, 7, '', [3, 3]],
+  ])('%s', async (_, ranges, version, error, versions) => {
+    const { store, as } = setUp();
+    const learner = new Learner(store, version);
+    const answer = learner.submit(as(request), 'a');
+    for (const lease of leases) store.apply({ requests: times(ranges, (at) => as(put(`${at}/${lease}`, { lease }))) });
+    const { revision } = store.head;
+    await learner.workUntil(answer);
+    expect([await answer, store.head.revision - revision]).toEqual([error, error === '' ? 1 : 0]);
+    expect(versionsOf(store.log.slice(-2))).toEqual(versions);
+  });
+
+  test('has a limit of its own in its command, and none in a command of version 7', () => {
+    const { store, as } = setUp();
+    for (const lease of leases) store.apply({ requests: times(250, (at) => as(put(`${at}/${lease}`, { lease }))) });
+    const renewals = leases.map((ID) => as(of({ $case: 'leaseKeepAlive', value: { ID } })));
+    const errorsOf = (command: Partial<Command>): Set<string> =>
+      new Set(store.apply(command).map(({ error }) => error));
+    expect(errorsOf({ requests: renewals })).toEqual(new Set(['']));
+    expect(errorsOf({ requests: [as(request)] })).toEqual(new Set(['request is too large']));
+    expect(errorsOf({ version: 7, requests: [as(request)] })).toEqual(new Set(['']));
+  });
+
+  test('needs version 8 only if it is costly, names a lease, and comes from a user other than root', async () => {
+    const { store, as } = setUp();
+    store.apply({ requests: [as(put('0/big', { value: new Uint8Array(1_400_000) }))] });
+    const costly = (lease: bigint): Request => {
+      const inner = { request: { $case: 'requestTxn', value: { failure: [op('requestPut', '0/a', { lease })] } } };
+      return txn({ success: [...times(3, () => op('requestRange', '0/big')), inner] });
+    };
+    const learner = new Learner(store);
+    const before = store.log.length;
+    for (const each of [as(put('0/a', { lease: 1n })), as(costly(0n)), as(costly(1n), 'root'), as(costly(1n))])
+      await learner.workUntil(learner.submit(each, 'a'));
+    expect(versionsOf(store.log.slice(before))).toEqual([3, 3, 3, 3, 3, 3, 8]);
+  });
+});
