@@ -24,6 +24,9 @@ export class Fetches {
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
   /** Logs that somebody waits for. Each asks once before the others, of which there may be hundreds. */
   readonly #wanted = new Set<string>();
+  /** The same after their first requests have failed. Perhaps no member can help them, so they get only every second turn. */
+  readonly #wantedAgain = new Set<string>();
+  #isTurnOfOthers = false;
   #largeAt = -Infinity;
 
   constructor(quorum: QuorumSystem) {
@@ -34,11 +37,16 @@ export class Fetches {
     if (bytes.length > Math.min(LARGE.bytes, count * LARGE.bytesEach)) this.#largeAt = now;
   }
 
-  onWanted(log: string): void {
-    this.#wanted.add(log);
+  onWanted(log: string, hasFailed: boolean): void {
+    (hasFailed ? this.#wantedAgain : this.#wanted).add(log);
   }
 
-  /** Some places are kept for logs that somebody waits for. `heard`: positions of acceptors, as bits. */
+  /** A log from `inLine` is about to ask. */
+  onTurn(log: string): void {
+    if (!this.#wanted.has(log)) this.#isTurnOfOthers = this.#wantedAgain.delete(log);
+  }
+
+  /** Some places are kept for the first requests of logs that somebody waits for. `heard`: positions of acceptors, as bits. */
   hasPlace(log: string, heard: number): boolean {
     return this.#wanted.has(log) || this.places.isFree(heard);
   }
@@ -49,6 +57,12 @@ export class Fetches {
       const log = byName.get(name);
       if (log !== undefined && behind.has(log)) yield log;
       else this.#wanted.delete(name);
+    }
+    for (const name of this.#wantedAgain) {
+      const log = byName.get(name);
+      if (log === undefined || !behind.has(log)) this.#wantedAgain.delete(name);
+      else if (this.#isTurnOfOthers) break;
+      else yield log;
     }
     const isLong = behind.size > IN_LINE_MAX;
     let left = Math.min(behind.size, IN_LINE_MAX);

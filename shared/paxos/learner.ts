@@ -140,9 +140,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
         // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
         if (log.step >= 8) log.step = 4 + (log.step % 4);
-        // Only for its first requests: logs that no member can help must not keep the others from asking.
-        if (log.step < 4) this.#fetches.onWanted(log.name);
-        return;
+        return this.#fetches.onWanted(log.name, log.step >= 4);
       }
       case 'stopped':
         return this.#stop(event.log);
@@ -398,6 +396,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       if (full.has(log.name) || this.#now - log.progressAt < patienceOf(log, this.#options)) continue;
       if (!this.#fetches.mayAsk(log.name, this.#now)) continue;
       active++;
+      this.#fetches.onTurn(log.name);
       this.#ask(log);
       // The log goes to the end of the line, so that logs that no member can help do not keep others from asking.
       this.#behind.delete(log);

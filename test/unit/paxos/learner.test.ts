@@ -310,6 +310,43 @@ describe('a gap', () => {
       expect(fetching(r)).toEqual([LOG]);
     });
 
+    /** Each of these logs has asked four times in vain. Then 300 others fall behind, and one place becomes free in each round. */
+    function turnsAfterFailures(failed: readonly string[], wanted: readonly string[], rounds: number): string[] {
+      const r = new Rig();
+      const fromAll = (message: ToLearner): void => {
+        for (const from of [0, 1, 2]) r.step({ kind: 'acceptor', from, message });
+      };
+      const answer = (log: string): void => {
+        fromAll({ kind: 'fetched', log, from: 0, until: 1, ...head });
+      };
+      for (const log of failed) fromAll({ kind: 'head', log, ...head });
+      for (let i = 0; i < 3; i++) fetching(r, 300).forEach(answer);
+      for (let i = 0; i < 300; i++) fromAll({ kind: 'head', log: `log-${i}`, ...head });
+      const first = fetching(r, 300);
+      first.filter((log) => failed.includes(log)).forEach(answer);
+      const owed = [...first.filter((log) => !failed.includes(log)), ...fetching(r, 300)];
+      return Array.from({ length: rounds }, () => {
+        for (const log of wanted) r.step({ kind: 'wanted', log, slot: 0 });
+        owed.splice(0, 1).forEach(answer);
+        const logs = fetching(r);
+        owed.push(...logs);
+        return logs.join();
+      });
+    }
+
+    test('gets the next free place if somebody waits for it, also after four requests in vain', () => {
+      expect(turnsAfterFailures([LOG], [LOG], 3)).toEqual([LOG, 'log-48', 'log-49']);
+    });
+
+    test('control: waits for its turn after four requests in vain if nobody waits for it', () => {
+      expect(turnsAfterFailures([LOG], [], 3)).toEqual(['log-48', 'log-49', 'log-50']);
+    });
+
+    test('gets every second place while readers wait for logs that nobody can help, and these take turns', () => {
+      const lost = Array.from({ length: 20 }, (_, i) => `lost-${i}`);
+      expect(turnsAfterFailures(lost, lost, 40)).toEqual(lost.flatMap((log, i) => [log, `log-${48 + i}`]));
+    });
+
     test('does not wait for answers while no quorum is heard', () => {
       const r = crowded([0]);
       expect([fetching(r).length, fetching(r).length]).toEqual([64, 64]);
