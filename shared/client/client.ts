@@ -62,7 +62,7 @@ import type { Places } from './places.ts';
 import { readTold } from './progress.ts';
 import { ProposeStream } from './propose-stream.ts';
 import { asClientError, withRetries } from './retry.ts';
-import type { Attempt, RetryOptions } from './retry.ts';
+import type { Attempt, GiveWay, RetryOptions } from './retry.ts';
 import { Routes } from './routes.ts';
 import type { Towards } from './routes.ts';
 import { Session, windowOf } from './session.ts';
@@ -165,6 +165,7 @@ export interface MemberIdentity {
 /** Options of one of several calls that share the caller's time limit. */
 interface PartOptions extends CallOptions {
   readonly wholeMs?: number;
+  readonly giveWay?: GiveWay | undefined;
 }
 
 /**
@@ -650,8 +651,8 @@ export class SynodClient {
     if (this.#largeValues.of(bytes) === undefined || this.#member !== undefined)
       return this.#send(log, proposal, options);
     const { timeoutMs, wholeMs = timeoutMs, timeoutName, signal } = this.#retryOptions(log, options);
-    return this.#largeValues.inTurn(log, bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs) =>
-      this.#send(log, proposal, { ...options, timeoutMs: leftMs, wholeMs }),
+    return this.#largeValues.inTurn(log, bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs, giveWay) =>
+      this.#send(log, proposal, { ...options, timeoutMs: leftMs, wholeMs, giveWay }),
     );
   }
 
@@ -699,7 +700,8 @@ export class SynodClient {
   #retryOptions(log: string, options: PartOptions): Omit<RetryOptions, 'routes'> {
     const { attemptMs, failFast, timeoutName } = this.#options;
     const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
-    return { log, timeoutMs, wholeMs: options.wholeMs, timeoutName, attemptMs, failFast, signal: options.signal };
+    const { wholeMs, signal, giveWay } = options;
+    return { log, timeoutMs, wholeMs, timeoutName, attemptMs, failFast, signal, giveWay };
   }
 }
 

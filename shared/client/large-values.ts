@@ -7,6 +7,7 @@ import { SMALL_VALUE_BYTES } from '../base/limits.ts';
 import type { ClientError } from './errors.ts';
 import type { Patience } from './opening.ts';
 import { OutOfTime } from './retry.ts';
+import type { GiveWay } from './retry.ts';
 import { waitWithin } from './waiters.ts';
 
 /** Values up to this size do not wait for larger ones. */
@@ -24,6 +25,9 @@ export const BEHIND_OTHERS =
 export const BEHIND_OPENINGS =
   'it waited while this client opened sessions in other logs; use fewer logs at once, or allow more time';
 
+/** Gets the milliseconds that are left. */
+type Send<T> = (leftMs: number, giveWay?: GiveWay) => Promise<T>;
+
 /** Gives turns in the order of arrival, while those that have one take less than `max`. */
 export class Line {
   readonly #max: number;
@@ -38,18 +42,29 @@ export class Line {
     this.#why = why;
   }
 
-  /** Calls `send` when the value has its turn, with the milliseconds that are left. */
-  async inTurn<T>(bytes: number, patience: Patience, send: (leftMs: number) => Promise<T>): Promise<T> {
+  /** Calls `send` when the value has its turn. */
+  async inTurn<T>(bytes: number, patience: Patience, send: Send<T>): Promise<T> {
     const { timeoutMs: ms, wholeMs, timeoutName, signal } = patience;
     const began = performance.now();
     const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): ${this.#why}`;
     const late = (): ClientError => new OutOfTime('DEADLINE_EXCEEDED', text, 'none');
-    const { turn, leave } = this.lineUp(bytes);
+    const leftMs = (): number => ms - (performance.now() - began);
+    let place = this.lineUp(bytes);
+    const wait = (): Promise<void> =>
+      waitWithin({ ms: leftMs(), late, signal }, (over) => Promise.race([place.turn, over]));
+    const giveWay: GiveWay = () => {
+      place.leave();
+      place = this.lineUp(bytes);
+      return wait().then(
+        () => true,
+        () => false,
+      );
+    };
     try {
-      await waitWithin({ ms, late, signal }, (over) => Promise.race([turn, over]));
-      return await send(Math.max(1, ms - (performance.now() - began)));
+      await wait();
+      return await send(Math.max(1, leftMs()), giveWay);
     } finally {
-      leave();
+      place.leave();
     }
   }
 
@@ -85,11 +100,11 @@ export class Lines {
   readonly #medium = new Line(MEDIUM_BYTES_MAX);
   readonly #large = new Line();
 
-  /** Each log with calls under way gets half of each line, because calls that are refused keep their turns while they retry. */
+  /** Each log with calls under way gets half of each line, because calls to a log that is stuck keep their turns while they retry. */
   readonly #shares = new Map<string, { readonly medium: Line; readonly large: Line; calls: number }>();
 
   /** Calls `send` when the value of a call has its turn, first among those of its log, and then among all. */
-  async inTurn<T>(log: string, bytes: number, patience: Patience, send: (leftMs: number) => Promise<T>): Promise<T> {
+  async inTurn<T>(log: string, bytes: number, patience: Patience, send: Send<T>): Promise<T> {
     const line = this.of(bytes);
     if (line === undefined) return send(patience.timeoutMs);
     const share = this.#shares.get(log) ?? {

@@ -26,6 +26,9 @@ export interface Attempt {
   readonly retry: boolean;
 }
 
+/** Lets the calls go first that wait for this one's turn. False if its time ends, or it is aborted, before it has a turn again. */
+export type GiveWay = () => Promise<boolean>;
+
 export interface RetryOptions {
   readonly routes: Routes;
   readonly log: string;
@@ -41,6 +44,7 @@ export interface RetryOptions {
   /** The request must not be made twice: after an attempt that may have taken effect there is no other one. */
   readonly isOnce?: boolean;
   readonly signal?: AbortSignal | undefined;
+  readonly giveWay?: GiveWay | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
   /** Waits for a connection. Default: up to its usual limit. */
@@ -105,8 +109,21 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
         misses.onlyStrangers?.withOutcome(outcome) ??
         timeIsOver(options, tries, reason ?? last, outcome, nobody)
       );
-    if (waitMs > 0) await sleep(clock, waitMs, signal);
+    if (waitMs > 0 && !(await paused(options, waitMs, last)))
+      throw timeIsOver(options, tries, reason ?? last, outcome, nobody);
   }
+}
+
+/**
+ * Waits for the next attempt; false if the time ends first. A refusal for lack of room may concern only this log, so other calls get their
+ * turn, but only after the delay: otherwise they would flood a proposer that is full.
+ */
+async function paused(options: RetryOptions, ms: number, { code }: ClientError): Promise<boolean> {
+  const { clock = realClock, signal, giveWay } = options;
+  await sleep(clock, ms, signal);
+  if (code !== 'RESOURCE_EXHAUSTED' || giveWay === undefined) return true;
+  // The next attempt reports an abort before it sends anything.
+  return (await giveWay()) || signal?.aborted === true;
 }
 
 /**

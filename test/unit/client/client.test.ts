@@ -20,6 +20,7 @@ import { BALLOT_TEXT, FakeLog, deadAddress, fakeLearner, fakeProposer } from './
 import type { FakeProposer } from './fakes.ts';
 
 const UNAVAILABLE = 14;
+const RESOURCE_EXHAUSTED = 8;
 const FAILED_PRECONDITION = 9;
 const ALREADY_EXISTS = 6;
 const INVALID_ARGUMENT = 3;
@@ -75,6 +76,23 @@ describe('a burst of calls', () => {
     one.silent = false;
     await synod.propose('a', 'small');
     expect(one.requests).toHaveLength(1 + 16 + 1);
+  });
+
+  test.each([
+    ['to two logs that are refused lets a large value for another log pass', RESOURCE_EXHAUSTED, true],
+    ['control: keeps its turns while the proposer is unavailable, which holds for all logs', UNAVAILABLE, false],
+  ])('%s', async (_, code, passes) => {
+    const synod = client({ proposers: [one.address], attemptMs: 60_000 });
+    const value = Buffer.alloc(64 * 1024);
+    for (const name of ['a', 'b', 'sound']) await synod.propose(name, 'first');
+    for (const name of ['a', 'b']) one.faultsOfLogs.set(name, { code, outcome: 'none' });
+    const refused = Array.from({ length: 32 }, (_, i) => synod.propose(i % 2 === 0 ? 'a' : 'b', value));
+    const sound = synod.propose('sound', value);
+    await until(() => one.requests.length > 4 * refused.length);
+    const sent = one.requests.filter((request) => request.log === 'sound').length - 1;
+    one.faultsOfLogs.clear();
+    await Promise.all([...refused, sound]);
+    expect([sent, log.values.length]).toEqual([passes ? 1 : 0, 3 + 32 + 1]);
   });
 
   test('opens 64 sessions at once, and the others after them', async () => {

@@ -114,6 +114,8 @@ export interface FakeProposer extends Fake {
   answersQuestions: boolean;
   /** The next requests fail with these, one after the other. */
   readonly faults: Fault[];
+  /** Calls to these logs always fail with their fault. */
+  readonly faultsOfLogs: Map<string, Fault>;
   /** Answers are held back while set. */
   silent: boolean;
   /** host:port of the proposer that it names as the leader; empty: itself. */
@@ -140,6 +142,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
     questions: 0,
     answersQuestions: false,
     faults: [] as Fault[],
+    faultsOfLogs: new Map<string, Fault>(),
     silent: false,
     breakStreamAfter: Infinity,
     heldOpenings: undefined as (() => void)[] | undefined,
@@ -161,7 +164,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
       ) => {
         fake.requests.push(request);
         if (fake.silent) return;
-        const fault = fake.faults.shift();
+        const fault = fake.faultsOfLogs.get(request.log) ?? fake.faults.shift();
         const apply = (): number => log.apply(request.client, request.session, request.sequence, request.payload);
         if (fault !== undefined) {
           if (fault.code === 9) log.expire(request.client, request.session);

@@ -62,6 +62,18 @@ test('a value whose time ends or whose caller gives up before its turn is never 
   expect(await names()).toBe('ad');
 });
 
+test('a value that gives way waits behind the others, and takes no room if it gives up there', async () => {
+  const [line, abort] = [new Line(), new AbortController()];
+  const patience = { timeoutMs: Infinity, wholeMs: Infinity, timeoutName: 'timeoutMs', signal: abort.signal };
+  const hasTurnAgain = line.inTurn(8 * MIB, patience, async (_, giveWay) => giveWay?.());
+  const other = line.lineUp(8 * MIB);
+  await other.turn;
+  abort.abort();
+  expect(await hasTurnAgain).toBe(false);
+  other.leave();
+  await line.lineUp(8 * MIB).turn;
+});
+
 describe('calls that have given up do not pile up', () => {
   /** The error of a call that is aborted while it waits. */
   async function givenUp(wait: (signal: AbortSignal) => Promise<unknown>): Promise<WeakRef<object>> {

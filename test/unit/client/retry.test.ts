@@ -71,6 +71,24 @@ test('after the deadline the reason that a proposer gave is told, though the las
   expect(tries).toBeGreaterThan(1);
 });
 
+test.each([
+  ['whose time ends', 'DEADLINE_EXCEEDED', /last: the journals are full$/],
+  ['that is aborted', 'CANCELLED', /./],
+])('a call %s while it gives way is not sent again, and keeps its outcome', async (_, code, message) => {
+  const [routes, abort] = [new Routes('proposer', [ADDRESS], 0), new AbortController()];
+  const giveWay = (): Promise<boolean> => {
+    if (code === 'CANCELLED') abort.abort();
+    return Promise.resolve(false);
+  };
+  const once = jest.fn(() => Promise.reject(new ClientError('RESOURCE_EXHAUSTED', 'the journals are full', 'unknown')));
+  const times = { timeoutMs: 60_000, attemptMs: 60_000, timeoutName: 'timeoutMs', failFast: false };
+  const options = { ...times, routes, log: 'a', connect: () => Promise.resolve(), signal: abort.signal, giveWay };
+  const error = await withRetries(options, once).catch((thrown: unknown) => thrown as ClientError);
+  routes.close();
+  expect([error.code, error.outcome, once.mock.calls.length]).toEqual([code, 'unknown', 1]);
+  expect(error.message).toMatch(message);
+});
+
 /** A call of 1,000 ms with tries of up to 500 ms, each refused after `share` of its time by a member that says how long it had. */
 async function cutShort(share: number, code: ClientError['code']): Promise<string> {
   let now = 0;
