@@ -24,7 +24,7 @@ export class Fetches {
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
   /** Logs that somebody waits for. Each asks once before the others, of which there may be hundreds. */
   readonly #wanted = new Set<string>();
-  /** The same after their first requests have failed. Perhaps no member can help them, so they get only every second turn. */
+  /** The same after their first requests have failed. Perhaps no member can help them, so only one goes ahead in a tick, and never two in a row. */
   readonly #wantedAgain = new Set<string>();
   #isTurnOfOthers = false;
   #largeAt = -Infinity;

@@ -342,7 +342,7 @@ describe('a gap', () => {
       expect(turnsAfterFailures([LOG], [], 3)).toEqual(['log-48', 'log-49', 'log-50']);
     });
 
-    test('gets every second place while readers wait for logs that nobody can help, and these take turns', () => {
+    test('gets every second of the places that come free one by one, while readers wait for logs that nobody can help, and these take turns', () => {
       const lost = Array.from({ length: 20 }, (_, i) => `lost-${i}`);
       expect(turnsAfterFailures(lost, lost, 40)).toEqual(lost.flatMap((log, i) => [log, `log-${48 + i}`]));
     });

@@ -102,7 +102,7 @@ export interface ForgetRequest {
 }
 
 export interface ForgetResponse {
-  /** False: the acceptor never counted this disk, and stores nothing. True also if the disk was already forgotten. */
+  /** False: the acceptor never counted this disk, and stores nothing. True also if it is among the last 1,000 disks that were forgotten. */
   known: boolean;
   /** For people: what only the forgotten disk held, one line per log. Empty if nothing is lost. */
   lost: string[];
