@@ -353,7 +353,7 @@ export class Applier {
     this.#queuedBytes += batch.bytes.length;
   }
 
-  /** Stores and state machines take turns among themselves, so that they never wait behind thousands of plain logs, nor these behind them. */
+  /** Stores and state machines take turns among themselves, and so do plain logs. Thousands of one kind thus do not delay the turn of the other. */
   #turn(): void {
     this.#isScheduled = false;
     if (this.#isStopped) return;

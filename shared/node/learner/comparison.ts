@@ -74,7 +74,7 @@ export class Comparison {
   #filling = new Set<string>();
   #disputes: Iterator<Dispute & { readonly log: string }> | undefined;
   #isLoading = false;
-  /** Logs that were loaded with pauses. None is loaded twice, because it might be dropped each time before it is compared: the store keeps its digest instead. */
+  /** Logs that were loaded with pauses. That is done only once, because a log might be dropped each time before it is compared. The store keeps the digest of one that gives way. */
   readonly #loaded = new Set<string>();
   readonly #time: PeerTime;
 

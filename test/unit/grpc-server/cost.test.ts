@@ -106,6 +106,26 @@ test('answers that have left but for their last bytes still count with all the m
   expect([caller.connection.calls.size, hub.room.answers.bytes]).toEqual([0, 0]);
 });
 
+test.each([
+  [MIB, 2],
+  [1_000, 1],
+])(
+  'only unsent bytes hold back the next call: once %i bytes of 1.5 MiB have left, %i of two calls get served (R14)',
+  (sent, served) => {
+    const handled: ServedCall[] = [];
+    const routes = new Map([
+      ['/t/Later', { kind: 'single', handle: (_: Buffer, each: ServedCall) => handled.push(each) }] as const,
+    ]);
+    const caller = FakeCaller.greeted(makeHub(routes, { queueBytesMax: MIB }));
+    caller.send(frame(FRAME.settings, 0, 0, callWindow(sent)), frame(FRAME.window, 0, 0, uint32(2 ** 30)));
+    caller.send(call(1, '/t/Later'), request(1, Buffer.alloc(1)));
+    handled[0]?.respond(Buffer.alloc(1.5 * MIB));
+    caller.send(frame(FRAME.window, 0, 0, uint32(1)));
+    caller.send(call(3, '/t/Later'), request(3, Buffer.alloc(1)));
+    expect(handled).toHaveLength(served);
+  },
+);
+
 const BEGUN = Buffer.concat([Buffer.from([0]), uint32(4 * MIB)]);
 
 test.each([2_048, 16_384])('frames of %i bytes keep nothing that came with them or between them', async (length) => {
