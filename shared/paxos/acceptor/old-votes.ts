@@ -29,7 +29,7 @@ const RANGES_MIN = 1_024;
 
 /** What the requests that wait for old votes may hold, and what each takes beside its values. Further ones are lost, and sent again (R14). */
 const WAITING_BYTES = { all: 64 * 1024 * 1024, proposer: 16 * 1024 * 1024, each: 1024 };
-/** After so many, a load is given up: a proposer that keeps voting in old slots would keep all requests for that log waiting. */
+/** After so many, a load does not begin again: a proposer that keeps voting in old slots would keep all requests for that log waiting. */
 const RESTARTS_MAX = 8;
 
 /** Work that waits for old votes. */
@@ -148,10 +148,13 @@ export class OldVotes {
     this.#loads.delete(id);
     const { event, from, to, below, again, restarts = 0 } = load;
     this.#count(event, -1);
-    // R10: the log was ended, or some of its old votes are others now, or were moved, and the read found nothing at their old place.
-    // A rewrite skips such votes instead: if it began again, a proposer could keep it from ever ending.
-    const hasChanged = logs.get(load.log)?.oldVotesVersion !== load.version || load.position < trimmedBelow;
-    const isStale = hasChanged && event.kind !== 'rewrite';
+    const version = logs.get(load.log)?.oldVotesVersion;
+    // R10: the log was ended, or its old votes have left their place, and the read may have found nothing there.
+    const isGone = version === undefined || load.position < trimmedBelow;
+    // In the end, a report has the votes of the time when its read began, like one that was slow on its way. A vote needs the latest (R2).
+    const isRecentEnough = version === load.version || (restarts >= RESTARTS_MAX && !isAccept(event));
+    // A rewrite skips votes that have changed instead: if it began again, a proposer could keep it from ever ending.
+    const isStale = (isGone || !isRecentEnough) && event.kind !== 'rewrite';
     // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
     if (votes === undefined || (isStale && restarts >= RESTARTS_MAX))
       return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
@@ -161,6 +164,10 @@ export class OldVotes {
       found.set(vote.first, vote.first + vote.batch.count, { ballot: vote.ballot, batch: vote.batch });
     return { event, loaded: { from, to, below, again, restarts, votes: found } };
   }
+}
+
+function isAccept(event: AcceptorEvent): boolean {
+  return event.kind === 'proposer' && event.message.kind === 'accept';
 }
 
 /** The values of an Accept are a view of its frame, which can be far larger than they are. */

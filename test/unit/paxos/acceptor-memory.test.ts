@@ -2,7 +2,7 @@
 // segment, the end of pages, the trim floor, what is written again. Method: one acceptor, messages by hand.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
-import type { AcceptorEffect } from '../../../shared/paxos/acceptor/acceptor.ts';
+import type { AcceptorEffect, AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
@@ -596,6 +596,48 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
       undefined,
       true,
     ]);
+  });
+});
+
+describe('while a proposer votes below the watermark during every read', () => {
+  const fetch = { kind: 'fetch', log: LOG, from: 0, to: 2, values: true } as const;
+  const ASKERS: [string, AcceptorEvent][] = [
+    ['a learner', { kind: 'learner', from: 'l', disk: 'd', message: fetch }],
+    ['an heir', { kind: 'hand-over', from: 'h', log: LOG, slot: 0 }],
+    ['a proposer', { kind: 'proposer', from: 'p', owner: classic(2), message: prepare(classic(2)) }],
+  ];
+
+  /** The values in the answer. `isTrimmed`: the journal drops the place of the votes that each read looks for. */
+  function answerTo(event: AcceptorEvent, isTrimmed: boolean): (string | undefined)[] {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(1), 0, 'a b', 2));
+    const step = (each: AcceptorEvent): AcceptorEffect[] => {
+      const effects = a.machine.step(each, { now: a.now, random: 0 });
+      for (const effect of effects) if (effect.kind === 'persist') a.records.push(effect.record);
+      return effects;
+    };
+    let effects = step(event);
+    for (let round = 3, load = effects.at(-1); load?.kind === 'load' && round < 30; round++, load = effects.at(-1)) {
+      const votes = isTrimmed ? [] : a.records.filter((record) => record.kind === 'vote').slice(-1);
+      // So that the vote begins a new piece of the journal.
+      a.ask({ ...accept(classic(round), 0, 'x'.repeat(1024 * 1024)), log: 'other' });
+      a.ask(accept(classic(round), 0, 'a b'));
+      if (isTrimmed) trim(a);
+      effects = step({ kind: 'loaded', id: load.id, votes });
+    }
+    return effects.flatMap((effect) => {
+      if (effect.kind === 'reply-learner' && effect.message.kind === 'votes') return words(effect.message.batch);
+      if (effect.kind !== 'reply' || effect.message.kind !== 'promised') return [];
+      return effect.message.votes.length === 0 ? 'free' : effect.message.votes.map((vote) => words(vote.batch));
+    });
+  }
+
+  test.each(ASKERS)('%s gets the votes as they were when its last read began', (_, event) => {
+    expect(answerTo(event, false)).toEqual(['a b']);
+  });
+
+  test.each(ASKERS)('%s is not told that the slots are free if their place was trimmed (R10)', (_, event) => {
+    expect(answerTo(event, true)).toEqual([]);
   });
 });
 
