@@ -4,6 +4,7 @@ import type { Newcomer } from '../../../shared/node/configurations/plan.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/setting.ts';
 import { parseHostPort } from '../../../shared/platform/config/values.ts';
+import { changeText } from '../../../shared/paxos/membership/differences.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../shared/view/configuration/operator.ts';
 import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
 import { examined } from '../../../shared/view/configuration/examined.ts';
@@ -11,7 +12,6 @@ import { secretOf, usualDataOf } from '../../../shared/view/configuration/secret
 import type { SecretOptions } from '../../../shared/view/configuration/secret.ts';
 import {
   agreeingText,
-  changeText,
   doneLines,
   historyLines,
   lossesOf,

@@ -14,6 +14,7 @@ import {
   successorOf,
 } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
+import { changeText } from '../../paxos/membership/differences.ts';
 import { WAY_OUT } from '../../paxos/membership/refusals.ts';
 import { highestVote } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
@@ -112,7 +113,7 @@ export class Changes {
     if (isSameChange(chosen, planned)) return chosen;
     throw new SynodError(
       'ABORTED',
-      `another change came first: configuration ${String(chosen.number)} (${chosen.change}, by ${chosen.by}). See whether yours is still needed`,
+      `another change came first: configuration ${String(chosen.number)} (${changeText(this.#own.history, chosen)}, by ${chosen.by}). See whether yours is still needed`,
     );
   }
 
@@ -200,7 +201,7 @@ export class Changes {
     if (first === undefined) return undefined;
     return new SynodError(
       'FAILED_PRECONDITION',
-      `${first}${others.length === 0 ? '' : ` (one of ${String(others.length + 1)} objections)`}. Open the network, or make the change (${planned.change}) with synodctl and --force`,
+      `${first}${others.length === 0 ? '' : ` (one of ${String(others.length + 1)} objections)`}. Open the network, or make the change (${changeText([present], planned)}) with synodctl and --force`,
     );
   }
 
@@ -264,7 +265,7 @@ export class Changes {
     if (isThere && hasBothQuorums(quorum, setOf(answers))) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `configuration ${String(successor.number)} (${successor.change}) needs its new members and a quorum (${quorum.name}), and these are not ready: ${failures.join('; ')}`,
+      `configuration ${String(successor.number)} (${changeText(this.#own.history, successor)}) needs its new members and a quorum (${quorum.name}), and these are not ready: ${failures.join('; ')}`,
     );
   }
 

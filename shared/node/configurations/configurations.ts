@@ -9,6 +9,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
 import { firstConfiguration, idsOf, isNamed, originOf, positionIn } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
+import { changeText } from '../../paxos/membership/differences.ts';
 import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
 import { SPARE_CHANGES_CLUSTER, whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
@@ -285,11 +286,16 @@ export class Configurations implements Own, Peer {
   }
 
   #say(newest: Configuration): void {
-    const { number, id, change, by } = newest;
     // R5 has refused this disk, and the log has the reason.
-    if (number === 1 && this.#refusal !== undefined) return;
+    if (newest.number === 1 && this.#refusal !== undefined) return;
     this.#ports.log[this.#isMember ? 'info' : 'warn'](
-      { number, configuration: id, change, by, acceptors: idsOf(newest) },
+      {
+        number: newest.number,
+        configuration: newest.id,
+        change: changeText(this.history, newest),
+        by: newest.by,
+        acceptors: idsOf(newest),
+      },
       this.#isMember ? 'a new configuration' : whyNoMember(this, this.history),
     );
   }

@@ -120,7 +120,7 @@ export class Contacts {
         named,
         isRemoved: wasRemoved(teller, this.#own.history),
       });
-    else this.#asking.trouble = withoutQuorum(newest, silent);
+    else this.#asking.trouble = withoutQuorum(this.#own.history, newest, silent);
   }
 
   #hasAnswered(member: ConfigurationMember): boolean {

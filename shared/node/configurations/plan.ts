@@ -2,6 +2,7 @@
 import { messageOf, SynodError } from '../../base/errors.ts';
 import { idsOf, isSameChange, successorOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
+import { changeText } from '../../paxos/membership/differences.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import type { Contacts, Place } from './contacts.ts';
 import { isOfEarlier } from './earlier.ts';
@@ -38,14 +39,9 @@ export async function plan(
   ];
   const newcomers = await Promise.all(places.map((place) => memberAt(place, contacts)));
   const staying = present.members.filter(({ acceptor }) => ![...remove, ...idsOfAll(replace)].includes(acceptor));
-  const change = [
-    ...replace.map(({ acceptor }) => `replace ${String(acceptor)}`),
-    ...add.map(({ acceptor }) => `add ${String(acceptor)}`),
-    ...remove.map((acceptor) => `remove ${String(acceptor)}`),
-    ...(wish.quorum === undefined ? [] : ['set the quorum system']),
-  ].join(', ');
-  const successor = successorOf(present, { members: [...staying, ...newcomers], quorum, change, by: '', atMs: 0 });
-  if (!isSameChange(successor, successorOf(present, present))) return successor;
+  const successor = successorOf(present, { members: [...staying, ...newcomers], quorum, change: '', by: '', atMs: 0 });
+  if (!isSameChange(successor, successorOf(present, present)))
+    return successorOf(present, { ...successor, change: changeText([present], successor) });
   const why =
     replace.length > 0
       ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data folder first. If you have done that, either the disk is replaced already (see synodctl status), or its old process still runs, and the members are connected to it: then stop that process`

@@ -1,6 +1,7 @@
 /** Why an acceptor refuses to take part (R5), for operators: what was found, and what to do. It has promised and voted nothing. */
 import { isNamed } from './configuration.ts';
 import type { Configuration } from './configuration.ts';
+import { changeText } from './differences.ts';
 import type { Disks, Introduction } from './introduction.ts';
 import { formatDisks } from './introduction.ts';
 
@@ -195,9 +196,13 @@ export const WAY_OUT =
   "Start them with their disks. If too many disks are lost for good, make a new cluster from a learner's folder: synodctl cluster restore.";
 
 /** `silent`: the members that do not answer on their disks. */
-export function withoutQuorum({ number, change }: Configuration, silent: readonly number[]): string {
+export function withoutQuorum(
+  history: readonly Configuration[],
+  newest: Configuration,
+  silent: readonly number[],
+): string {
   return (
-    `configuration ${String(number)} (${change}) has no quorum, and the one before is closed for good: ` +
+    `configuration ${String(newest.number)} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ` +
     `acceptors ${list(silent)} do not answer on their disks. ${WAY_OUT}`
   );
 }

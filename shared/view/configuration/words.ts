@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { START } from '../../client/local-ports.ts';
 import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
+import { changeText, differencesOf } from '../../paxos/membership/differences.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
 import { table } from '../table.ts';
 import type { Plan } from './acceptors.ts';
@@ -84,16 +85,6 @@ const RISKS = {
 } as const;
 
 export type Risk = keyof typeof RISKS | 'full' | 'stops' | 'unreached' | 'unchecked';
-export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
-
-/** In the order in which a change names them. */
-const STEPS: Readonly<Record<Difference, string>> = {
-  disk: 'replace',
-  moves: 'move',
-  joins: 'add',
-  leaves: 'remove',
-  quorum: 'set the quorum system',
-};
 
 export function warningsOf(plan: Plan): string[] {
   return risksOf(plan).map(({ text }) => text);
@@ -138,27 +129,6 @@ function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {
   });
   const text = `it is not known whether these reach the new acceptors: ${unchecked.join(', ')}.`;
   return unchecked.length === 0 ? risks : [...risks, { kind: 'unchecked', text }];
-}
-
-export function differencesOf(present: Configuration, successor: Configuration): Remark<Difference>[] {
-  const ids = [...new Set([...idsOf(present), ...idsOf(successor)])].sort((a, b) => a - b);
-  const remarks = ids.flatMap((id): Remark<Difference> | [] => {
-    const [old, next] = [present, successor].map(({ members }) => members.find(({ acceptor }) => acceptor === id));
-    const says = (kind: Difference, what: string): Remark<Difference> => ({
-      kind,
-      acceptor: id,
-      text: `acceptor ${String(id)} ${what}`,
-    });
-    if (next === undefined) return says('leaves', `leaves, with disk ${old?.disk ?? ''}`);
-    if (old === undefined) return says('joins', `joins at ${next.address}, with disk ${next.disk}`);
-    // An address that is only carried over may be out of date: the settings of the roles come first.
-    const at = old.address === next.address && !next.isPinned ? '' : ` at ${next.address}`;
-    if (old.disk !== next.disk)
-      return says('disk', `goes on${at} with disk ${next.disk}; the votes on disk ${old.disk} never count again`);
-    return old.address === next.address ? [] : says('moves', `moves from ${old.address} to ${next.address}`);
-  });
-  const text = `the quorum system ${present.quorum} becomes ${successor.quorum}`;
-  return present.quorum === successor.quorum ? remarks : [...remarks, { kind: 'quorum', text }];
 }
 
 function lossText(losses: number): string {
@@ -269,23 +239,6 @@ function leftLocally(left: readonly number[], first: readonly number[], { data }
     staying.length > 0 &&
       `${START} keeps ${names(staying)} running as ${staying.length === 1 ? 'a spare' : 'spares'}: it always runs the first acceptors.`,
   ].filter((line) => line !== false);
-}
-
-/**
- * What differs from the configuration before: `replace 3, add 4`. Nobody checks the words in `change`, which the caller of Change chose,
- * so they are shown only as a remark.
- */
-export function changeText(history: readonly Configuration[], next: Configuration): string {
-  if (next.number === 1) return 'the first, from the settings';
-  const previous = previousOf({ history }, next);
-  if (previous === undefined) return 'change not known';
-  const differences = differencesOf(previous, next);
-  const steps = Object.entries(STEPS).flatMap(([kind, step]) =>
-    differences
-      .filter((each) => each.kind === kind)
-      .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${String(acceptor)}`)),
-  );
-  return steps.join(', ') || 'the same acceptors and quorum system';
 }
 
 /** The words that came with a change, in quotes; empty if they are those of `changeText`, in any order. */

@@ -14,7 +14,6 @@ import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
 import {
   agreeingText,
-  differencesOf,
   doneLines,
   historyLines,
   lossesOf,
@@ -26,6 +25,7 @@ import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import { askPlace } from '../../../shared/view/gather.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
+import { differencesOf } from '../../../shared/paxos/membership/differences.ts';
 import { noBootstrap, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { laterOf, STRAY, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';

@@ -32,8 +32,17 @@ describe('a plan', () => {
       previous: firstOf().id,
       origin: firstOf().origin,
       members: [memberOf(2, 22), memberOf(3), memberOf(4), { ...memberOf(5), address: 'five:1' }],
-      change: 'replace 2, add 5, add 4, remove 1',
+      change: 'replace 2, add 4, add 5, remove 1',
     });
+  });
+
+  test('has the words that the history computes, also for a move and for a quorum system that stays', async () => {
+    const replace = [{ acceptor: 2, address: 'new:2' }];
+    expect((await planned({ replace, quorum: 'majority' }, { 2: 2 })).change).toBe('move 2');
+    // The control: another disk, and another quorum system.
+    expect((await planned({ replace, quorum: 'sizes:3,1' }, { 2: 22 })).change).toBe(
+      'replace 2, set the quorum system',
+    );
   });
 
   test('pins an address only where settings may name another one', async () => {
@@ -58,6 +67,26 @@ describe('a plan', () => {
   ])('is refused: %s', async (text, wish, disks = {}) => {
     await expect(planned(wish, disks)).rejects.toThrow(text);
   });
+});
+
+test.each(['add 4', 'delete all disks'])('errors name what a change does, if its caller says "%s"', async (words) => {
+  const cluster = await Cluster.formed();
+  const [four, five] = await cluster.newcomers(4, 5);
+  const planned = { ...(await cluster.plan({ add: [four!] })), change: words };
+  const other = await cluster.plan({ add: [five!] });
+  const change = (successor: Configuration, ifReached = false) =>
+    cluster.wait(cluster.own(1).changes.change(successor, 'a test', ifReached));
+  cluster.objections = ['proposer 1 hears nobody'];
+  await expect(change(planned, true)).rejects.toThrow('make the change (add 4) with');
+  const disk = cluster.stop(4);
+  await expect(change(planned)).rejects.toThrow('configuration 2 (add 4) needs');
+  await cluster.start(4, disk);
+  await cluster.complete(await change(planned));
+  await expect(change(other)).rejects.toThrow('configuration 2 (add 4, by a test)');
+  for (const id of [2, 3, 4]) cluster.stop(id);
+  await cluster.restart(1);
+  await cluster.run(7_000);
+  expect(cluster.own(1).silentBecause).toContain('configuration 2 (add 4) has no quorum');
 });
 
 describe('a successor', () => {

@@ -2,21 +2,15 @@
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../../shared/paxos/membership/configuration.ts';
+import { changeText, differencesOf } from '../../../../shared/paxos/membership/differences.ts';
+import type { Difference } from '../../../../shared/paxos/membership/differences.ts';
 import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
 import { examined } from '../../../../shared/view/configuration/examined.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
 import { secretOf } from '../../../../shared/view/configuration/secret.ts';
 import type { Secret } from '../../../../shared/view/configuration/secret.ts';
-import {
-  changeText,
-  cutOffThen,
-  differencesOf,
-  lossesOf,
-  outNow,
-  outThen,
-  risksOf,
-} from '../../../../shared/view/configuration/words.ts';
-import type { Difference, Remark, Risk } from '../../../../shared/view/configuration/words.ts';
+import { cutOffThen, lossesOf, outNow, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
+import type { Remark, Risk } from '../../../../shared/view/configuration/words.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';

@@ -2,10 +2,11 @@
 import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
+import { changeText } from '../../../../shared/paxos/membership/differences.ts';
 import { legalSystems } from '../../../../shared/view/configuration/operator.ts';
 import { progressOf } from '../../../../shared/view/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
-import { changeText, mayLackFirst } from '../../../../shared/view/configuration/words.ts';
+import { mayLackFirst } from '../../../../shared/view/configuration/words.ts';
 import { votersOf } from '../../../../shared/view/deciding.ts';
 import type {
   Certificate,
