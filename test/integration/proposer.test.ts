@@ -495,6 +495,30 @@ describe('a stream of proposals', () => {
 });
 
 describe('for operators', () => {
+  test.each([
+    ['1', 2],
+    ['3', 0],
+  ])('with proposals.logs.max %s, the gauge shows %d of three logs of one caller as waiting', async (max, waiting) => {
+    await cluster.killProposer(2);
+    const { node, http } = await cluster.startProposer(2, { 'proposals.logs.max': max });
+    // Otherwise a log would give up its place after a second.
+    const tick = jest.spyOn(node.busyLogs, 'tick').mockReturnValue();
+    const origin = { source: 'greedy', isCancelled: false };
+    for (const log of ['a', 'b', 'c'])
+      node.busyLogs.enter({
+        log,
+        origin,
+        bytes: 1,
+        timeoutMs: 60_000,
+        retry: false,
+        start: jest.fn(),
+        expire: jest.fn(),
+      });
+    const metrics = await (await getPage(`http://${http}/metrics`)).text();
+    tick.mockRestore();
+    expect(/^synod_proposer_waiting_for_logs\{.*\} (\d+)$/m.exec(metrics)?.[1]).toBe(String(waiting));
+  });
+
   test('status, logs, pages and series are there', async () => {
     await cluster.propose(1);
     const leader = await cluster.leaderOf('a');
