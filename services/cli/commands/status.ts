@@ -328,7 +328,7 @@ function notesOf(said: Said, all: boolean): string[] {
     );
   switch (said.role) {
     case 'acceptor': {
-      const { journal, silentBecause } = said.status;
+      const { journal, silentBecause, unbelieved = '' } = said.status;
       const full = journal === undefined || journal.hasRoom ? '' : fullBecause(journal);
       const keptBecause = journal?.keptBecause ?? '';
       const isHidden = !all && full === '' && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
@@ -338,7 +338,7 @@ function notesOf(said: Said, all: boolean): string[] {
           ? []
           : `learner ${String(id)} is NOT CONFIRMED, so its disk does not count: ${showLine(doubt)}`,
       );
-      return [silentBecause, full, ...doubts, kept, ...unheard];
+      return [silentBecause, showLine(unbelieved), full, ...doubts, kept, ...unheard];
     }
     case 'proposer': {
       const { led, inFlight } = said.status;

@@ -3,9 +3,9 @@
  * the place of a member is noticed.
  */
 import { believedHistory, holdBothQuorums, wasRemoved } from '../../paxos/membership/belief.ts';
-import { isNamed, quorumOf } from '../../paxos/membership/configuration.ts';
+import { idsOf, isNamed, positionIn, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
-import { notBelieved, withoutQuorum } from '../../paxos/membership/refusals.ts';
+import { contradicted, notBelieved, withoutQuorum } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
@@ -40,6 +40,13 @@ export interface Heard {
   readonly at: number;
 }
 
+interface Told {
+  readonly history: readonly Configuration[];
+  /** Since when this acceptor has told of later configurations, and when it did last. */
+  readonly since: number;
+  readonly at: number;
+}
+
 const EXCHANGE_MS = 1_000;
 /**
  * Acceptors that are no members any more are asked less often. They may not know that yet, or have forgotten it with their disks; and to
@@ -65,7 +72,7 @@ export class Contacts {
   /** When the last round of questions began that has ended. After a start or a pause, whoever calls first would be alone. */
   #roundAt = -Infinity;
   /** Later configurations of this cluster that are not believed yet, by the acceptor that told of them. */
-  readonly #told = new Map<number, { readonly history: readonly Configuration[]; readonly at: number }>();
+  readonly #told = new Map<number, Told>();
   /** The origin that is attested in this start. */
   #attested: string | undefined;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
@@ -84,6 +91,23 @@ export class Contacts {
   /** For people: that too few members of the newest configuration have answered for a while, if a later one than the first is known or was told. */
   get withoutQuorum(): string | undefined {
     return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
+  }
+
+  /**
+   * For people: that a later configuration has been told for a while, and members that it would have removed do not name it. This is no
+   * reason to be silent: one lying spare could then stop the cluster.
+   */
+  get unbelieved(): string | undefined {
+    const { history, disk } = this.#own;
+    const answering = history.at(-1)?.members.filter((each) => each.disk !== disk && this.#hasAnswered(each)) ?? [];
+    const claims = [...this.#told].flatMap(([teller, told]) => {
+      const named = told.history.at(-1);
+      if (named === undefined || this.#clock.now() - told.since < FORMER_MS || wasRemoved(teller, history)) return [];
+      const namesIt = (id: number): boolean => this.#told.get(id)?.history.at(-1)?.id === named.id;
+      const members = answering.filter((each) => positionIn(named, each) < 0 && !namesIt(each.acceptor));
+      return members.length === 0 ? [] : { teller, named: named.number, posing: idsOf({ members }) };
+    });
+    return claims.length === 0 ? undefined : contradicted(claims);
   }
 
   /** Whether this disk is or was a member's, and another member has answered. Any other disk knows only what others told it. */
@@ -209,8 +233,9 @@ export class Contacts {
   }
 
   #note(teller: number, history: readonly Configuration[]): void {
+    const at = this.#clock.now();
     if (this.#told.has(teller) || this.#told.size < TELLERS_MAX)
-      this.#told.set(teller, { history, at: this.#clock.now() });
+      this.#told.set(teller, { history, since: this.#told.get(teller)?.since ?? at, at });
   }
 
   /** The members of the configurations that were told by removed acceptors, or by the others. */

@@ -220,6 +220,17 @@ export function notBelieved(
   );
 }
 
+/** `posing`: members of the known configuration that the named one does not have. Either side may lie, so the operator must judge. */
+export function contradicted(
+  claims: readonly { readonly teller: number; readonly named: number; readonly posing: readonly number[] }[],
+): string {
+  const each = claims.map(
+    ({ teller, named, posing }) =>
+      `acceptor ${String(teller)} names configuration ${String(named)}, and is not believed while acceptors ${list(posing)} answer as members, which it would have removed`,
+  );
+  return `${each.join('; ')}. If you removed them, start another member, or stop what answers for them. If not, stop what names that configuration`;
+}
+
 export function rememberedByLearner(known: Configuration, learner: number): string {
   return (
     `its disk is new like this one, but learner ${String(learner)} has named configuration ${String(known.number)} of this cluster, ` +

@@ -458,6 +458,44 @@ describe('an acceptor that was removed', () => {
     await cluster.until(() => cluster.newest(2).id === cluster.newest(4).id);
   });
 
+  test.each([
+    ['tells of no change', false],
+    ['tells of another change', true],
+  ])('is named by a returning member that it keeps out, if it %s', async (_, isInventing) => {
+    const cluster = await Cluster.formed();
+    const [first, away] = [cluster.newest(1), cluster.stop(2)];
+    const answer = { standing: cluster.own(3).standing, history: isInventing ? [first, inventedAfter(first)] : [] };
+    await cluster.complete(await cluster.change({ remove: [3], add: await cluster.newcomers(4) }));
+    const other = cluster.stop(1);
+    cluster.stop(3);
+    cluster.network = ({ from, to, method }, send) =>
+      from === 2 && to === 3 && method === 'exchange' ? Promise.resolve(answer) : send();
+    await cluster.start(2, away);
+    await cluster.own(2).exchange({ from: 4, number: 2, history: cluster.own(4).history, reserve: false });
+    const { contacts } = cluster.own(2);
+    // The controls: every change takes a moment to be believed, and a second member ends it.
+    await cluster.run(3_000);
+    expect(contacts.unbelieved).toBeUndefined();
+    await cluster.run(10_000);
+    expect([cluster.newest(2).number, contacts.unbelieved]).toEqual([
+      1,
+      expect.stringMatching(/^acceptor 4 names configuration 2, and is not believed while acceptors 3 answer .*\. If /),
+    ]);
+    await cluster.start(1, other);
+    await cluster.until(() => cluster.newest(2).number === 2);
+    expect(contacts.unbelieved).toBeUndefined();
+  });
+
+  test('cannot have the members named that its own story leaves out', async () => {
+    const cluster = await Cluster.formed();
+    const second = await cluster.change({ remove: [3], add: await cluster.newcomers(4) });
+    await cluster.complete(second);
+    cluster.stop(3);
+    await cluster.own(1).exchange({ from: 3, number: 3, history: [second, inventedAfter(second)], reserve: false });
+    await cluster.run(7_000);
+    expect(cluster.own(1).contacts.unbelieved).toBeUndefined();
+  });
+
   test('misleads no member that was frozen while it came and went, although it calls first', async () => {
     const cluster = await Cluster.formed();
     await cluster.run(2_000);

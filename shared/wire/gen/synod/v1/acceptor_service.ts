@@ -128,7 +128,11 @@ export interface AcceptorServiceStatusResponse {
   queues: Queue[];
   links: Link[];
   header: Header | undefined;
-  activity: Activity | undefined;
+  activity:
+    | Activity
+    | undefined;
+  /** For people: which members keep it from believing a later configuration that would have removed them. It may speak meanwhile. */
+  unbelieved?: string | undefined;
 }
 
 export interface AcceptorServiceLogsRequest {
@@ -820,6 +824,7 @@ function createBaseAcceptorServiceStatusResponse(): AcceptorServiceStatusRespons
     links: [],
     header: undefined,
     activity: undefined,
+    unbelieved: undefined,
   };
 }
 
@@ -854,6 +859,9 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
     }
     if (message.activity !== undefined) {
       Activity.encode(message.activity, writer.uint32(82).fork()).join();
+    }
+    if (message.unbelieved !== undefined) {
+      writer.uint32(90).string(message.unbelieved);
     }
     return writer;
   },
@@ -949,6 +957,14 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
             }
 
             message.activity = Activity.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.unbelieved = reader.string();
             continue;
           }
         }
