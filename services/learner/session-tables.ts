@@ -59,6 +59,7 @@ export class SessionTables {
     // A proposer loads only some tables at a time, and the logs that free the disk may need one, too.
     applier.requireSpace(log, atLeast);
     await barrier.applied(log, atLeast, Math.min(timeoutMs, this.#deadlineMs));
+    if (this.#node.store.hasSmallSessions(log)) await this.#load(log, stream);
     await this.#inTurn(log, async () => {
       stopped.require(log);
       const table = stream.cancelled ? undefined : await this.#export(log, atLeast, request.valueHashes);
@@ -70,6 +71,12 @@ export class SessionTables {
         );
       stream.end();
     });
+  }
+
+  /** A log with large values is slow to load although its table is small. That must not keep a place from other small tables. */
+  async #load(log: string, stream: { readonly cancelled: boolean }): Promise<void> {
+    const steps = this.#node.store.load(log);
+    while (!stream.cancelled && (await this.#slices.get(log, () => steps.next())).done !== true);
   }
 
   #inTurn(log: string, work: () => Promise<void>): Promise<void> {

@@ -5,13 +5,13 @@ import type { MachineOf } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { SESSIONS_DAMAGED } from './contents.ts';
 import { Damage } from './damage.ts';
-import { DIGEST_OF_NOTHING } from './digest.ts';
+import { DIGEST_OF_NOTHING, DigestChain } from './digest.ts';
 import type { Hash } from './digest.ts';
 import { inPages } from './disk-check.ts';
 import { storedBatches } from './entries.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
-import { LogState } from './log-state.ts';
+import { LogState, rehash } from './log-state.ts';
 import { MachineState } from './machine-state.ts';
 import type { StoredBatch } from './record.ts';
 import { keys } from './rows.ts';
@@ -44,6 +44,8 @@ const MEMORY = { session: 400, rowByte: 2.4 };
 const STEP_BYTES = 2 * 1024 * 1024;
 /** Small tables of plain logs that are being loaded at a time. Their memory is not counted yet, and even a small one may take 4 MiB. */
 const LOADS_MAX = 4;
+/** Session rows are written after so many bytes of entries at the latest, so that a load does not keep its place for long. */
+export const REPLAYED_BYTES = 16 * 1024 * 1024;
 
 export class LoadedLogs {
   readonly #options: LoadedLogsOptions;
@@ -102,9 +104,6 @@ export class LoadedLogs {
   *prepare(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
     if (this.#isAtHand(entry)) return;
     const isSmall = this.isSmall(entry);
-    // Clients can make any number of plain logs, and a store must not wait for them.
-    const needsPlace = isSmall && this.#options.machineOf(entry.name) === undefined;
-    if (needsPlace) yield* this.#awaitPlace(entry, isWanted);
     let own: Loading | undefined;
     const isOver = (): boolean => own !== undefined && own !== this.#loading.get(entry);
     while (isWanted() && !this.#logs.has(entry) && !isOver()) {
@@ -112,15 +111,16 @@ export class LoadedLogs {
       const next = isSmall ? entry : (this.#large ??= entry);
       const steps = this.#loading.get(next) ?? this.#load(next);
       this.#loading.set(next, steps);
-      if (needsPlace) this.#placed.add(entry);
       if (next === entry) own = steps;
       this.#step(next, steps);
       if (!isOver()) yield;
     }
   }
 
-  *#awaitPlace(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
-    while (this.#placed.size >= LOADS_MAX && !this.#loading.has(entry) && !this.#logs.has(entry) && isWanted()) {
+  /** A load that is no longer in `#loading` is done at once, and needs no place. */
+  *#awaitPlace(entry: LogEntry): Generator<void, void> {
+    while (this.#loading.has(entry)) {
+      if (this.#placed.size < LOADS_MAX) return void this.#placed.add(entry);
       const before = this.#steps;
       yield;
       // Their callers may have left. Otherwise they do their own steps: a table that is done before its caller's turn may be dropped again.
@@ -130,9 +130,9 @@ export class LoadedLogs {
   }
 
   #step(entry: LogEntry, steps: Loading): void {
-    if (this.#placed.has(entry)) this.#steps++;
     try {
       const step = steps.next();
+      if (this.#placed.has(entry)) this.#steps++;
       if (step.done !== true) return;
       if (entry === this.#large) this.#fresh = entry;
       this.#add(entry, step.value);
@@ -222,22 +222,28 @@ export class LoadedLogs {
     const { name, number, next, saved, expired } = entry;
     const machine = machineOf(name);
     const hashed = next - (next % block);
+    const fingerprint = (): Uint8Array => state.fingerprint();
+    const chain = new DigestChain(
+      { newHash, block, fingerprint },
+      hashed,
+      readDigest(rows, entry, hashed / block, block),
+    );
+    // This may read hundreds of megabytes, but keeps none of them. So it comes first, and takes no place.
+    yield* readInSteps(rows, entry, hashed, (stored) => {
+      rehash(chain, stored);
+    });
+    // Clients can make any number of plain logs, and a store must not wait for them.
+    if (machine === undefined && entry !== this.#large) yield* this.#awaitPlace(entry);
     const sessions = yield* Sessions.fromRowsInSteps(saved, expired, sessionRows(rows, number), limits);
     if (sessions.size !== (entry.sessions ??= sessions.size)) throw new Damage(name, SESSIONS_DAMAGED);
     const state = new LogState({
       sessions,
       machine:
         machine === undefined ? undefined : new MachineState(machine, rows, entry, this.#options.commandBytesMax),
-      newHash,
-      block,
-      hashed,
-      digest: readDigest(rows, entry, hashed / block, block),
+      chain,
     });
     yield* readInSteps(rows, entry, saved, (stored) => {
       state.replay(name, stored);
-    });
-    yield* readInSteps(rows, entry, hashed, (stored) => {
-      state.rehash(stored);
     });
     return state;
   }
@@ -250,8 +256,9 @@ function* readInSteps(
   first: number,
   take: (stored: StoredBatch) => void,
 ): Generator<void, void> {
-  for (let from = first; from < entry.next;) {
-    if (from > first) yield;
+  let from = first;
+  // A function of its own: the variables of a paused generator could keep a batch in memory.
+  const step = (): void => {
     let bytes = 0;
     for (const stored of storedBatches(rows, entry, from, entry.next)) {
       take(stored);
@@ -259,6 +266,10 @@ function* readInSteps(
       bytes += stored.batch.bytes.length;
       if (bytes >= STEP_BYTES) break;
     }
+  };
+  while (from < entry.next) {
+    if (from > first) yield;
+    step();
   }
 }
 
@@ -299,6 +310,7 @@ export function saveSessions(rows: RowBuffer, entry: LogEntry, state: LogState):
   for (const { key, value } of changes) rows.put(key, value);
   state.expired.clear();
   state.saved = state.next;
+  state.bytesSinceSaved = 0;
   entry.saved = state.saved;
   entry.expired = state.sessions.expired;
   entry.sessions = state.sessions.size;

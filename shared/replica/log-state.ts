@@ -7,8 +7,7 @@ import { decodeEntry } from '../machine/entry.ts';
 import type { Command, Entry } from '../machine/entry.ts';
 import type { Applied, Sessions } from '../machine/sessions.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
-import { DigestChain } from './digest.ts';
-import type { Hash } from './digest.ts';
+import type { DigestChain } from './digest.ts';
 import type { MachineState } from './machine-state.ts';
 import { encodeRecord, isUnusual, outcomeCode, usualOutcome } from './record.ts';
 import type { StoredBatch } from './record.ts';
@@ -18,12 +17,8 @@ export interface LogStateOptions {
   readonly sessions: Sessions;
   /** Undefined for a log that only keeps its values. */
   readonly machine: MachineState | undefined;
-  readonly newHash: () => Hash;
-  /** Number of slots that each digest adds to the previous one. */
-  readonly block: number;
-  /** The slot of the last digest at or below `sessions.next`, and that digest. */
-  readonly hashed: number;
-  readonly digest: Uint8Array;
+  /** The digest up to the end of the log, with the `fingerprint` of this state. */
+  readonly chain: DigestChain;
 }
 
 /** Takes what applying a batch brings about. */
@@ -41,16 +36,17 @@ export class LogState {
   readonly machine: MachineState | undefined;
   /** The session rows in the store are as of this slot. Later entries are replayed when the log is loaded. */
   saved: number;
+  /** Bytes of those later entries. */
+  bytesSinceSaved = 0;
   /** Clients whose rows are in the store, but whose sessions have expired since. */
   readonly expired = new Set<string>();
   readonly #chain: DigestChain;
 
-  constructor({ sessions, machine, newHash, block, hashed, digest }: LogStateOptions) {
+  constructor({ sessions, machine, chain }: LogStateOptions) {
     this.sessions = sessions;
     this.machine = machine;
     this.saved = sessions.next;
-    const fingerprint = (): Uint8Array => fingerprintOf(sessions, machine);
-    this.#chain = new DigestChain({ newHash, block, fingerprint }, hashed, digest);
+    this.#chain = chain;
     sessions.onExpired = (client, number) => {
       // A session that was opened after the rows were saved has no row to remove.
       if (number < this.saved) this.expired.add(client);
@@ -70,6 +66,7 @@ export class LogState {
     const { log, first, ballot } = chosen;
     assert(first === this.next, 'R11', () => `log "${log}" goes on at slot ${String(this.next)}, not ${String(first)}`);
     const batch = canonical(chosen.batch);
+    this.bytesSinceSaved += batch.bytes.length;
     try {
       return yield* this.#applyEach({ log, first, ballot, batch }, sink);
     } catch (error) {
@@ -126,6 +123,7 @@ export class LogState {
 
   /** Applies a stored batch to the session table again. The outcomes must be the same as the first time. */
   replay(log: string, stored: StoredBatch): void {
+    this.bytesSinceSaved += stored.batch.bytes.length;
     let slot = stored.first;
     for (const bytes of stored.batch.values()) {
       const entry = decodeEntry(bytes);
@@ -140,19 +138,8 @@ export class LogState {
     }
   }
 
-  /** Hashes the part of a stored batch that is not hashed yet. */
-  rehash(stored: StoredBatch): void {
-    let slot = stored.first;
-    let at = 0;
-    for (const bytes of stored.batch.values()) {
-      if (slot < this.#chain.next) at += framedSize(bytes);
-      else {
-        const applied = stored.exceptions.get(slot - stored.first) ?? usualOutcome(slot, decodeEntry(bytes));
-        at = this.#hash(stored.batch, at, bytes, applied);
-      }
-      slot++;
-    }
-    this.#chain.hashPending();
+  fingerprint(): Uint8Array {
+    return fingerprintOf(this.sessions, this.machine);
   }
 
   /** The digest over all slots below `next`, also between two checkpoints. */
@@ -161,12 +148,28 @@ export class LogState {
   }
 
   /** Adds an entry, framed in the batch from position `at` on, to the digest. Returns the position after it. */
-  #hash(batch: Batch, at: number, bytes: Uint8Array, applied: Applied, sink?: ApplySink): number {
+  #hash(batch: Batch, at: number, bytes: Uint8Array, applied: Applied, sink: ApplySink): number {
     const end = at + framedSize(bytes);
     const digest = this.#chain.add(batch.bytes, at, end, outcomeCode(applied));
-    if (digest !== undefined) sink?.checkpoint(this.#chain.block, digest);
+    if (digest !== undefined) sink.checkpoint(this.#chain.block, digest);
     return end;
   }
+}
+
+/** Hashes the part of a stored batch that is not hashed yet. It must lie above the last checkpoint, so that no state is needed. */
+export function rehash(chain: DigestChain, { first, batch, exceptions }: StoredBatch): void {
+  let slot = first;
+  let at = 0;
+  for (const bytes of batch.values()) {
+    const end = at + framedSize(bytes);
+    if (slot >= chain.next) {
+      const applied = exceptions.get(slot - first) ?? usualOutcome(slot, decodeEntry(bytes));
+      chain.add(batch.bytes, at, end, outcomeCode(applied));
+    }
+    at = end;
+    slot++;
+  }
+  chain.hashPending();
 }
 
 /** Returns why the log stops behind this command, if it does. Its rows are written, so it counts as applied in any case. */

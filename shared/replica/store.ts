@@ -2,7 +2,7 @@
  * The learner's store, on top of any sorted rows: LMDB in production, memory in the simulator.
  *
  * An entry is applied in memory and can be read at once. `save` brings everything that was applied to disk, in one transaction with the
- * digests and the new end of each log. Session rows are written only every few thousand slots: the session table is a function of the log
+ * digests and the new end of each log. Session rows are written only every few thousand slots or 16 MiB: the session table is a function of the log
  * (R12), so the rest is replayed from the stored batches when a log is loaded, and every replayed outcome must equal the stored one (R11).
  *
  * A problem with one log (an entry that cannot be applied, a gap, a damaged row) stops only that log: nothing more is applied to it, and
@@ -28,7 +28,7 @@ import { batchAt, countBytes, readBatches, readEntries, requireKept } from './en
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
-import { LoadedLogs, saveSessions } from './loaded.ts';
+import { LoadedLogs, REPLAYED_BYTES, saveSessions } from './loaded.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
 import type { LogState } from './log-state.ts';
@@ -252,7 +252,8 @@ export class LearnerStore {
       const state = this.#loaded.of(entry);
       const halt = yield* state.apply(chosen, sinkOf(entry, this.#buffer, this.#saver, this));
       if (halt !== undefined) this.#stop(entry, halt);
-      else if (state.next - state.saved >= this.#saveSlots) saveSessions(this.#buffer, entry, state);
+      else if (state.next - state.saved >= this.#saveSlots || state.bytesSinceSaved >= REPLAYED_BYTES)
+        saveSessions(this.#buffer, entry, state);
     } catch (error) {
       this.#stopBy(entry, error);
     } finally {

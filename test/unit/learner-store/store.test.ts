@@ -8,6 +8,7 @@ import { Prng } from '../../support/prng.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { DigestChain } from '../../../shared/replica/digest.ts';
+import { LogState } from '../../../shared/replica/log-state.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { Session } from '../../../shared/machine/session.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
@@ -299,11 +300,68 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     store = await home.open();
     const begin = jest.spyOn(Sessions, 'fromRowsInSteps');
     const loads = logs.map((log) => store.load(log));
-    for (const load of loads) load.next();
+    // The values are hashed first, which takes three steps.
+    for (let step = 0; step < 3; step++) for (const load of loads) load.next();
     expect(begin).toHaveBeenCalledTimes(4);
     begin.mockRestore();
     atOnce(loads[5]!);
     expect(logs.map((log) => store.sessionCount(log))).toEqual([1, ...Array<undefined>(4).fill(undefined), 1]);
+  });
+
+  /** A log of one session, with a batch for each value. */
+  const withValues = (log: string, count: number, bytes: number): ChosenBatch[] => {
+    const payload = new Uint8Array(bytes);
+    const values = Array.from({ length: count }, (_, i) => ({ ...command(0, 0, i + 1), payload }));
+    return batchesOf(log, [open(0), ...values], () => 1);
+  };
+
+  test.each([
+    ['a log does not wait for four others that have many large values since their last digest', 17, 0],
+    ['control: it waits for four whose session tables are being loaded', 4, 4],
+  ])('%s', async (_, count, loadedBefore) => {
+    const others = ['a', 'b', 'c', 'd'];
+    for (const log of others) await applyAll(store, withValues(log, count, 1_100_000));
+    await applyAll(store, withValues('x', 4, 1_100_000));
+    const before = digests(store, 'a');
+    await store.close();
+    store = await home.open();
+    const loads = others.map((log) => store.load(log));
+    for (const own = store.load('x'); store.sessionCount('x') === undefined; own.next())
+      for (const load of loads) load.next();
+    expect(others.filter((log) => store.sessionCount(log) !== undefined)).toHaveLength(loadedBefore);
+    // Whoever needs one of them at once takes over its load.
+    expect(digests(store, 'a')).toEqual(before);
+  });
+
+  test.each([
+    ['only the last 16 MiB of values are applied again to load a session table, also across restarts', 1_100_000, 4],
+    ['control: as many small values are all applied again', 10, 21],
+  ])('%s', async (_, bytes, replayed) => {
+    const batches = withValues('x', 20, bytes);
+    let before;
+    for (const some of [batches.slice(0, 10), batches.slice(10)]) {
+      await applyAll(store, some);
+      before = [digests(store, 'x'), sessionTable(store, 'x').lookup(clientOf(0), 0, 3)];
+      await store.close();
+      store = await home.open();
+    }
+    const replay = jest.spyOn(LogState.prototype, 'replay');
+    expect([digests(store, 'x'), sessionTable(store, 'x').lookup(clientOf(0), 0, 3)]).toEqual(before);
+    const { length } = replay.mock.calls;
+    replay.mockRestore();
+    expect(length).toBe(replayed);
+  });
+
+  test('a log that waits for its turn to be loaded is loaded at once for whoever cannot pause', async () => {
+    const logs = ['a', 'b', 'c', 'd', 'x'];
+    for (const log of logs) await applyAll(store, withValues(log, 5, 1_100_000));
+    const before = digests(store, 'x');
+    await store.close();
+    store = await home.open();
+    const loads = logs.map((log) => store.load(log));
+    for (let step = 0; step < 3; step++) for (const load of loads) load.next();
+    expect(digests(store, 'x')).toEqual(before);
+    expect(logs.filter((log) => store.sessionCount(log) !== undefined)).toEqual(['x']);
   });
 
   test('a log that is read again keeps none of its values (R14)', async () => {

@@ -14,6 +14,7 @@ import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { SessionsResponse, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { until } from '../../support/until.ts';
 
+const loadAtOnce = () => [].values();
 const REQUEST = { header: undefined, log: 'x', atLeast: 0, valueHashes: false };
 
 /** The stream of a caller that reads what is written to it, or nothing. */
@@ -36,6 +37,7 @@ test('a table that is not read gives its place back, and the next caller gets it
     stopped: { require: () => undefined },
     store: {
       hasSmallSessions: () => true,
+      load: loadAtOnce,
       *sessionsAtLeast() {
         yield;
         return { next: 7, bytes: new Uint8Array(10) };
@@ -60,6 +62,7 @@ async function servedAmong(logs: readonly string[]): Promise<number[]> {
     stopped: { require: () => undefined },
     store: {
       hasSmallSessions: (log: string) => log === 'small',
+      load: loadAtOnce,
       sessionsAtLeast: () => ({ next: () => ({ done: true, value: { next: 7, bytes: new Uint8Array(10) } }) }),
     },
   } as unknown as LearnerNode;
@@ -74,6 +77,35 @@ async function servedAmong(logs: readonly string[]): Promise<number[]> {
   await Promise.all(sent);
   return served;
 }
+
+test.each([
+  ['small tables that take long to load keep no place from one that is at hand', 'slow', 0],
+  ['control: those that are loaded at once come first', 'quick', 8],
+])('%s', async (_, kind, sentBefore) => {
+  const steps = new Map<string, number>();
+  function* load(log: string) {
+    while (log.startsWith('slow') && (steps.get(log) ?? 0) < 100) {
+      steps.set(log, (steps.get(log) ?? 0) + 1);
+      yield;
+    }
+  }
+  function* sessionsAtLeast(log: string) {
+    yield* load(log);
+    return { next: 7, bytes: new Uint8Array(10) };
+  }
+  const node = {
+    applier: { requireSpace: () => undefined },
+    barrier: { applied: () => Promise.resolve() },
+    stopped: { require: () => undefined },
+    store: { load, sessionsAtLeast, hasSmallSessions: () => true },
+  } as unknown as LearnerNode;
+  const tables = new SessionTables(node, 1_000);
+  const others = Array.from({ length: 8 }, () => caller(true));
+  const sent = others.map(({ stream }, at) => tables.send({ ...REQUEST, log: kind + String(at) }, stream, 1_000));
+  await tables.send(REQUEST, caller(true).stream, 1_000);
+  expect(others.filter(({ written }) => written.length > 0)).toHaveLength(sentBefore);
+  await Promise.all(sent);
+});
 
 test('a small table passes large ones, of which eight are on their way at a time', async () => {
   const large = Array.from({ length: 20 }, (_, at) => `x${String(at)}`);
@@ -99,7 +131,7 @@ test.each([
     applier: { requireSpace: () => undefined },
     barrier: { applied: () => Promise.resolve() },
     stopped: { require: () => undefined },
-    store: { sessionsAtLeast, hasSmallSessions: () => true },
+    store: { sessionsAtLeast, hasSmallSessions: () => true, load: loadAtOnce },
   } as unknown as LearnerNode;
   const { stream, written } = caller(true);
   const other = new Promise(setImmediate).then(() => now < steps);
