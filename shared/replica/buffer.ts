@@ -1,15 +1,21 @@
 /**
  * Rows whose latest changes are in memory only. All reads go through the buffer, so a change can be read at once; the disk follows, one
- * transaction at a time. Answers therefore never wait for a disk: what was chosen is durable at the acceptors.
+ * transaction at a time. Answers therefore do not wait for a disk that has space: what was chosen is durable at the acceptors.
  */
 import { after } from '../base/bytes.ts';
 import { textOfKey } from '../base/key-text.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, Effort, merge } from './changes.ts';
-import type { Change, Rows, RowSnapshot } from './rows.ts';
+import type { Amount, Change, Rows, RowSnapshot } from './rows.ts';
+import type { Shortage } from './types.ts';
 
 /** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
 const KEPT = { rows: 8_192, bytes: 1_024 };
+
+/** A look at the disk takes too long for each small command, so there is one after so many bytes of changes. */
+const UNCHECKED_BYTES = 64 * 1024;
+/** While so many bytes are being saved, nobody can tell what space will be left afterwards. */
+const LARGE_SAVE_BYTES = 4 * 1024 * 1024;
 
 export class RowBuffer {
   /** Shared by all reads of rows, snapshots included. Nobody else can reset it between two pauses. */
@@ -19,6 +25,8 @@ export class RowBuffer {
   #fresh = new Changes();
   /** The changes of the transaction that is being committed. They are read from here until it is done. */
   #leaving = new Changes();
+  /** The bytes of `#fresh` when the disk last had space for them; negative if that was before they began. */
+  #checkedBytes = 0;
   /** Rows as they were read from disk, by the texts of their keys; null for one that is not there. */
   readonly #kept = new Map<string, Uint8Array | null>();
 
@@ -40,6 +48,26 @@ export class RowBuffer {
   /** Approximate memory of the changes that are not committed yet, in bytes. */
   get bytes(): number {
     return this.#fresh.bytes + this.#leaving.bytes;
+  }
+
+  /** Whether the changes of a command can join the others without a closer look at the disk. */
+  takes(command: Pick<Changes, 'amount' | 'bytes'>): boolean {
+    const bytes = this.#fresh.bytes + command.bytes;
+    if (bytes - this.#checkedBytes < UNCHECKED_BYTES) return true;
+    if (this.shortageFor(command.amount) !== undefined) return false;
+    this.#checkedBytes = bytes;
+    return true;
+  }
+
+  /** The closer look: see `Rows.measure`. */
+  *measure(changes: readonly Change[]): Generator<void, number | undefined> {
+    return this.#rows.measure === undefined ? undefined : yield* this.#rows.measure(changes);
+  }
+
+  /** A save cannot be split, and one that does not fit holds up all logs. So a command that would make it too large must wait outside. */
+  shortageFor(command: Amount | undefined): Shortage | undefined {
+    if (command === undefined || this.#rows.hasSpaceFor?.(command, this.#fresh.amount) !== false) return undefined;
+    return this.bytes >= LARGE_SAVE_BYTES || this.#rows.hasSpaceFor(command) ? 'save' : 'space';
   }
 
   /** Writes a row, or removes it if the value is undefined. Neither key nor value may change afterwards. */
@@ -119,6 +147,7 @@ export class RowBuffer {
 
   /** Writes all changes so far in one transaction. Resolves when it is committed. Call it again only after that. */
   async commit(): Promise<void> {
+    this.#checkedBytes -= this.#fresh.bytes;
     this.#leaving = this.#fresh;
     this.#fresh = new Changes();
     await this.#rows.commit(this.#leaving.all);

@@ -5,7 +5,7 @@ import { isBelow, textOfKey, withText } from '../base/key-text.ts';
 import type { KeyText } from '../base/key-text.ts';
 import { partitionPoint } from '../base/search.ts';
 import type { Row } from '../machine/state-machine.ts';
-import type { Change } from './rows.ts';
+import type { Amount, Change } from './rows.ts';
 
 /** What a change needs in memory beyond its key and value, roughly. */
 const CHANGE_BYTES = 200;
@@ -55,7 +55,13 @@ export class Changes {
   /** Those that came since somebody asked for an order, and the one with the greatest key. */
   #unsorted: Entry[] = [];
   #greatest: Entry | undefined;
+  #keyBytes = 0;
   bytes = 0;
+
+  get amount(): Amount {
+    const [rows, keyBytes] = [this.size, this.#keyBytes];
+    return { rows, keyBytes, valueBytes: this.bytes - keyBytes - rows * CHANGE_BYTES };
+  }
 
   get size(): number {
     return this.#byText.size;
@@ -87,6 +93,7 @@ export class Changes {
       this.#unsorted.push(entry);
       if (this.#greatest === undefined || isBelow(this.#greatest, entry)) this.#greatest = entry;
       this.bytes += key.length + CHANGE_BYTES;
+      this.#keyBytes += key.length;
     } else if (known.isSorted) this.#replace({ text, key: known.key, value, isSorted: true });
     else known.value = value;
   }

@@ -17,6 +17,9 @@ import type { CopiedRow } from './pieces.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, PREFIX_BYTES } from './rows.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
 
+/** In the header of a copy of a damaged log. */
+export const NO_DIGEST = new Uint8Array(0);
+
 /**
  * The layout of the rows in a copy. Raise it when the meaning of a row changes: a learner that does not know the layout gets entries
  * instead, and applies them itself.

@@ -9,7 +9,7 @@ import type { Disks, Remembered } from '../paxos/membership/introduction.ts';
 import { Damage } from './damage.ts';
 import type { LogProgress, Stopped, StoreIdentity } from './types.ts';
 import { keys, lastNumberIn, logInKey, numberInKey } from './rows.ts';
-import type { Change, Rows } from './rows.ts';
+import type { Amount, Change, Rows } from './rows.ts';
 
 /** What is kept in memory for every log. `saved`, `expired` and `sessions` describe the session rows. */
 export interface LogEntry {
@@ -29,7 +29,7 @@ export interface LogEntry {
   /** A batch is being applied, and waits within a long command. */
   isBusy: boolean;
   /** The changes of that command. */
-  draft: { readonly memoryBytes: number } | undefined;
+  draft: { readonly memoryBytes: number; readonly toSave: Amount | undefined } | undefined;
   /** How often entries were mended in place since the start. What was found on disk before that may be gone. */
   mended: number;
   /** Where and why it is stopped. Determined again at every start: a newer version may be able to continue. */

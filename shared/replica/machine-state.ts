@@ -11,7 +11,7 @@ import { Changes, Effort } from './changes.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
-import type { RowSnapshot } from './rows.ts';
+import type { Amount, Change, RowSnapshot } from './rows.ts';
 
 /** Rows that a command changed and that are read before others get their turn. */
 const READ_AT_ONCE = 1_000;
@@ -104,6 +104,7 @@ export class MachineState {
       left = READ_AT_ONCE;
       yield;
     }
+    if (!this.#buffer.takes(draft)) yield* this.#pauseForSpace(draft, changes);
     this.sum.join(difference);
     this.#changedBytes += draft.bytes;
     this.#entry.draft = undefined;
@@ -117,6 +118,15 @@ export class MachineState {
       throw new HalfApplied(this.#entry.name, error);
     }
     return result;
+  }
+
+  /** Ends with the last pause of the command, in which it can be made to wait until the disk has space for it. */
+  *#pauseForSpace(draft: Draft, changes: readonly Change[]): Generator<void, void> {
+    const measured = yield* this.#buffer.measure(
+      changes.map(({ key, value }) => ({ key: keys.machine(this.#log, key), value })),
+    );
+    draft.toSave = { ...draft.amount, measured };
+    yield;
   }
 
   read(question: Uint8Array): Uint8Array {
@@ -249,6 +259,8 @@ function boundOf(key: Uint8Array): Uint8Array {
  * changes nothing.
  */
 class Draft implements WritableRows {
+  /** Set once the command is complete, if the disk may lack the space for it. */
+  toSave: Amount | undefined;
   readonly #rows: LogRows;
   #changes = new Changes();
   readonly #effort = new Effort();
@@ -269,6 +281,10 @@ class Draft implements WritableRows {
 
   get bytes(): number {
     return this.#changes.bytes;
+  }
+
+  get amount(): Amount {
+    return this.#changes.amount;
   }
 
   /** An estimate: it assumes that the command keeps the rows that it has read, and misses whatever else it allocates. */

@@ -21,6 +21,15 @@ export interface Change {
   readonly value: Uint8Array | undefined;
 }
 
+/** How much some changes are. */
+export interface Amount {
+  readonly rows: number;
+  readonly keyBytes: number;
+  readonly valueBytes: number;
+  /** From `Rows.measure`. Without it, each row is taken to lie far from all others. */
+  readonly measured?: number | undefined;
+}
+
 /** Bytes. */
 export interface SpaceLeft {
   /** What can still be written, at a guess. */
@@ -62,6 +71,10 @@ export interface Rows {
   readonly isNearlyFull?: boolean;
   /** Undefined where nobody counts it. */
   readonly space?: SpaceLeft;
+  /** Whether one more transaction with both would fit now, and leave some space to others. Undefined where nobody counts it. */
+  hasSpaceFor?(command: Amount, unsaved?: Amount): boolean;
+  /** The bytes that a transaction of these changes may take, by where they lie. Yields now and then. */
+  measure?(changes: readonly Change[]): Generator<void, number>;
   /** The log with this number was ended, or is a copy that was abandoned. While commits wait for space, its rows may go before them, and what they write to it is left out. */
   giveUp?(log: number): void;
   /**

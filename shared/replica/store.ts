@@ -18,7 +18,7 @@ import type { Retention } from '../machine/retention.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import { RowBuffer } from './buffer.ts';
-import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
+import { CopyIn, NO_DIGEST, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, HalfApplied, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
@@ -40,7 +40,7 @@ import { Saver } from './saver.ts';
 import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
-import type { ChosenBatch, LogProgress, ReadLimits, Stopped, StoredEntry, StoreIdentity } from './types.ts';
+import type { ChosenBatch, LogProgress, ReadLimits, Shortage, Stopped, StoredEntry, StoreIdentity } from './types.ts';
 
 export interface StoreOptions {
   /** The disk id is used only if the store is new. */
@@ -64,8 +64,6 @@ export interface StoreOptions {
   /** Told of each log that is unknown from now on, because damage hit its name. It is learned again under a new number. */
   readonly onUnnamed?: (number: number) => void;
 }
-
-const NO_DIGEST = new Uint8Array(0);
 
 export class LearnerStore {
   readonly identity: StoreIdentity;
@@ -268,7 +266,12 @@ export class LearnerStore {
     return this.#logs.get(log)?.draft?.memoryBytes ?? 0;
   }
 
-  /** Frees that memory: when `apply` goes on, the command begins again. False if none is under way. */
+  /** Why that command should not go on yet. Ask right before each step: the next one may add its changes to the next save. */
+  shortageOf(log: string): Shortage | undefined {
+    return this.#buffer.shortageFor(this.#logs.get(log)?.draft?.toSave);
+  }
+
+  /** Frees its memory: when `apply` goes on, the command begins again. False if none is under way. */
   rewind(log: string): boolean {
     const entry = this.#logs.get(log);
     return entry !== undefined && this.#loaded.peek(entry)?.machine?.rewind() === true;

@@ -71,3 +71,6 @@ export interface ReadLimits {
   /** Stops once the entries have this many bytes. At least one entry is read. */
   readonly bytes: number;
 }
+
+/** What a command waits for before its changes may join the others: that those are saved, or more space on the disk. */
+export type Shortage = 'save' | 'space';

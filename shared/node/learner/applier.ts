@@ -13,7 +13,7 @@ import type { Fetch, ToLearner, Votes } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
-import type { ChosenBatch } from '../../replica/types.ts';
+import type { ChosenBatch, Shortage } from '../../replica/types.ts';
 import { Inbox } from '../inbox.ts';
 import { traced } from '../trace/role-trace.ts';
 import type { LearnerTrace } from '../trace/learner-trace.ts';
@@ -48,6 +48,10 @@ export interface ApplierOptions {
 /** Why a large plain log does not go on, for people. */
 export const NO_SPACE =
   "this learner's disk is nearly full, so large logs wait: give it more space, or drop values (synodctl log trim, keep or end)";
+
+/** Why a command of a store or state machine does not go on, for people. */
+const NO_SPACE_FOR_COMMAND =
+  "this learner's disk has too little space for the changes of a command. Give it more space, or drop values (synodctl log trim, keep or end)";
 
 /** What stores and state machines get of a turn, and plain logs as much again. Then other events of the process come. Milliseconds. */
 const TURN_MS = 10;
@@ -139,6 +143,15 @@ export class Applier {
     return this.queuedBytes >= this.#options.queueBytesMax;
   }
 
+  /** Whether something waits for the next save. */
+  get needsSave(): boolean {
+    return this.isFull || this.#shortOf('save').length > 0;
+  }
+
+  #shortOf(what: Shortage): string[] {
+    return [...this.#work.keys()].filter((log) => this.#store.shortageOf(log) === what);
+  }
+
   /** Whether so much of this log is chosen and not applied that it should get no more: acceptors must keep all of it. */
   isFarBehind(log: string): boolean {
     const work = this.#work.get(log);
@@ -173,12 +186,15 @@ export class Applier {
 
   /** Frees the memory of all long commands under way. They begin again later, one at a time. Returns where they stand. */
   putBack(why: string): { log: string; slot: number }[] {
-    const now = this.#options.clock.now();
-    return [...this.#work.keys()].flatMap((log) => {
+    return this.#rewind([...this.#work.keys()], `${why}. If this lasts, start the learner with a larger heap`);
+  }
+
+  #rewind(logs: readonly string[], why: string): { log: string; slot: number }[] {
+    return logs.flatMap((log) => {
       if (!this.#mayWait(log) || !this.#store.rewind(log)) return [];
       const slot = this.#applied(log);
       this.#paused.end(log);
-      this.#putBack.add(log, slot, why, now);
+      this.#putBack.add(log, slot, why, this.#options.clock.now());
       return { log, slot };
     });
   }
@@ -187,6 +203,7 @@ export class Applier {
   waitsFor(log: string): string {
     const putBack = this.#putBack.describe(log);
     if (putBack !== undefined) return putBack;
+    if (this.#store.shortageOf(log) === 'space') return NO_SPACE_FOR_COMMAND;
     if (this.#work.has(log) && this.#waitsForMemory(log))
       return 'commands wait until earlier changes are on disk, or a long command of another log has ended (apply.queue.max)';
     const running = this.running(log);
@@ -268,6 +285,8 @@ export class Applier {
     // Somebody may wait for room, which a save makes.
     if (this.#onTurn.size > 0 || this.#work.size > 0) this.#schedule();
     this.#lookAtSpace();
+    // Space may never come, so the memory of such commands must not hold up other logs.
+    if (this.#paused.areTooLarge) this.#rewind(this.#shortOf('space'), NO_SPACE_FOR_COMMAND);
     if (this.#machine.behind === 0) return;
     if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
     this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#withoutSpace] });
@@ -397,10 +416,11 @@ export class Applier {
   /**
    * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. So state
    * machines wait, at the beginning of their turn and wherever they pause, until the changes before them are on disk and those of
-   * other logs' long commands leave room.
+   * other logs' long commands leave room. At its end, a command also waits until the disk has space for it.
    */
   #waitsForMemory(log: string): boolean {
-    const isShort = this.#store.unsavedBytes >= this.#options.queueBytesMax;
+    const isShort =
+      this.#store.unsavedBytes >= this.#options.queueBytesMax || this.#store.shortageOf(log) !== undefined;
     return (isShort || this.#paused.mustWait(log) || this.#putBack.mustWait(log)) && this.#mayWait(log);
   }
 

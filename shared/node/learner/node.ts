@@ -369,7 +369,7 @@ export class LearnerNode {
     every(TICK_MS, () => {
       this.applier.tick();
       // What is applied and not on disk fills the queue as well, and until there is room the values of new votes are dropped.
-      if (this.applier.isFull) this.#save();
+      if (this.applier.needsSave) this.#save();
     });
     every(WANTED_MS, () => {
       for (const [log, slot] of this.waiting.impatient((name) => this.machine.confirmed(name)))

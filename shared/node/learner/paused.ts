@@ -42,6 +42,11 @@ export class PausedCommands {
     return this.#byLog.get(log);
   }
 
+  /** Whether some must wait for the memory of others. */
+  get areTooLarge(): boolean {
+    return this.#only !== undefined;
+  }
+
   /** Whether the commands of this log must wait for that of another one. */
   mustWait(log: string): boolean {
     if (this.#only === undefined || this.#only === log) return false;

@@ -1,6 +1,7 @@
 /**
  * The long commands that were put back because the heap was nearly full (R14, docs/decisions/0062). Nobody knows which of them filled it, so
  * they begin again one at a time. One that is put back again waits longer, and then gets a longer turn. None is given up: the cause may pass.
+ * Commands for which the disk has no space wait here, too, if their memory would hold up others.
  */
 
 /** The first turn. Each further one is twice as long, up to the limit. Milliseconds. */
@@ -10,6 +11,7 @@ const WAIT_MS_MAX = 60_000;
 
 interface Command {
   readonly slot: number;
+  /** For people, with what to do. */
   readonly why: string;
   readonly turnMs: number;
   /** When it may begin again at the earliest. */
@@ -62,6 +64,6 @@ export class PutBackCommands {
   describe(log: string): string | undefined {
     const command = this.#byLog.get(log);
     if (command === undefined) return undefined;
-    return `the command in slot ${String(command.slot)} was put back, and is tried again: ${command.why}. If this lasts, start the learner with a larger heap`;
+    return `the command in slot ${String(command.slot)} was put back, and is tried again: ${command.why}`;
   }
 }

@@ -23,12 +23,12 @@ import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
-import { bytesOf, marginsOf, neededFor, touchedBy, usageOf } from './touched.ts';
+import { bytesOf, marginsOf, neededFor, neededForBoth, touchedBy, touching, usageOf } from './touched.ts';
 import type { Usage } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, isShort, keys } from '../../replica/rows.ts';
-import type { Change, Rows, RowSnapshot, SpaceLeft } from '../../replica/rows.ts';
+import type { Amount, Change, Rows, RowSnapshot, SpaceLeft } from '../../replica/rows.ts';
 
 export interface LmdbRowsOptions {
   readonly folder: string;
@@ -43,6 +43,11 @@ export interface LmdbRowsOptions {
 const SMALL_BYTES = 64 * 1024;
 /** Left to others: the files of the table of readers, of acceptors on the same disk, of logs. */
 const RESERVE_BYTES = 1024 * 1024;
+/** The part of the margin that commands leave: for small logs, and for the commands that trim and end logs. */
+const LEFT_PART = 1 / 8;
+/** Fewer free too few pages to matter. */
+const MANY_CHANGES = 500;
+const NO_CHANGES: Amount = { rows: 0, keyBytes: 0, valueBytes: 0 };
 /** LMDB makes a folder and two files when it opens a new store, and ends the process if it cannot. */
 const STORE_FILES = 3;
 const AGAIN_MS = 500;
@@ -80,7 +85,11 @@ export class LmdbRows implements Rows {
   #waiting: Promise<void> | undefined;
   /** Transactions that have begun and not ended, and the bytes that each may take. The disk does not show them yet. */
   readonly #underWay = new Map<Promise<unknown>, number>();
-  #hasWritten = false;
+  /**
+   * Whether `flush` writes a small transaction. An earlier process may have ended while it wrote its last head, which a transaction of this one
+   * brings to disk. And the pages that a large transaction frees count as space, but LMDB uses them only after one more.
+   */
+  #owesTransaction = true;
   #isClosed = false;
   readonly #impatient = new Impatient();
   readonly #givenUp = new GivenUp();
@@ -310,10 +319,9 @@ export class LmdbRows implements Rows {
 
   async flush(): Promise<void> {
     if (this.#options.isReadOnly === true) return;
-    // An earlier process may have ended while it wrote its last head. A transaction of this process makes sure that it is on disk.
-    const identity = this.#hasWritten ? undefined : this.#stored(keys.identity());
+    const identity = this.#owesTransaction ? this.#stored(keys.identity()) : undefined;
     if (identity !== undefined && hasSpace(this.#options.folder, SMALL_BYTES)) {
-      this.#hasWritten = true;
+      this.#owesTransaction = false;
       await this.#db.put(keys.identity(), identity).catch(async (error: unknown) => {
         // Nothing else can spoil a transaction of one small row.
         throw await this.#writeError(error, [...DAMAGE_CODES, BAD_TXN]);
@@ -384,15 +392,29 @@ export class LmdbRows implements Rows {
    */
   #fits(changes: readonly Change[], touched = Infinity, reserve = RESERVE_BYTES): boolean {
     const file = this.#file();
-    const { spare, end } = file;
+    return this.#hasBytes(neededFor(changes, file, touched), file, reserve);
+  }
+
+  #hasBytes(wanted: number, { spare, end }: Usage, reserve = RESERVE_BYTES): boolean {
     const tail = reserve === 0 ? tailOf(this.#options.folder, end) : 0;
-    let needed = neededFor(changes, file, touched);
+    let needed = wanted;
     for (const bytes of this.#underWay.values()) needed += bytes;
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
     if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
     // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free them.
     if (free < reserve && (this.#snapshots.size > 0 || !this.#hasMadeSpace)) return false;
     return free + spare + tail >= Math.max(SMALL_BYTES, needed) + reserve;
+  }
+
+  hasSpaceFor(command: Amount, unsaved = NO_CHANGES): boolean {
+    const file = this.#file();
+    const needed = neededForBoth(command, unsaved, file) + this.space.margin * LEFT_PART;
+    return this.#waiting === undefined && this.#hasBytes(needed, file);
+  }
+
+  *measure(changes: readonly Change[]): Generator<void, number> {
+    const file = this.#file();
+    return neededFor(changes, file, yield* touching(changes, file.depth, (start) => this.#read({ start })));
   }
 
   get isNearlyFull(): boolean {
@@ -424,7 +446,7 @@ export class LmdbRows implements Rows {
     // Such a key was never written, so it was read from a damaged page.
     if (changes.some(({ key, value }) => value === undefined && key.length > LMDB_KEY_BYTES_MAX))
       throw new StoreDamage(this.#options.folder, 'a key is longer than LMDB allows');
-    this.#hasWritten = true;
+    this.#owesTransaction = changes.length >= MANY_CHANGES && isShort(this.space, 2);
     const bytes = this.#snapshots.size === 0 ? 0 : bytesOf(changes);
     for (const snapshot of this.#snapshots) snapshot.spare -= bytes;
     try {

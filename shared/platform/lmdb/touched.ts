@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareBytes } from '../../base/batch.ts';
 import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
-import type { Change, SpaceLeft } from '../../replica/rows.ts';
+import type { Amount, Change, SpaceLeft } from '../../replica/rows.ts';
 
 const PAGE_BYTES = 4_096;
 const TWO_PAGES = 2 * PAGE_BYTES;
@@ -89,6 +89,18 @@ export function neededFor(changes: readonly Change[], { rewritable, depth }: Usa
   return Math.min(pages, all, touched) + 2 * bytesOf(changes);
 }
 
+/** At least `neededFor` of the changes of both, without a look at each. */
+export function neededForBoth(a: Amount, b: Amount, usage: Usage): number {
+  const both = { rows: a.rows + b.rows, keyBytes: a.keyBytes + b.keyBytes, valueBytes: a.valueBytes + b.valueBytes };
+  return Math.min(mostNeededFor(both, usage), mostNeededFor(a, usage) + mostNeededFor(b, usage));
+}
+
+function mostNeededFor({ rows, keyBytes, valueBytes, measured }: Amount, { rewritable, depth }: Usage): number {
+  const pages = rows * mostTouchedAt(0, depth) + (keyBytes / KEY_STEP_BYTES) * TWO_PAGES;
+  const all = rewritable + SPREAD * (keyBytes + rows * ROW_BYTES) + Math.min(valueBytes, rows * TWO_PAGES);
+  return measured ?? Math.min(pages, all) + 2 * (keyBytes + valueBytes);
+}
+
 export function bytesOf(changes: readonly Change[]): number {
   let bytes = 0;
   for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0);
@@ -112,18 +124,28 @@ function mostTouchedAt(keyBytes: number, depth: number): number {
  * Estimates the bytes of the pages that these changes touch, apart from twice the bytes that they bring. A change costs the stored rows between
  * the change before it and itself, but at most `mostTouchedAt`. `depth`: of the tree. `rowsFrom`: the stored rows from a key on, ascending.
  */
-export async function touchedBy(
+export function* touching(
   changes: readonly Change[],
   depth: number,
   rowsFrom: (key: Uint8Array) => Iterator<Row>,
-): Promise<number> {
+): Generator<void, number> {
   const sorted = changes.map(({ key }) => key).sort(compareBytes);
   let bytes = addedBy(changes);
   for (let at = 0; at < sorted.length; at += CHANGES_AT_ONCE) {
-    await nextTurn();
+    yield;
     bytes += touchedAt(sorted.slice(at, at + CHANGES_AT_ONCE), depth, rowsFrom);
   }
   return bytes;
+}
+
+/** The same, with a turn for others at each pause. */
+export async function touchedBy(...given: Parameters<typeof touching>): Promise<number> {
+  const steps = touching(...given);
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    await nextTurn();
+  }
 }
 
 function touchedAt(keys: readonly Uint8Array[], depth: number, rowsFrom: (key: Uint8Array) => Iterator<Row>): number {

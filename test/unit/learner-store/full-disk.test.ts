@@ -17,11 +17,15 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { LearnerConfig } from '../../../services/learner/config.ts';
 import { Data } from '../../../services/learner/data.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import { Applier } from '../../../shared/node/learner/applier.ts';
+import { Learner } from '../../../shared/paxos/learner.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
@@ -29,10 +33,12 @@ import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
-import { BALLOT, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
+import { BALLOT, IDENTITY, batchesOf, clientOf, command, open, someLog } from './support.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-full-'));
 const ballast = join(folder, 'ballast');
@@ -501,5 +507,113 @@ function fill(left = 256 * 1024): void {
     await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     writeFileSync(join(folder, 'b', 'lock.mdb'), '');
     await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+  });
+});
+
+(canMount ? describe : describe.skip)('deletions that each change many pages', () => {
+  const PARTS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
+  const [WRITE, DELETE] = [1, 2];
+  /** A command writes 1,200 rows, or deletes every second one of them. */
+  const machine: StateMachine = {
+    version: 1,
+    check: (bytes) => bytes,
+    read: (question) => question,
+    apply(bytes, rows) {
+      const [what, part = 0] = bytes;
+      for (let i = 0; i < 1_200; i++) {
+        const key = Uint8Array.of(part, i >> 8, i & 255);
+        if (what === WRITE) rows.set(key, new Uint8Array(900));
+        else if (i % 2 === 0) rows.delete(key);
+      }
+      return bytes;
+    },
+  };
+  const batchOf = (first: number, what: number, parts: readonly number[]): ChosenBatch => {
+    const entries = parts.map((part, i) => ({ ...command(1, 0, first + i), payload: Uint8Array.of(what, part) }));
+    return { log: 'a', first, batch: Batch.of(entries.map(encodeEntry)), ballot: BALLOT };
+  };
+  const deletions = batchOf(11, DELETE, PARTS);
+  let disk: string;
+  let store: LearnerStore;
+
+  beforeEach(async () => {
+    disk = mkdtempSync(join(tmpdir(), 'synod-deletions-'));
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=48m', 'none', disk]);
+    const machineOf = (log: string): StateMachine | undefined => (log === 'a' ? machine : undefined);
+    store = await openLearnerStore({ folder: join(disk, 'data'), identity: IDENTITY, machineOf });
+    await applyAll(store, [...batchesOf('a', [open(1)], () => 1), batchOf(1, WRITE, PARTS)]);
+  });
+  afterEach(async () => {
+    await store.close();
+    execFileSync('umount', ['-l', disk]);
+    rmSync(disk, { recursive: true });
+  });
+
+  function leave(bytes: number): void {
+    const { bavail, bsize } = statfsSync(disk);
+    writeFileSync(join(disk, 'ballast'), Buffer.alloc(bavail * bsize - bytes));
+  }
+
+  /** Gives the deletions to an applier. `settle` applies and saves until nothing more happens. */
+  function learn(): { applier: Applier; settle: () => Promise<void> } {
+    const later: (() => void)[] = [];
+    const nothing = (): void => undefined;
+    const learner = new Learner(majority(3), 0);
+    learner.restore('a', deletions.first);
+    const applier = new Applier(learner, store, {
+      ...{ fetch: nothing, catchUp: nothing, finish: nothing, note: nothing },
+      ...{ onBroken: nothing, onApplied: nothing, onReplaced: nothing },
+      clock: { now: () => 0, after: () => nothing },
+      random: { next: () => 0.5 },
+      soon: (callback) => later.push(callback),
+      queueBytesMax: 1e9,
+      onFatal: (error) => {
+        throw error;
+      },
+    });
+    applier.post({ kind: 'chosen', ...deletions });
+    const settle = async (): Promise<void> => {
+      for (const _part of PARTS) {
+        applier.tick();
+        while (later.length > 0) later.shift()?.();
+        await store.save();
+      }
+    };
+    return { applier, settle };
+  }
+
+  test('are saved one after the other if the disk has space for only one', async () => {
+    leave(10_000_000);
+    await learn().settle();
+    expect(store.progress('a')).toMatchObject({ next: 21, held: 21 });
+  });
+
+  test('would not fit into one save there', async () => {
+    leave(10_000_000);
+    await expect(applyAll(store, [deletions])).rejects.toThrow('the disk is full');
+  });
+
+  test('hold up only their own log if it has space for none, and go on once it has', async () => {
+    leave(4_000_000);
+    const { applier, settle } = learn();
+    await settle();
+    await applyAll(
+      store,
+      batchesOf('other', someLog(20), () => 20),
+    );
+    expect([store.progress('a'), store.progress('other')]).toMatchObject([{ next: 11 }, { held: 20 }]);
+    expect(applier.waitsFor('a')).toContain('too little space');
+    rmSync(join(disk, 'ballast'));
+    await settle();
+    expect(store.progress('a')).toMatchObject({ next: 21, held: 21 });
+  });
+
+  test('use the pages that the one before has freed, if the disk is short', async () => {
+    leave(10_000_000);
+    await applyAll(store, [batchOf(11, DELETE, [0])]);
+    const before = statfsSync(disk).bfree;
+    await applyAll(store, [batchOf(12, DELETE, [1])]);
+    // It writes 400 pages.
+    expect(before - statfsSync(disk).bfree).toBeLessThan(100);
   });
 });

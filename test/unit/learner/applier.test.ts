@@ -109,6 +109,32 @@ test('what is chosen while a log is copied is learned again, whether there was a
   expect(store.progress('a')?.next).toBe(2);
 });
 
+test.each([
+  ['space', 2],
+  ['save', 1],
+] as const)('the memory of a command that waits for %s lets another log come to slot %i', async (shortage, next) => {
+  const machine: StateMachine = {
+    ...counters(1),
+    *apply(command, rows) {
+      rows.set(command, new Uint8Array(10_000 * command.length));
+      yield;
+      return command;
+    },
+  };
+  const { applier, store, run } = await rigOf(1, 10_000, machine);
+  store.shortageOf = (log) => (log === 'a' && store.commandBytes(log) > 0 ? shortage : undefined);
+  applier.post(chosen('a', [['larger']]));
+  run();
+  expect(applier.needsSave).toBe(shortage === 'save');
+  await store.save();
+  applier.post(chosen('b', [[1]]));
+  for (let ticks = 0; ticks < 3; ticks++) {
+    run();
+    applier.tick();
+  }
+  expect([store.progress('a')?.next, store.progress('b')?.next]).toEqual([1, next]);
+});
+
 test('long commands wait while earlier changes fill the memory, until these are saved, and hold up no stop (R14)', async () => {
   const machine: StateMachine = {
     ...counters(1),
