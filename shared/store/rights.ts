@@ -7,9 +7,9 @@ import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { Permission_Type, Role, User } from '../wire/gen-store/etcd/auth.ts';
 import type { PutRequest, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
+import { grantedBy } from './grants.ts';
 import { keyFrom, leaseOf } from './leases.ts';
 import { boundsOf } from './reading.ts';
-import type { Bounds } from './reading.ts';
 import { rowKeys } from './rows.ts';
 import { Spans } from './spans.ts';
 import type { Steps } from './steps.ts';
@@ -244,21 +244,21 @@ export class Permits {
   #allowed(type: Permission_Type): Spans {
     const known = this.#spans.get(type);
     if (known !== undefined) return known;
-    const spans = new Spans(this.#granted(type));
+    const spans = this.#granted(type);
     this.#spans.set(type, spans);
     return spans;
   }
 
-  #granted(type: Permission_Type): Bounds[] {
+  #granted(type: Permission_Type): Spans {
     const { user: name, revision } = this.#asker;
     if (revision === 0) throw new Refusal('user name is empty');
     if (revision < this.#rights.revision) throw new Refusal('revision of auth store is old');
     const user = userOf(this.#rows, name);
     if (user === undefined) throw new Refusal('permission denied');
-    if (user.roles.includes(ROOT)) return [{ from: NOTHING, below: undefined }];
-    return user.roles
-      .flatMap((role) => roleOf(this.#rows, role)?.keyPermission ?? [])
-      .filter(({ permType }) => permType === type || permType === Permission_Type.READWRITE)
-      .map((permission) => boundsOf(permission.key, permission.rangeEnd));
+    if (user.roles.includes(ROOT)) return new Spans([{ from: NOTHING, below: undefined }]);
+    // The rows are read every time, because the work that is counted for them decides results (R11).
+    const roles = user.roles.flatMap((role) => this.#rows.get(rowKeys.role(role)) ?? []);
+    // Each store has its own key for tokens.
+    return grantedBy(roles, type, () => JSON.stringify([this.#rights.tokenKey.join(), user.roles]));
   }
 }

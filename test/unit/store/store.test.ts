@@ -1,7 +1,7 @@
 /** Goal: a store answers as etcd does, point by point. Method: its state machine over rows in memory. */
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import { Permission, Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import { Permission, Permission_Type, Role } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { Command, Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import {
   Compare,
@@ -675,6 +675,32 @@ function withRanges(count: number) {
     Request.fromPartial({ ...as, request: { $case: 'put', value: { key: utf8(key), lease: 1n } } });
   return { store, names, as, put };
 }
+
+test('many permissions are decoded once for all reads and writes, and again when one has changed', () => {
+  const ranges = (last: string): [string, string][] =>
+    [...Array.from({ length: 400 }, (_, i) => `once${String(i)}/`), last].map((name) => [name, `${name}x`]);
+  // The same names, revision and sizes.
+  const [store, other] = [new TestStore(), new TestStore()];
+  const asker = addAnn(store, ranges('y'));
+  addAnn(other, ranges('z'));
+  const read =
+    (key: string, { rows }: TestStore) =>
+    (): void => {
+      new Permits(rows, asker).read(utf8(key), utf8(''));
+    };
+  const decode = jest.spyOn(Role, 'decode');
+  for (let i = 0; i < 3; i++) {
+    read('y', store)();
+    const value = PutRequest.fromPartial({ key: utf8('y') });
+    store.run({ $case: 'put', value }, { user: asker.user, authRevision: BigInt(asker.revision) });
+  }
+  // Once for reading, and once for writing.
+  expect(decode).toHaveBeenCalledTimes(2);
+  decode.mockRestore();
+  expect(read('z', store)).toThrow('permission denied');
+  expect(read('y', other)).toThrow('permission denied');
+  expect(read('z', other)).not.toThrow();
+});
 
 describe('a lease with very many keys', () => {
   test('is as fast to use for a user with few rights as one with few keys', () => {
