@@ -34,6 +34,8 @@ interface Report {
   next: number;
   complete: boolean;
   readonly votes: { readonly first: number; readonly vote: Vote }[];
+  /** The values of these votes, by their first slots. */
+  readonly batches: Map<number, Batch>;
 }
 
 /** Consecutive slots for which phase 1 found one value each, or none: then the slots are free. */
@@ -99,13 +101,22 @@ export class Phase1 {
     if (known?.complete === true || page.from !== Math.max(start, page.floor)) return { kind: 'ignored' };
     // It adds nothing, and asking again at once could go on without an end.
     if (known !== undefined && page.until === known.next) return { kind: 'ignored' };
-    const report = known ?? { from: page.from, next: page.from, complete: false, votes: [] };
+    const report: Report = known ?? {
+      from: page.from,
+      next: page.from,
+      complete: false,
+      votes: [],
+      batches: new Map(),
+    };
     // R14: no acceptor has more votes above its watermark, and nobody asks for so many below it.
     if (report.votes.length + page.votes.length > LIMITS.slotsAheadMax) return { kind: 'ignored' };
     for (const { ballot } of page.votes) if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
     const votes = keep(page.votes);
     if (votes === undefined) return { kind: 'ignored' };
-    for (const { first, ballot, batch } of votes) report.votes.push({ first, vote: { ballot, batch } });
+    for (const { first, ballot, batch } of votes) {
+      report.votes.push({ first, vote: { ballot, batch } });
+      report.batches.set(first, batch);
+    }
     this.#reports.set(acceptor, report);
     this.highest = Math.max(this.highest, page.highest);
     this.floor = Math.max(this.floor, page.floor);
@@ -118,6 +129,15 @@ export class Phase1 {
     report.complete = true;
     this.#complete |= 1 << acceptor;
     return { kind: 'counted' };
+  }
+
+  /** The same values from the same slot on, if a report has them. Acceptors mostly have the same votes, which need memory only once. */
+  sameAs(first: number, batch: Batch): Batch | undefined {
+    for (const { batches } of this.#reports.values()) {
+      const known = batches.get(first);
+      if (known?.equals(batch) === true) return known;
+    }
+    return undefined;
   }
 
   /** Drops the report of this acceptor. Its promise counts again only when it has reported all slots anew (R10). */

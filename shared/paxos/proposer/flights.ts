@@ -82,15 +82,29 @@ export function* portions(batch: Batch, valuesMax: number, bytesMax: number): It
   yield batch.slice(from, batch.count);
 }
 
-/** What a new leader proposes for what phase 1 found. A free slot lies below a voted one, so it takes a no-op and nothing else. */
-export function portionsOf(ctx: Context, log: string, found: readonly Found[]): Iterable<Batch> {
-  const { options, noOp } = ctx;
-  const batches = found.map(({ from: first, to, batch }) => {
-    const count = to - first;
-    note(ctx, { kind: batch === undefined ? 'no-op' : 'reproposed', log, first, count });
-    return batch ?? Batch.of(new Array<Uint8Array>(count).fill(noOp));
-  });
-  return portions(Batch.concat(batches), options.batchValuesMax, options.batchBytesMax);
+/**
+ * What a new leader proposes for what phase 1 found. A free slot lies below a voted one, so it takes a no-op and nothing else. Only
+ * batches that fit into one Accept are joined, and `found` is emptied on the way: a copy of everything would double the memory (R14).
+ */
+export function* portionsOf(ctx: Context, log: string, found: Found[]): Iterable<Batch> {
+  const { batchValuesMax, batchBytesMax } = ctx.options;
+  const joined: Batch[] = [];
+  const take = (): Iterable<Batch> => portions(Batch.concat(joined.splice(0)).kept(), batchValuesMax, batchBytesMax);
+  let [values, bytes] = [0, 0];
+  found.reverse();
+  for (let next = found.pop(); next !== undefined; next = found.pop()) {
+    const count = next.to - next.from;
+    note(ctx, { kind: next.batch === undefined ? 'no-op' : 'reproposed', log, first: next.from, count });
+    const batch = next.batch ?? Batch.of(new Array<Uint8Array>(count).fill(ctx.noOp));
+    if (values + count > batchValuesMax || bytes + batch.bytes.length > batchBytesMax) {
+      yield* take();
+      [values, bytes] = [0, 0];
+    }
+    joined.push(batch);
+    values += count;
+    bytes += batch.bytes.length;
+  }
+  yield* take();
 }
 
 /**

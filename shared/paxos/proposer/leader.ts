@@ -158,7 +158,6 @@ export class Leader {
       // This throws if phase 1 found what stops the log. The campaign's ballot is then still known to `abandon`.
       this.#leadership = new Leadership(this.#ctx, this.log, result.phase1, campaign.sentAt, this.#watched);
       this.#campaign = undefined;
-      this.#ctx.promiseRoom.release(result.phase1);
       return this.candidacy.onElected();
     }
     this.#campaign = undefined;

@@ -82,6 +82,8 @@ export class Leadership {
     this.#askedSessionsAt = ctx.now;
     this.#tableFrom = start;
     note(ctx, { kind: 'leader', log, change: 'taken', ballot: this.ballot, why: 'a phase-1 quorum promised' });
+    // First, so that small votes are freed as they are joined.
+    ctx.promiseRoom.release(phase1);
     for (const portion of portionsOf(ctx, log, found)) this.#recovered.push(this.#send(portion, undefined));
     ctx.out.push({ kind: 'load-sessions', log, slot: start });
   }

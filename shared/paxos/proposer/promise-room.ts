@@ -44,7 +44,11 @@ export class PromiseRoom {
       held.heardAt = now;
       for (const sums of [held.bytes, this.#bytes]) sums.set(acceptor, (sums.get(acceptor) ?? 0) + bytes);
       // `kept` may keep twice of what is counted.
-      return votes.map((vote) => ({ ...vote, batch: Batch.from(copyOf(vote.batch.bytes), vote.batch.count) }));
+      return votes.map(({ first, ballot, batch }) => ({
+        first,
+        ballot,
+        batch: phase1.sameAs(first, batch) ?? Batch.from(copyOf(batch.bytes), batch.count),
+      }));
     });
   }
 

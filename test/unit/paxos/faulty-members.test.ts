@@ -11,8 +11,9 @@ import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-
 import type { LearnerOptions } from '../../../shared/paxos/learner-options.ts';
 import type { Prepare, Promised, Votes } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
+import { Campaign } from '../../../shared/paxos/proposer/campaign.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
-import { LeaderFlights } from '../../../shared/paxos/proposer/flights.ts';
+import { LeaderFlights, portionsOf } from '../../../shared/paxos/proposer/flights.ts';
 import { Finished } from '../../../shared/paxos/proposer/leader-finishing.ts';
 import { Leadership } from '../../../shared/paxos/proposer/leadership.ts';
 import { Watched } from '../../../shared/paxos/proposer/progress.ts';
@@ -406,6 +407,44 @@ describe('what a proposer keeps of the votes of one acceptor', () => {
     phase1.onPromised(1, promised(classic(2)));
     phase1.onPromised(0, promised(classic(2), { from: 1 }));
     expect([phase1.reached, phase1.nextFrom(0)]).toEqual([false, 0]);
+  });
+
+  test.each([
+    ['a value that another promise has is kept once', 'x', true],
+    ['another value in the same slot is kept by itself (control)', 'y', false],
+  ])('%s', (_, other, isShared) => {
+    const { promiseRoom } = context();
+    const phase1 = new Phase1(classic(3), majority(3), 0, true);
+    const offer = (acceptor: number, round: number, voted: string): unknown =>
+      promiseRoom.offer(
+        phase1,
+        acceptor,
+        promised(classic(3), { highest: 0, votes: [vote(0, classic(round), voted)] }),
+        0,
+      );
+    offer(0, 1, 'x');
+    promiseRoom.offer(phase1, 2, promised(classic(3)), 0);
+    const before = phase1.choose(0, 1)[0]?.batch;
+    offer(1, 2, other);
+    const after = phase1.choose(0, 1)[0]?.batch;
+    expect([after?.bytes === before?.bytes, after?.equals(batch(other))]).toEqual([isShared, true]);
+  });
+
+  test('a new leader sends large votes as they are, joins small ones, and lets go of each as it goes on', () => {
+    const large = Batch.of([new Uint8Array(MIB)]);
+    const found = [batch('a'), batch('b'), large, large, large].map((each, from) => ({
+      from,
+      to: from + 1,
+      batch: each,
+      ballot: classic(1),
+    }));
+    const sent = Array.from(portionsOf(context(), LOG, found), (each) => [each.count, each === large, found.length]);
+    expect(sent).toEqual([
+      [2, false, 2],
+      [1, true, 1],
+      [1, true, 0],
+      [1, true, 0],
+    ]);
   });
 
   test('its fast votes in undecided slots have a limit', () => {
