@@ -9,6 +9,9 @@ interface Share {
 
 const NONE: Share = { proposals: 0, bytes: 0 };
 
+/** Approximate memory of a proposal, besides its entry. */
+export const PROPOSAL_BYTES = 512;
+
 export class CallerShares {
   readonly #withReserve = new Map<string, Share>();
   readonly #others = new Map<string, Share>();
@@ -27,5 +30,24 @@ export class CallerShares {
 
   #all(hasReserve: boolean): Map<string, Share> {
     return hasReserve ? this.#withReserve : this.#others;
+  }
+}
+
+/**
+ * Proposals that have expired, and whose values leaders still have in flight. They count like pending ones, or a short time limit would
+ * get round all limits. Only their memory counts, not their number: many small ones may wait for space for long.
+ */
+export class Expired {
+  readonly #shares = new CallerShares();
+  bytes = 0;
+
+  add(proposal: { caller?: string | undefined; entry: Uint8Array }, hasReserve: boolean): void {
+    this.bytes += proposal.entry.length + PROPOSAL_BYTES;
+    this.#shares.count(proposal, hasReserve, 1);
+  }
+
+  bytesOf(caller: string | undefined, hasReserve: boolean): number {
+    const { proposals, bytes } = this.#shares.of(caller, hasReserve);
+    return bytes + proposals * PROPOSAL_BYTES;
   }
 }

@@ -5,6 +5,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
 import type { Found } from '../phase1.ts';
+import { PROPOSAL_BYTES } from './caller-shares.ts';
 import { note, type Admission, type Context, type Proposal } from './types.ts';
 
 export interface Flight {
@@ -129,8 +130,6 @@ export interface LeaderFlight extends Flight {
 /** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
 const OPEN_BYTES_MAX = 128 * 1024 * 1024;
 
-/** Approximate memory of a proposal, besides its entry. */
-const PROPOSAL_BYTES = 512;
 /** What all leaders may keep for proposals that have expired (R14). */
 const EXPIRED_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -181,15 +180,19 @@ export class LeaderFlights {
     return this.isEmpty ? 0 : this.#ctx.now - this.#progressAt;
   }
 
+  /** The proposals in flight that nobody waits for any more. */
+  get expired(): Proposal[] {
+    return this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
+  }
+
   /**
-   * Whether its own batches may go on waiting for space, in addition to those of the leaders that have asked before in this tick. Once their
-   * proposals have expired, no other limit counts them.
+   * Whether its own batches may go on waiting for space, in addition to those of the leaders that have asked before in this tick. Expired
+   * proposals must not take the room of new ones for good.
    */
   mayWait(): boolean {
     const ctx = this.#ctx;
-    const expired = this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
     // The batch has a copy of each entry.
-    const bytes = expired.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
+    const bytes = this.expired.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
     if (ctx.stuckBytes + bytes > EXPIRED_BYTES_MAX) return false;
     ctx.stuckBytes += bytes;
     return true;

@@ -1,5 +1,6 @@
 /** The logs that this proposer leads, or has work for: one `Leader` each, and which of them time or the end of a turn may move. */
 import { assert } from '../../base/assert.ts';
+import { Expired } from './caller-shares.ts';
 import type { Election } from './election.ts';
 import { Leader } from './leader.ts';
 import { note } from './types.ts';
@@ -115,6 +116,7 @@ export class Leaders {
 
   onTick(act: (leader: Leader) => void): void {
     this.#ctx.stuckBytes = 0;
+    this.#ctx.expired = new Expired();
     for (const leader of this.#active) {
       leader.onTick();
       act(leader);

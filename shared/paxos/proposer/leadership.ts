@@ -408,6 +408,7 @@ export class Leadership {
       this.#lostBecause = 'too many expired proposals wait for space in the journals';
       return;
     }
+    for (const proposal of this.#flights.expired) this.#ctx.expired.add(proposal, options.hasReserve(this.#log));
     for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
     // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
     if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();

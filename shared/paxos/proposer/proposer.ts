@@ -192,16 +192,16 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   /** What is pending, where that is more than may be: proposals or their bytes, of all callers or of this one. */
   #fullWith({ log, caller }: Proposal): string | undefined {
-    const { pending, pendingBytes, shares, options } = this.#ctx;
+    const { pending, pendingBytes, shares, expired, options } = this.#ctx;
     const own = shares.of(caller, options.hasReserve(log));
     if (own.proposals > Math.ceil(options.inFlightMax / 2))
       return `${String(own.proposals - 1)} proposals of this caller (half of proposals.in-flight.max)`;
-    if (own.bytes > options.inFlightBytesMax / 2)
+    if (own.bytes + expired.bytesOf(caller, options.hasReserve(log)) > options.inFlightBytesMax / 2)
       return `proposals of ${String(options.inFlightBytesMax / 2)} bytes of this caller (half of the limit)`;
     const factor = options.hasReserve(log) ? 1.25 : 1;
     if (pending.size > factor * options.inFlightMax)
       return `${String(pending.size - 1)} proposals (proposals.in-flight.max)`;
-    return pendingBytes > factor * options.inFlightBytesMax
+    return pendingBytes + expired.bytes > factor * options.inFlightBytesMax
       ? `proposals of ${String(factor * options.inFlightBytesMax)} bytes (the limit)`
       : undefined;
   }

@@ -6,7 +6,7 @@ import type { FromAcceptor, Rejected, ToAcceptor } from '../messages.ts';
 import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
-import { CallerShares } from './caller-shares.ts';
+import { CallerShares, Expired } from './caller-shares.ts';
 import { PromiseRoom } from './promise-room.ts';
 import { Rounds, type HeardRounds } from './rounds.ts';
 import type { NoteEffect } from '../step.ts';
@@ -35,7 +35,7 @@ export interface ProposerOptions {
   readonly batchBytesMax: number;
   /** Proposals that this proposer holds at once, over all logs. */
   readonly inFlightMax: number;
-  /** Their bytes. */
+  /** Their bytes, with those of expired proposals that are still in flight. */
   readonly inFlightBytesMax: number;
   /** Logs whose proposals may exceed both limits by a quarter, so that those of other logs cannot keep them out. */
   readonly hasReserve: (log: string) => boolean;
@@ -254,7 +254,9 @@ export interface Context {
   pendingBytes: number;
   /** How many of them, and of their bytes, each caller has. */
   readonly shares: CallerShares;
-  /** How many of them report their progress. */
+  /** What leaders have in flight for proposals that wait no more. Counted anew at each tick. */
+  expired: Expired;
+  /** How many pending proposals report their progress. */
   watched: number;
   /** Logs that could not go on here when they were last tried, and why. */
   readonly stopped: Map<string, string>;
@@ -291,6 +293,7 @@ export function createContext(
     pending: new BusyMap(),
     pendingBytes: 0,
     shares: new CallerShares(),
+    expired: new Expired(),
     watched: 0,
     stopped: new Map(),
     finished: { values: new Set(), bytes: 0 },

@@ -18,7 +18,7 @@ import { collectGarbage } from '../../support/garbage.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { Acceptors, converse, ProposerRig } from '../paxos/hearts.ts';
-import { LOG, owner, rejected } from '../paxos/support.ts';
+import { accepted, LOG, owner, rejected } from '../paxos/support.ts';
 
 const MIB = 1024 * 1024;
 const ballot = { ...BALLOT_ZERO, round: 1 };
@@ -274,6 +274,40 @@ describe('what is answered is not kept (R14)', () => {
       rig.tick(500);
     }
     expect(rig.machine.ledCount).toBe(kept);
+  });
+
+  describe('values in flight whose proposals have expired', () => {
+    const entry = new Uint8Array(MIB);
+
+    /** No acceptor answers. Returns how many values are sent, of one for each of these callers. Each expires at once. */
+    function flood(callers: readonly (string | undefined)[]): { rig: ProposerRig; sent: Accept[] } {
+      const rig = new ProposerRig(owner(1), [], { inFlightBytesMax: 8.5 * MIB });
+      for (const i of callers.keys()) rig.propose('first', { log: `log-${String(i)}` });
+      converse(rig, owner(1), new Acceptors());
+      rig.out.length = 0;
+      for (const [i, caller] of callers.entries()) {
+        rig.propose('', { log: `log-${String(i)}`, entry, caller, timeoutMs: 1 });
+        rig.tick(1);
+      }
+      return { rig, sent: rig.take('accept') };
+    }
+
+    test('count against the limit of all proposals', () => {
+      expect(flood(new Array<undefined>(12).fill(undefined)).sent).toHaveLength(8);
+    });
+
+    test('count against the half of their caller, and leave the rest to others', () => {
+      const { sent } = flood([...new Array<string>(11).fill('greedy'), 'other']);
+      expect(sent.map(({ log }) => log)).toEqual(['log-0', 'log-1', 'log-2', 'log-3', 'log-11']);
+    });
+
+    test.each(['chosen', 'given up'])('count no more once they are %s (control)', (end) => {
+      const { rig, sent } = flood(new Array<string>(4).fill('greedy'));
+      for (const { log, ballot, first } of end === 'chosen' ? sent : [])
+        for (const from of [0, 1]) rig.from(from, { ...accepted(ballot, first, 1), log });
+      rig.tick(end === 'chosen' ? 1 : 2_000);
+      expect(rig.answerTo(rig.propose('', { entry, caller: 'greedy' }))).toBeUndefined();
+    });
   });
 
   test.each(['basic', 'fast'] as const)(
