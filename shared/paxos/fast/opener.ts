@@ -54,7 +54,7 @@ export class Opener {
     this.log = log;
     this.ballot = ballotIn(ctx.usedRounds.next(log, above.round), ctx.self, FAST);
     const phase1 = new Phase1(this.ballot, ctx.quorum, 0, true);
-    this.#state = { kind: 'preparing', phase1, patience: new Patience(ctx), no: 0 };
+    this.#state = { kind: 'preparing', phase1, patience: new Patience(ctx, phase1), no: 0 };
     this.#prepare(undefined, 0, true);
   }
 
@@ -105,7 +105,7 @@ export class Opener {
     if (state.kind === 'open') return this.#sendAny(acceptor, state.from);
     if (state.kind !== 'preparing') return;
     const heard = this.#ctx.promiseRoom.offer(state.phase1, acceptor, page, this.#ctx.now);
-    if (heard.kind === 'more' || heard.kind === 'counted') state.patience.onProgress();
+    if (heard.kind === 'more' || heard.kind === 'counted') state.patience.onProgress(acceptor);
     if (heard.kind === 'more') return this.#prepare(acceptor, heard.from, false);
     if (heard.kind === 'higher') return this.#close('a higher ballot has votes');
     if (heard.kind !== 'counted' || !state.phase1.reached) return;
@@ -290,16 +290,12 @@ export class Opener {
 
   onAcceptorUp(acceptor: number): void {
     if (this.#state.kind === 'open') this.#prepare(acceptor, this.#watermark, false);
-    else if (this.#state.kind === 'preparing') this.#prepareAgain(this.#state);
+    else if (this.#state.kind === 'preparing') this.#prepareAgain(this.#state, 'all');
   }
 
-  /** Asks every acceptor that has not promised everything yet, from where its answers end. */
-  #prepareAgain(state: State & { kind: 'preparing' }): void {
-    state.patience.onSent();
-    for (let acceptor = 0; acceptor < this.#ctx.quorum.size; acceptor++) {
-      const from = state.phase1.nextFrom(acceptor);
-      if (from !== undefined) this.#prepare(acceptor, from, state.phase1.isNew(acceptor));
-    }
+  /** Asks acceptors that have not promised everything yet, from where their answers end. */
+  #prepareAgain({ patience, phase1 }: State & { kind: 'preparing' }, which: 'due' | 'all'): void {
+    for (const { acceptor, from } of patience.askAgain(which)) this.#prepare(acceptor, from, phase1.isNew(acceptor));
   }
 
   onTick(): void {
@@ -308,8 +304,7 @@ export class Opener {
     if (state.kind === 'closed') return;
     if (state.kind === 'preparing') {
       if (state.patience.isOver) return this.#close('no phase-1 quorum promised');
-      if (state.patience.isDue) this.#prepareAgain(state);
-      return;
+      return this.#prepareAgain(state, 'due');
     }
     // Acceptors outside of the quorum get the Prepare and Any until they have both; one that is not connected gets them when it is.
     if (now - state.sentAt >= options.resendMs) {

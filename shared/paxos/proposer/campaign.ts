@@ -32,7 +32,7 @@ export class Campaign {
   /** Undefined while it asks whether a quorum would promise. */
   #phase1: Phase1 | undefined;
   #since: number;
-  #patience: Patience;
+  #patience: Patience | undefined;
   #willing = 0;
   #refused = 0;
   #full = 0;
@@ -45,7 +45,6 @@ export class Campaign {
     this.#log = log;
     this.#heardRounds = heardRounds;
     this.#since = ctx.now;
-    this.#patience = new Patience(ctx);
     this.#ask(undefined);
   }
 
@@ -61,7 +60,7 @@ export class Campaign {
 
   /** When the Prepare was last sent. */
   get sentAt(): number {
-    return this.#patience.sentAt;
+    return this.#patience?.sentAt ?? this.#since;
   }
 
   get isPreparing(): boolean {
@@ -80,7 +79,7 @@ export class Campaign {
     if (!quorum.isPhase1(this.#willing)) return;
     this.#phase1 = new Phase1(this.ballot, quorum, 0, true);
     this.#since = now;
-    this.#patience = new Patience(this.#ctx);
+    this.#patience = new Patience(this.#ctx, this.#phase1);
     this.#refused = 0;
     this.#full = 0;
     sendTo(this.#ctx, undefined, leadPrepare(this.#log, this.ballot, { override: this.ignoresGrace }));
@@ -91,7 +90,7 @@ export class Campaign {
     if (this.#phase1 === undefined) return false;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.sentAt });
     const heard = this.#ctx.promiseRoom.offer(this.#phase1, acceptor, page, this.#ctx.now);
-    if (heard.kind === 'more' || heard.kind === 'counted') this.#patience.onProgress();
+    if (heard.kind === 'more' || heard.kind === 'counted') this.#patience?.onProgress(acceptor);
     if (heard.kind === 'more') {
       const from = { from: heard.from, fromWatermark: false };
       sendTo(this.#ctx, acceptor, leadPrepare(this.#log, this.ballot, from));
@@ -123,27 +122,24 @@ export class Campaign {
 
   onTick(): void {
     const { now, options } = this.#ctx;
-    const isOver = this.#phase1 === undefined ? now - this.#since >= options.timeoutMs : this.#patience.isOver;
+    const isOver = this.#patience?.isOver ?? now - this.#since >= options.timeoutMs;
     if (isOver) this.#fail('timeout', undefined);
-    else if (this.#phase1 !== undefined && this.#patience.isDue) this.#prepareAgain(this.#phase1);
+    else if (this.#phase1 !== undefined) this.#prepareAgain(this.#phase1, 'due');
   }
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */
   onAcceptorUp(acceptor: number): void {
     if (this.#phase1 === undefined) this.#ask(acceptor);
-    else this.#prepareAgain(this.#phase1);
+    else this.#prepareAgain(this.#phase1, 'all');
   }
 
   #ask(to: number | undefined): void {
     sendTo(this.#ctx, to, leadPrepare(this.#log, this.ballot, { ask: true, override: this.ignoresGrace }));
   }
 
-  /** Asks every acceptor that has not promised everything yet, from where its answers end. */
-  #prepareAgain(phase1: Phase1): void {
-    this.#patience.onSent();
-    for (let acceptor = 0; acceptor < this.#ctx.quorum.size; acceptor++) {
-      const from = phase1.nextFrom(acceptor);
-      if (from === undefined) continue;
+  /** Asks acceptors that have not promised everything yet, from where their answers end. */
+  #prepareAgain(phase1: Phase1, which: 'due' | 'all'): void {
+    for (const { acceptor, from } of this.#patience?.askAgain(which) ?? []) {
       const fromWatermark = phase1.isNew(acceptor);
       const rest = { from, fromWatermark, override: this.ignoresGrace };
       sendTo(this.#ctx, acceptor, leadPrepare(this.#log, this.ballot, rest));

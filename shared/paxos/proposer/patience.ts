@@ -1,19 +1,25 @@
 /**
  * How long phase 1 waits for its promises. They bring the values of all slots that are open, which may take long over a slow link: it gives
- * up when nothing more comes, and sends its Prepare again more and more rarely, because each one brings the same values once more.
+ * up when nothing more comes, and sends its Prepare again more and more rarely, because each one brings the same values once more. Each
+ * acceptor has its own wait for that, so the pages of one cannot keep a lost Prepare from the others.
  */
+import type { Phase1 } from '../phase1.ts';
 import type { Context } from './types.ts';
 
 export class Patience {
   readonly #ctx: Context;
+  readonly #phase1: Phase1;
   #heardAt: number;
   #sentAt: number;
-  #again = 0;
+  /** By position: when the acceptor was last asked, and how often it was asked again since its last page. */
+  readonly #asked: { at: number; again: number }[];
 
-  constructor(ctx: Context) {
+  constructor(ctx: Context, phase1: Phase1) {
     this.#ctx = ctx;
+    this.#phase1 = phase1;
     this.#heardAt = ctx.now;
     this.#sentAt = ctx.now;
+    this.#asked = Array.from({ length: ctx.quorum.size }, () => ({ at: ctx.now, again: 0 }));
   }
 
   /** When the Prepare was last sent. */
@@ -21,24 +27,29 @@ export class Patience {
     return this.#sentAt;
   }
 
-  /** An acceptor sent something new. */
-  onProgress(): void {
+  /** The acceptor sent something new. */
+  onProgress(acceptor: number): void {
     this.#heardAt = this.#ctx.now;
-    this.#again = 0;
+    this.#asked[acceptor] = { at: this.#ctx.now, again: 0 };
   }
 
   get isOver(): boolean {
     return this.#ctx.now - this.#heardAt >= 2 * this.#ctx.options.timeoutMs;
   }
 
-  /** Whether the Prepare is to be sent again; then call `onSent`. */
-  get isDue(): boolean {
-    const since = Math.max(this.#sentAt, this.#heardAt);
-    return this.#ctx.now - since >= this.#ctx.options.resendMs * 2 ** this.#again;
-  }
-
-  onSent(): void {
-    this.#sentAt = this.#ctx.now;
-    this.#again++;
+  /** The acceptors that get the Prepare again, each with the slot where its answers end. They count as asked now. */
+  askAgain(which: 'due' | 'all'): { acceptor: number; from: number }[] {
+    const { now, options } = this.#ctx;
+    // One acceptor can keep the phase from ending, so the waits for the others must not grow without an end.
+    const longestMs = Math.max(options.resendMs, 2 * options.timeoutMs);
+    return this.#asked.flatMap((asked, acceptor) => {
+      const from = this.#phase1.nextFrom(acceptor);
+      const isDue = now - asked.at >= Math.min(options.resendMs * 2 ** asked.again, longestMs);
+      if (from === undefined || (which === 'due' && !isDue)) return [];
+      this.#sentAt = now;
+      asked.at = now;
+      asked.again++;
+      return [{ acceptor, from }];
+    });
   }
 }

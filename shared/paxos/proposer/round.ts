@@ -96,7 +96,8 @@ export class Round implements Attempt {
     const ballot = freshBallot(ctx, this.log, this.#heardRounds);
     this.#tries++;
     const phase1 = new Phase1(ballot, ctx.quorum, this.#from, false, this.#to);
-    this.#phase = { kind: 'preparing', ballot, phase1, since: ctx.now, patience: new Patience(ctx), no: 0, full: 0 };
+    const patience = new Patience(ctx, phase1);
+    this.#phase = { kind: 'preparing', ballot, phase1, since: ctx.now, patience, no: 0, full: 0 };
     sendTo(ctx, undefined, this.#message(ballot, this.#from));
   }
 
@@ -120,7 +121,7 @@ export class Round implements Attempt {
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - phase.patience.sentAt });
     const wasReached = phase.phase1.reached;
     const heard = this.#ctx.promiseRoom.offer(phase.phase1, acceptor, page, this.#ctx.now);
-    if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress();
+    if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress(acceptor);
     if (heard.kind === 'more') {
       this.#to = phase.phase1.shorten(acceptor, BYTES_MAX);
       if (heard.from < this.#to) return sendTo(this.#ctx, acceptor, this.#message(phase.ballot, heard.from));
@@ -326,12 +327,8 @@ export class Round implements Attempt {
     }
     if (phase.kind === 'preparing') {
       if (phase.patience.isOver) return this.#backOff('timeout');
-      if (!phase.patience.isDue) return;
-      phase.patience.onSent();
-      for (let acceptor = 0; acceptor < this.#ctx.quorum.size; acceptor++) {
-        const from = phase.phase1.nextFrom(acceptor);
-        if (from !== undefined) sendTo(this.#ctx, acceptor, this.#message(phase.ballot, from));
-      }
+      for (const { acceptor, from } of phase.patience.askAgain('due'))
+        sendTo(this.#ctx, acceptor, this.#message(phase.ballot, from));
       return;
     }
     const slackMs = transferMs(phase.flights);

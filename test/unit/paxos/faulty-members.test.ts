@@ -20,7 +20,9 @@ import { Watched } from '../../../shared/paxos/proposer/progress.ts';
 import { admit, refuse } from '../../../shared/paxos/proposer/proposals.ts';
 import { PromiseRoom } from '../../../shared/paxos/proposer/promise-room.ts';
 import { Leaders } from '../../../shared/paxos/proposer/leaders.ts';
+import { HeardRounds } from '../../../shared/paxos/proposer/rounds.ts';
 import { Routing, TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
+import { Round } from '../../../shared/paxos/proposer/round.ts';
 import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/types.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ProposerRig, table } from './hearts.ts';
@@ -492,4 +494,40 @@ test('a leader forgets retries that wait for a slot once their time is up, and h
   for (const retry of retries.slice(1)) refuse(ctx, retry, 'DEADLINE_EXCEEDED', 'late');
   leadership.onTick();
   expect(leadership.unanswered()).toHaveLength(2);
+});
+
+describe.each<[string, (ctx: Context) => Campaign | Round | Opener]>([
+  [
+    'a campaign',
+    (ctx) => {
+      const campaign = new Campaign(ctx, LOG, classic(1), false, new HeardRounds(ctx.quorum));
+      for (const a of [0, 1]) campaign.onWouldPromise(a);
+      return campaign;
+    },
+  ],
+  ['a round', (ctx) => new Round(ctx, LOG, { kind: 'finish', from: 0, to: 1_000 }, 0)],
+  ['an opener', (ctx) => new Opener(ctx, LOG, classic(1))],
+])('%s whose Prepare is lost', (_, begin) => {
+  /** When ticks ask the acceptor again, while acceptor 0 reports one more slot in each. */
+  function askedAt(acceptor: number): number[] {
+    const ctx = context();
+    const asker = begin(ctx);
+    const times: number[] = [];
+    for (let from = 0; from < 40; from++) {
+      ctx.now += 100;
+      asker.onPromised(0, promised(asker.ballot!, { from, until: from + 1 }));
+      ctx.out.length = 0;
+      asker.onTick();
+      if (ctx.out.some((e) => e.kind === 'to-acceptor' && e.to === acceptor)) times.push(ctx.now);
+    }
+    return times;
+  }
+
+  test('sends it again, at least once in two timeouts, although another acceptor keeps sending pages', () => {
+    expect(askedAt(1)).toEqual([200, 600, 1_400, 2_400, 3_400]);
+  });
+
+  test('does not repeat it to the acceptor whose pages arrive (control)', () => {
+    expect(askedAt(0)).toEqual([]);
+  });
 });
