@@ -56,7 +56,9 @@ export interface ChangesPorts extends EarlierPorts, ReachPorts {
 /** Ballots that one request tries, and the longest wait between them. */
 const TRIES = 3;
 const RETRY_MS = 200;
-const LIFTS_MAX = 2_000;
+/** Further ballots for acceptors that are far behind, and the wait after each: they rise by one step a second. */
+const LIFTS_MAX = 40;
+const LIFT_MS = 250;
 /** Acceptors act by themselves this long after one another, in the order of their ids, and no more often. Milliseconds. */
 const TURN_MS = 2_000;
 /** A spare that has not answered for this long is not there any more. Milliseconds. */
@@ -289,9 +291,9 @@ export class Changes {
         const chosen = this.#chosenAfter(present.id);
         if (chosen !== undefined) return chosen;
         // A promise that is far behind the others is raised in steps.
-        if (this.#liftedIn === ballot.round && ++lifts < LIFTS_MAX) continue;
-        if (++tries === TRIES) throw notChosen(error, isSent);
-        await pause(clock, random.next() * RETRY_MS);
+        const isLifting = this.#liftedIn === ballot.round && ++lifts < LIFTS_MAX;
+        if (!isLifting && ++tries === TRIES) throw notChosen(error, isSent);
+        await pause(clock, isLifting ? LIFT_MS : random.next() * RETRY_MS);
       }
     }
   }

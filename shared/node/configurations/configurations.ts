@@ -14,7 +14,7 @@ import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
 import { SPARE_CHANGES_CLUSTER, whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
 import type { Finding } from '../../paxos/membership/roster.ts';
-import { grant, NO_CHANGE, withNewer } from '../../paxos/membership/successor.ts';
+import { NO_CHANGE, PacedGrants, withNewer } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import { ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import type { Header } from '../../wire/codec/header.ts';
@@ -84,6 +84,7 @@ export class Configurations implements Own, Peer {
   readonly #journals: Journals;
   readonly #founding: Founding;
   readonly #overtaken: Overtaken;
+  readonly #grants = new PacedGrants();
   readonly #parts = new Map<number, Part>();
   /** What is known to be chosen. The disk follows. */
   #history: readonly Configuration[];
@@ -529,7 +530,7 @@ export class Configurations implements Own, Peer {
         );
       // Even a member that leaves must store the successor before it can hand over.
       this.#journals.requireChangeable();
-      const register = grant(state.register, ballot, successor);
+      const register = this.#grants.grant(state.register, ballot, successor, this.#ports.clock.now());
       if (register !== state.register) await this.#journals.save({ ...state, register });
       return { ...register, disk: this.disk };
     });

@@ -306,24 +306,27 @@ export function isLedByOther(log: LogRecord, asker: Owner): boolean {
   return log.state === 'led' && !ownedBy(log.promised, asker) && compareBallots(log.voted, log.promised) <= 0;
 }
 
+/** What paces the rounds of a log, or those of the decree on a successor. */
+export type Pace = Pick<LogRecord, 'promised' | 'voted' | 'climbedAt'>;
+
 /**
  * Whether a round is too far above everything promised or voted here to be taken now. It is refused, and nothing changes. A proposer
  * that must get there asks for intermediate rounds (`bringUp`). These steps are paced: otherwise a faulty proposer could take one acceptor
  * further in seconds than a correct one takes the others in hours.
  */
-export function isFarAbove(log: LogRecord, ballot: Ballot, now: number): boolean {
+export function isFarAbove(log: Pace, ballot: Ballot, now: number): boolean {
   const steps = stepsTo(log, ballot);
   if (ballot.round > LIMITS.roundMax || steps > 1) return true;
   return steps > 0 && log.climbedAt + steps * STEP_MS > now + STEPS_AT_ONCE * STEP_MS;
 }
 
 /** Counts the rise to this ballot. Call it before the promise or the vote. */
-export function climb(log: LogRecord, ballot: Ballot, now: number): void {
+export function climb(log: Pace, ballot: Ballot, now: number): void {
   const steps = stepsTo(log, ballot);
   if (steps > 0) log.climbedAt = Math.max(log.climbedAt, now) + steps * STEP_MS;
 }
 
-function stepsTo({ promised, voted }: LogRecord, { round }: Ballot): number {
+function stepsTo({ promised, voted }: Pace, { round }: Ballot): number {
   const rise = round - Math.max(promised.round, voted.round);
   return rise > FREE_ROUNDS ? rise / LIMITS.roundsAheadMax : 0;
 }

@@ -65,8 +65,10 @@ export class HeardRounds {
   readonly #quorum: QuorumSystem;
   /** By position: the greatest round that the acceptor named, if it is above `NEAR`. */
   readonly #named: number[];
-  /** The greatest round that any member named. */
+  /** The greatest round that any acceptor named. */
   #greatest = 0;
+  /** The greatest round that a peer named. */
+  #hint = 0;
   /** The greatest round of an acceptor that has refused a ballot as too far ahead since the last call of `above`. */
   #lagging = -Infinity;
   #waits = 0;
@@ -80,7 +82,7 @@ export class HeardRounds {
   hear(acceptor: number, { round }: Ballot): void {
     // Above the limit all rounds are refused alike. The round after a far greater one would fit in no message.
     if (round > NEAR) this.#named[acceptor] = Math.max(this.#named[acceptor] ?? 0, Math.min(round, LIMITS.roundMax));
-    this.learn(round);
+    this.#greatest = Math.max(this.#greatest, round);
   }
 
   /** The acceptor refused a ballot of this proposer. */
@@ -89,9 +91,9 @@ export class HeardRounds {
     this.hear(acceptor, promised);
   }
 
-  /** Another proposer led at this round: a hint. */
+  /** Another proposer led at this round: a hint. It counts only if it is near, since it may be from the configuration before. */
   learn(round: number): void {
-    this.#greatest = Math.max(this.#greatest, round);
+    this.#hint = Math.max(this.#hint, round);
   }
 
   /**
@@ -102,6 +104,7 @@ export class HeardRounds {
    */
   above(last: number): number {
     const base = Math.max(last, this.#needed());
+    if (this.#hint <= base + NEAR) this.#greatest = Math.max(this.#greatest, this.#hint);
     const waits = this.#waits < WAITS_MAX && this.#greatest - base > Math.max(NEAR, base - this.#lagging);
     this.#waits = waits ? this.#waits + 1 : 0;
     this.#lagging = -Infinity;

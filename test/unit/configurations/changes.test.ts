@@ -120,6 +120,35 @@ describe('a successor', () => {
     expect((await change().catch(change)).number).toBe(2);
   });
 
+  describe('after a faulty member has asked one acceptor for 100 very high ballots at once', () => {
+    async function raised(): Promise<{ cluster: Cluster; ask: (round: number) => Promise<number>; reached: number }> {
+      const cluster = await Cluster.formed();
+      const request = async (round: number): Promise<number> =>
+        (await cluster.own(1).ballot(cluster.newest(1).id, classic(round))).promised.round;
+      const rounds = await cluster.wait(Promise.all(Array.from({ length: 100 }, () => request(2 ** 40))));
+      return { cluster, ask: (round) => cluster.wait(request(round)), reached: Math.max(...rounds) };
+    }
+
+    test('has a promise that rose four steps, and rises one more in a second', async () => {
+      const { cluster, ask, reached } = await raised();
+      expect(reached).toBe(4 * LIMITS.roundsAheadMax);
+      await cluster.run(1_000);
+      expect([await ask(2 ** 40), await ask(2 ** 40)]).toEqual([5, 5].map((steps) => steps * LIMITS.roundsAheadMax));
+    });
+
+    test('gets the next round promised at once (control)', async () => {
+      const { ask, reached } = await raised();
+      expect(await ask(reached + 1)).toBe(reached + 1);
+    });
+
+    test('is chosen by one request, although that went on for five seconds and the member is gone', async () => {
+      const { cluster, ask } = await raised();
+      for (let second = 0; second < 5; second++) await cluster.run(1_000).then(() => ask(2 ** 40));
+      await cluster.wipe(3);
+      expect((await cluster.change({ replace: [{ acceptor: 3 }] })).number).toBe(2);
+    });
+  });
+
   test('is never proposed with a ballot that an earlier change has asked votes for (R2)', async () => {
     const cluster = await Cluster.formed();
     const [first, second] = await cluster.newcomers(4, 5);

@@ -276,3 +276,13 @@ test('control: with one counter for all logs a silly round in one takes the roun
     expect.objectContaining({ kind: 'rejected', reason: 'round' }),
   );
 });
+
+test.each([
+  ['a far round that only a peer has named, perhaps before a change, raises no ballot', 0, 100 * STEP, 0],
+  ['a near one does (control)', 0, 7, 7],
+  ['so does one that is near the last own round (control)', 100 * STEP, 100 * STEP + 7, 100 * STEP + 7],
+])('%s', (_, last, hint, above) => {
+  const heard = new HeardRounds(majority(3));
+  heard.learn(hint);
+  expect(heard.above(last)).toBe(above);
+});
