@@ -42,7 +42,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   grace: [ACCEPTOR, '#leaderHeard(log: LogRecord'],
   ask: [ACCEPTOR, 'if (prepare.ask) {'],
   'lead-prepare': ['paxos/proposer/campaign.ts', 'function leadPrepare('],
-  'take-over': ['paxos/proposer/flights.ts', 'export function portionsOf('],
+  'take-over': ['paxos/proposer/flights.ts', 'export function* portionsOf('],
   'free-slot': ['paxos/proposer/flights.ts', '/** Gives the next free slots to a batch.', 'return flight'],
   'in-order': ['paxos/proposer/flights.ts', 'takeChosen():'],
   floor: [ACCEPTOR, '#raiseFloor(log: LogRecord'],
