@@ -181,8 +181,14 @@ export class LeaderFlights {
   }
 
   /** The proposals in flight that nobody waits for any more. */
-  get expired(): Proposal[] {
+  get #expired(): Proposal[] {
     return this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
+  }
+
+  /** Has them count against the limits for proposals until the next tick. */
+  countExpired(log: string): void {
+    const { expired, options } = this.#ctx;
+    for (const proposal of this.#expired) expired.add(proposal, options.hasReserve(log));
   }
 
   /**
@@ -192,7 +198,7 @@ export class LeaderFlights {
   mayWait(): boolean {
     const ctx = this.#ctx;
     // The batch has a copy of each entry.
-    const bytes = this.expired.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
+    const bytes = this.#expired.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
     if (ctx.stuckBytes + bytes > EXPIRED_BYTES_MAX) return false;
     ctx.stuckBytes += bytes;
     return true;

@@ -18,7 +18,7 @@ import { FullAcceptors } from './full-acceptors.ts';
 import { Finished, LeaderFinishing } from './leader-finishing.ts';
 import { Objections } from './objections.ts';
 import type { Watched } from './progress.ts';
-import { answer, dropDone, judged } from './proposals.ts';
+import { answer, dropDone, judged, markRetry } from './proposals.ts';
 import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './types.ts';
 
 /** Slots below the watermark that are finished at once. */
@@ -408,7 +408,7 @@ export class Leadership {
       this.#lostBecause = 'too many expired proposals wait for space in the journals';
       return;
     }
-    for (const proposal of this.#flights.expired) this.#ctx.expired.add(proposal, options.hasReserve(this.#log));
+    this.#flights.countExpired(this.#log);
     for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
     // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
     if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();
@@ -457,11 +457,7 @@ export class Leadership {
   /** What it was given and did not answer. It goes on as retries: its outcome is open, and its id decides (R12). */
   unanswered(): Proposal[] {
     const all = [...this.#flights.all.map((flight) => flight.proposals ?? []), ...this.#waiting.values()].flat();
-    for (const proposal of all) {
-      proposal.retry = true;
-      proposal.sent = true;
-      delete proposal.refusal;
-    }
+    for (const proposal of all) markRetry(proposal);
     return all;
   }
 

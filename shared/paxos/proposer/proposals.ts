@@ -66,6 +66,13 @@ export function dropDone<Key>(lists: Map<Key, Proposal[]>): void {
   }
 }
 
+/** The proposal may be chosen, and goes on under its id. The next session table judges it anew (R12). */
+export function markRetry(proposal: Proposal): void {
+  proposal.retry = true;
+  proposal.sent = true;
+  delete proposal.refusal;
+}
+
 /** Gives a proposal its answer, once: to the client, or to the peer that forwarded it. */
 export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
   if (proposal.done) return;
