@@ -13,7 +13,7 @@ import { InheritanceGate } from './gate.ts';
 import { CALL_MS, pause } from './peer.ts';
 import { ScatteredVotes } from './scattered-votes.ts';
 import { tombstonesIn } from './sources.ts';
-import type { Broken, Sources } from './sources.ts';
+import type { Broken, Settled, Sources } from './sources.ts';
 
 export interface HeirPorts {
   readonly clock: Clock;
@@ -73,6 +73,7 @@ export class Heir {
   #trouble: { readonly since: number; why: string; isLogged: boolean } | undefined;
   /** The broken log that was logged last. */
   #warnedOf: string | undefined;
+  #hasSettled = false;
   #isStopped = false;
 
   /** Puts its gate before the core. */
@@ -149,8 +150,8 @@ export class Heir {
     this.logs = list.logs.length;
     this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.has(log)));
     this.#early.clear();
-    await this.#copy(begun, false);
-    await this.#copy(list.logs, true);
+    await this.#copy(begun, 'begun');
+    await this.#copy(list.logs, 'listed');
     this.#coming.clear();
     await this.#patiently(() => this.#bury(list.tombstones));
     await this.#patiently(() => this.#copyBroken());
@@ -168,17 +169,18 @@ export class Heir {
   }
 
   /** Makes these logs whole, and leaves most of the time to the requests of clients. */
-  async #copy(logs: readonly string[], doesCount: boolean): Promise<void> {
+  async #copy(logs: readonly string[], kind: 'begun' | 'listed' | 'broken'): Promise<void> {
     const { clock } = this.#ports;
     const isLeft = (log: string): boolean => !this.#gate.isWhole(log) && !this.#broken.has(log);
     for (let at = 0; at < logs.length; at += LOGS_AT_ONCE) {
       const some = logs.slice(at, at + LOGS_AT_ONCE);
       for (let left = some.filter(isLeft); left.length > 0 && !this.#isStopped; left = left.filter(isLeft)) {
         const began = clock.now();
-        await this.#patiently(() => this.#round(left));
+        // A source that is slower than the quorum may tell which of two values is chosen.
+        await this.#patiently(() => this.#round(left, kind === 'broken'));
         await pause(clock, Math.min(RETRY_MS.max, Math.max(1, REST_FACTOR * (clock.now() - began))));
       }
-      if (doesCount) this.copied += some.length;
+      if (kind === 'listed') this.copied += some.length;
     }
   }
 
@@ -187,9 +189,9 @@ export class Heir {
     const logs = [...this.#broken.keys()];
     this.#broken.clear();
     if (logs.length > 0) this.#scattered.recount();
-    await this.#copy(logs, false);
+    await this.#copy(logs, 'broken');
     for (const [log, why] of this.#broken) {
-      const message = `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`;
+      const message = `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. Start all acceptors of the configuration before, if their disks are left. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`;
       // The rounds of each attempt succeed, so this never lasts as `#onTrouble` sees it.
       if (log !== this.#warnedOf) this.#ports.log.warn({ error: message }, 'a log cannot be inherited');
       this.#warnedOf = log;
@@ -212,7 +214,7 @@ export class Heir {
   // ── one round ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Inherits the next part of each log that no other round is copying. False if there is none. */
-  async #round(names: readonly string[]): Promise<boolean> {
+  async #round(names: readonly string[], waitsForAll = false): Promise<boolean> {
     const logs = names.filter((log) => !this.#busy.has(log));
     if (logs.length === 0) return false;
     for (const log of logs) this.#busy.add(log);
@@ -220,7 +222,7 @@ export class Heir {
       const { machine } = this.#core;
       const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? machine.storedBelow(log) }));
       const bytesMax = Math.min(RECORD_BYTES_MAX, this.#core.journal.entryBytesMax / 4);
-      const windows = await this.#sources.windows(wanted, bytesMax);
+      const windows = await this.#sources.windows(wanted, bytesMax, waitsForAll);
       const taken = await Promise.allSettled([...windows].map(([log, window]) => this.#take(log, window)));
       for (const each of taken) if (each.status === 'rejected') throw each.reason;
       return true;
@@ -231,10 +233,11 @@ export class Heir {
     }
   }
 
-  async #take(log: string, window: Window | Broken): Promise<void> {
+  async #take(log: string, window: Window | Settled | Broken): Promise<void> {
     // Without the gate, the acceptor may have voted in a log that is not whole. Nothing was chosen there, or a list would have named it.
     if (this.#isStopped) return;
     if ('why' in window) return void this.#broken.set(log, window.why);
+    if ('broke' in window) this.#onSettled(log, window.broke);
     const { records, next } = window;
     const why = this.#scattered.whyNot(log, records);
     if (why !== undefined) return void this.#broken.set(log, why);
@@ -249,6 +252,15 @@ export class Heir {
     if (!isEmpty) await this.#store([wholeRecord(log)]);
     this.#next.delete(log);
     this.#gate.open(log, isEmpty);
+  }
+
+  #onSettled(log: string, error: string): void {
+    if (this.#hasSettled) return;
+    this.#hasSettled = true;
+    this.#ports.log.warn(
+      { log, error },
+      'a log has several values at one ballot; the one that may be chosen is inherited. Look for a faulty proposer',
+    );
   }
 
   /** Until there is a list, the logs that an earlier start has inherited count twice: they look like those that were begun here. */

@@ -7,6 +7,7 @@ import { allLogsMax, isProbeLog, LIMITS } from '../../base/limits.ts';
 import { putHex, toHex } from '../../machine/bytes.ts';
 import { fromClosed, fromComplete } from '../../paxos/acceptor/inheritance.ts';
 import type { Window } from '../../paxos/acceptor/inheritance.ts';
+import { fromRivals } from '../../paxos/acceptor/rivals.ts';
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import type { Promised } from '../../paxos/messages.ts';
@@ -41,6 +42,11 @@ export interface Broken {
   readonly why: string;
 }
 
+/** The same, but the answers tell which values to keep. */
+export interface Settled extends Window {
+  readonly broke: string;
+}
+
 export class Sources {
   /** The most logs that a source had in the last answers of `windows`. */
   logs = 0;
@@ -73,18 +79,23 @@ export class Sources {
 
   /**
    * The next part of each log. Logs that did not fit into the answers are missing, but never the first. Rejects if too few
-   * answer. `bytesMax`: of the values in one record.
+   * answer. `bytesMax`: of the values in one record. `waitsForAll`: also for the sources that a quorum does not need.
    */
-  async windows(wanted: readonly Wanted[], bytesMax: number): Promise<Map<string, Window | Broken>> {
+  async windows(
+    wanted: readonly Wanted[],
+    bytesMax: number,
+    waitsForAll = false,
+  ): Promise<Map<string, Window | Settled | Broken>> {
     const answers = await this.#ask(
       async (peer) => withFirstOf(wanted, await peer.handOver(this.#own.number, wanted)),
       ({ pages }) => pages.every(isPlausible),
+      waitsForAll,
     );
     this.logs = Math.max(...[...answers.values()].map(({ logs }) => logs));
     const ended = new Set([...answers.values()].flatMap((answer) => answer.ended));
     const byLog = new Map(wanted.map(({ log }) => [log, new Map<number, Promised>()]));
     for (const [position, { pages }] of answers) for (const page of pages) byLog.get(page.log)?.set(position, page);
-    const windows = new Map<string, Window | Broken>();
+    const windows = new Map<string, Window | Settled | Broken>();
     for (const { log, from } of wanted) {
       const pages = new Map([...(byLog.get(log) ?? [])].filter(([, page]) => continuesAt(page, from)));
       const complete = pages.get(COMPLETE);
@@ -108,6 +119,7 @@ export class Sources {
   async #ask<T extends { readonly source: Source }>(
     call: (peer: Peer) => Promise<T>,
     isGood: (answer: T) => boolean = () => true,
+    waitsForAll = false,
   ): Promise<Answers<T>> {
     // Where a member of both has moved, the newer address counts.
     const all = new Map(
@@ -121,7 +133,7 @@ export class Sources {
     const isEnough = (answers: readonly [number, ...unknown[]][]): boolean => this.#isEnough(answers.map(([at]) => at));
     const { answers: given, failures } = await gather(
       asked.map((member) => [member.acceptor, ask(member)]),
-      (answers) => isEnough(answers.filter(([, answer]) => isGood(answer))),
+      (answers) => !waitsForAll && isEnough(answers.filter(([, answer]) => isGood(answer))),
     );
     const good = given.filter(([, answer]) => isGood(answer));
     // If only one was asked, the next attempt asks the others.
@@ -200,13 +212,18 @@ function orBroken(
   quorum: QuorumSystem,
   from: number,
   bytesMax: number,
-): Window | Broken {
+): Window | Settled | Broken {
   try {
     return fromClosed(pages, quorum, from, bytesMax);
   } catch (error) {
     // Nobody needs the values of probes, and not all of their logs can be ended. So those of any source will do.
     const [page] = pages.values();
-    return isProbeLog(log) && page !== undefined ? fromComplete(page, from, bytesMax) : { why: messageOf(error) };
+    if (isProbeLog(log) && page !== undefined) return fromComplete(page, from, bytesMax);
+    try {
+      return { ...fromRivals(pages, quorum, from, bytesMax), broke: messageOf(error) };
+    } catch {
+      return { why: messageOf(error) };
+    }
   }
 }
 

@@ -5,12 +5,15 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { CALL } from '../../../shared/node/acceptor/calls.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
+import { pause } from '../../../shared/node/configurations/peer.ts';
 import { ScatteredVotes } from '../../../shared/node/configurations/scattered-votes.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
+import { fromRivals } from '../../../shared/paxos/acceptor/rivals.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
-import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote } from '../paxos/support.ts';
+import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote, words } from '../paxos/support.ts';
 import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from './cluster.ts';
 import type { Call } from './cluster.ts';
 import { closedPage, heirOf } from './support.ts';
@@ -321,6 +324,45 @@ describe('while a member copies', () => {
     expect(cluster.warnings.filter((each) => JSON.stringify(each).includes('R8: two values'))).toHaveLength(3);
     for (const id of [1, 2, 3]) await cluster.end(id, 'broken');
     await cluster.complete(second);
+  });
+
+  test.each([
+    ['the one that is chosen', ['x', 'y', 'y'], /^y$/],
+    ['the one that is chosen in each slot', ['a b', 'd c', 'a c'], /^a c$/],
+    ['any, if none is chosen', ['x', 'y', 'z'], /^[xyz]$/],
+  ])('of several values at one ballot it takes %s, once the slowest source has answered', async (_, values, found) => {
+    const cluster = await Cluster.formed();
+    for (const [at, each] of values.entries()) await cluster.vote([at + 1], each);
+    cluster.network = async (call, send) => {
+      if (call.method === 'handOver' && call.to === 3) await pause(cluster.clock, 200);
+      return send();
+    };
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    expect(await cluster.find([1, 2, 4])).toMatch(found);
+    expect(cluster.warnings).toContainEqual({ log: LOG, error: expect.stringContaining('R8: two values') });
+  });
+
+  test('of two values at one ballot that are not chosen there, it takes the one with an earlier vote', () => {
+    const page = (round: number, value: string) => promised(classic(3), { votes: [vote(0, classic(round), value)] });
+    const taken = (earlier: string): unknown => {
+      const pages = new Map([page(2, 'x'), page(2, 'y'), page(1, earlier)].entries());
+      return fromRivals(pages, majority(3), 0, 1_000).records.flatMap((each) =>
+        'batch' in each ? words(each.batch) : [],
+      );
+    };
+    expect([taken('x'), taken('y')]).toEqual([['x'], ['y']]);
+  });
+
+  test('two values at one ballot are settled a few thousand slots at a time, and not while both may be chosen', () => {
+    const page = (value: string) =>
+      promised(classic(1), { votes: [vote(9_000, classic(1), value), vote(20_000, classic(1), 'last')] });
+    const pages = [...[page('x'), page('y'), page('y')].entries()];
+    expect(fromRivals(new Map(pages), majority(3), 0, 1_000)).toMatchObject({
+      records: [{ kind: 'log' }, { first: 9_000 }],
+      next: 13_096,
+    });
+    expect(() => fromRivals(new Map(pages.slice(0, 2)), majority(3), 0, 1_000)).toThrow('two values');
+    expect(() => fromRivals(new Map(pages), majority(5), 0, 1_000)).toThrow('two values');
   });
 
   test.each([
