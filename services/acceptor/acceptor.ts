@@ -345,6 +345,7 @@ class AcceptorProcess implements RunningAcceptor {
         first: { id: configuration, quorum: quorumOf(config).setting, addresses: config.acceptors },
         incarnation: newIncarnation(),
         replaceAfterMs: config['replace.after'],
+        inheritEndedMax: config['inherit.ended.max'],
         queueBytesMax: config['journal.queue.bytes'],
         holders: config['trim.holders'],
         learnersWaitMs: LEARNERS_WAIT_MS,

@@ -12,6 +12,8 @@ export const LIMITS = {
   ownLogsMax: 5_000,
   /** Logs that were ended. A few bytes of each stay at every acceptor and learner, for ever. */
   endedLogsMax: 1_000_000,
+  /** The default of `inherit.ended.max`. More than can be ended, so only made-up tombstones reach it. */
+  inheritEndedMax: 2_000_000,
   /** Small records of votes above which an acceptor inherits only a few more for each log: about 160 MB of its heap. A sound journal of 1 GiB keeps fewer. */
   scatteredVotesMax: 2_000_000,
   /** Values of one Accept. */

@@ -51,6 +51,8 @@ export interface ConfigurationsOptions
   extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs' | 'bootstrap'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
+  /** `inherit.ended.max`. */
+  readonly inheritEndedMax?: number;
 }
 
 export interface ConfigurationsPorts
@@ -426,7 +428,7 @@ export class Configurations implements Own, Peer {
   }
 
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
-    return new Heir(core, new Sources(previous, own, (member) => this.peerOf(member)), {
+    return new Heir(core, new Sources(previous, own, (member) => this.peerOf(member), this.#options.inheritEndedMax), {
       ...this.#ports,
       onComplete: () => {
         this.#onComplete(own.number);

@@ -21,7 +21,7 @@ import type { Peer } from './peer.ts';
 const COMPLETE = -1;
 
 /** Generous: a member inherits the logs of several acceptors, so it can have more than the limit for new ones (R14). */
-const NAMES_MAX = { logs: 4 * allLogsMax(), tombstones: 2 * LIMITS.endedLogsMax };
+const LOGS_MAX = 4 * allLogsMax();
 
 const TOMBSTONE_BYTES = 16;
 /** Tombstones that are packed together. A faulty source could name one at a time, and each array takes some of the heap. */
@@ -54,11 +54,20 @@ export class Sources {
   readonly #own: Configuration;
   readonly #quorum: QuorumSystem | undefined;
   readonly #peerOf: (member: ConfigurationMember) => Peer;
-  /** It has answered as complete, so nobody else is asked while it does. */
+  readonly #endedMax: number;
+  /** How many tombstones each source says that it has, by disk. */
+  readonly #ended = new Map<string, number>();
+  /** It has answered as complete, so nobody else is asked for votes while it does. */
   #complete: ConfigurationMember | undefined;
 
-  /** `previous`: undefined if it is not known. Then only complete members count. */
-  constructor(previous: Configuration | undefined, own: Configuration, peerOf: (member: ConfigurationMember) => Peer) {
+  /** `previous`: undefined if it is not known. Then only complete members count. `endedMax`: `inherit.ended.max`. */
+  constructor(
+    previous: Configuration | undefined,
+    own: Configuration,
+    peerOf: (member: ConfigurationMember) => Peer,
+    endedMax: number = LIMITS.inheritEndedMax,
+  ) {
+    this.#endedMax = endedMax;
     this.#previous = previous;
     this.#own = own;
     this.#quorum = previous === undefined ? undefined : quorumOf(previous);
@@ -68,7 +77,18 @@ export class Sources {
   /** All that there is to inherit. Rejects if too few answer. */
   async list(): Promise<Omit<Names, 'source'>> {
     let isWanted = true;
-    const answers = await this.#ask((peer) => namesAt(peer, this.#own.number, () => isWanted));
+    // All are asked: a list with many made-up names takes longer than the sound ones, and is then not needed.
+    this.#complete = undefined;
+    const answers = await this.#ask((peer, { disk }) =>
+      namesAt(
+        peer,
+        this.#own.number,
+        () => isWanted,
+        (count) => {
+          this.#checkEnded(disk, count);
+        },
+      ),
+    );
     isWanted = false;
     const lists = [...answers.values()];
     return {
@@ -108,6 +128,20 @@ export class Sources {
     return windows;
   }
 
+  /**
+   * R14. Tombstones that a faulty source has made up stay for good, so sound sources can have any number. With a fixed limit, no later
+   * change would complete.
+   */
+  #checkEnded(disk: string, count: number): void {
+    this.#ended.set(disk, count);
+    const others = Math.max(0, ...[...this.#ended].map(([each, said]) => (each === disk ? 0 : said)));
+    if (count <= others + this.#endedMax) return;
+    throw new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `it names ${String(count)} ended logs, and no other more than ${String(others)}; the limit for the difference is ${String(this.#endedMax)}. It has made them up, or inherited made-up ones. If no other acceptor can take its place, raise inherit.ended.max, and the heap with it`,
+    );
+  }
+
   /** With a phase-2 quorum among them, no reader finds a phase-1 quorum in the configuration before any more. */
   #isEnough(positions: readonly number[]): boolean {
     return (
@@ -117,7 +151,7 @@ export class Sources {
 
   /** Answers that are not `isGood` count only if the others are too few: the fastest source must not make a sound log look broken. */
   async #ask<T extends { readonly source: Source }>(
-    call: (peer: Peer) => Promise<T>,
+    call: (peer: Peer, member: ConfigurationMember) => Promise<T>,
     isGood: (answer: T) => boolean = () => true,
     waitsForAll = false,
   ): Promise<Answers<T>> {
@@ -127,7 +161,7 @@ export class Sources {
     );
     const asked = this.#complete === undefined ? [...all.values()] : [this.#complete];
     const ask = async (member: ConfigurationMember): Promise<[number, T, ConfigurationMember]> => {
-      const answer = await call(this.#peerOf(member));
+      const answer = await call(this.#peerOf(member), member);
       return [this.#positionOf(member, answer.source), answer, member];
     };
     const isEnough = (answers: readonly [number, ...unknown[]][]): boolean => this.#isEnough(answers.map(([at]) => at));
@@ -159,7 +193,12 @@ export class Sources {
 }
 
 /** Both lists must come from the same journal: a log that only one source has ended would be in neither if another one named the tombstones. */
-async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
+async function namesAt(
+  peer: Peer,
+  number: number,
+  isWanted: () => boolean,
+  checkEnded: (count: number) => void,
+): Promise<Names> {
   const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
   const unpacked: string[] = [];
   let source: Source | undefined;
@@ -171,10 +210,12 @@ async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Pro
       if (page.source.disk !== source.disk || page.source.configuration !== source.configuration)
         throw new SynodError('ABORTED', 'it went on to another journal while it named its logs');
       count += page.names.length;
-      if (count > NAMES_MAX[list])
+      // The first page tells the length of the list, so one that is too long is not fetched again and again.
+      if (list === 'tombstones') checkEnded(Math.max(count, page.total));
+      else if (count > LOGS_MAX)
         throw new SynodError(
           'RESOURCE_EXHAUSTED',
-          `it names more than ${String(NAMES_MAX[list])} logs, which no acceptor has`,
+          `it names more than ${String(LOGS_MAX)} logs, which no acceptor has`,
         );
       for (const name of page.names) (list === 'logs' ? logs : unpacked).push(name);
       if (unpacked.length >= PACKED_MIN) tombstones.push(packTombstones(unpacked.splice(0)));

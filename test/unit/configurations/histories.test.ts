@@ -683,13 +683,63 @@ test('the tombstones that sources name take 16 bytes each, in few arrays however
     const list = ({ tombstones, after }: Listing): Promise<unknown> => {
       const rest = tombstones ? names.filter((name) => name > after) : [];
       const page = { source: { disk, configuration: first.id }, names: rest.slice(0, 2), more: rest.length > 2 };
-      return acceptor <= 2 ? Promise.resolve(page) : refuse();
+      return acceptor <= 2 ? Promise.resolve({ ...page, total: names.length }) : refuse();
     };
     return { list } as unknown as Peer;
   });
   const { tombstones } = await sources.list();
   expect(tombstones.map(({ byteLength }) => byteLength)).toEqual([16_000, 16, 16_000, 16]);
   expect(tombstones.flatMap(tombstonesIn)).toEqual([...names, ...names]);
+});
+
+describe('sources with made-up tombstones', () => {
+  const first = firstOf([1, 2, 3], 'majority');
+  const second = nextOf(first, [5, 6, 7]);
+
+  /** `has`: how many each acceptor that answers has; 5 is complete. They come 4 a page, and `said` may deny their number. */
+  function sourcesWith(has: Record<number, number>, endedMax: number, said?: number) {
+    const pages: number[] = [];
+    const peerOf = ({ acceptor, disk }: { acceptor: number; disk: string }): Peer => {
+      const source = { disk, configuration: acceptor === 5 ? second.id : first.id };
+      const all = Array.from({ length: has[acceptor] ?? 0 }, (_, n) => n.toString(16).padStart(32, '0'));
+      const list = ({ tombstones, after }: Listing): Promise<unknown> => {
+        const rest = tombstones ? all.filter((name) => name > after) : [];
+        if (tombstones) pages.push(acceptor);
+        return Promise.resolve({ source, names: rest.slice(0, 4), more: rest.length > 4, total: said ?? all.length });
+      };
+      const handOver = (): Promise<unknown> =>
+        acceptor === 5 ? Promise.resolve({ source, pages: [], ended: [LOG], logs: 0 }) : refuse();
+      return (acceptor in has ? { list, handOver } : { list: refuse, handOver: refuse }) as unknown as Peer;
+    };
+    const sources = new Sources(first, second, peerOf, endedMax);
+    const count = (): Promise<unknown> =>
+      sources.list().then(({ tombstones }) => new Set(tombstones.flatMap(tombstonesIn)).size, String);
+    return { sources, count, pages };
+  }
+
+  test('are inherited from, however many they have, if another one has about as many', async () => {
+    const { count } = sourcesWith({ 1: 50, 2: 45 }, 10);
+    await count();
+    expect(await count()).toBe(50);
+  });
+
+  test('are refused at their first page if they alone have so many, until the limit is raised', async () => {
+    const { count, pages } = sourcesWith({ 1: 50, 2: 3 }, 10);
+    await count();
+    expect(await count()).toMatch(/acceptor 1: it names 50 ended logs, and no other more than 3; .* inherit.ended.max/);
+    expect(pages).toEqual([1, 2, 1, 2]);
+    expect(await sourcesWith({ 1: 50, 2: 3 }, 50).count()).toBe(50);
+  });
+
+  test('are refused also if they deny their number', async () => {
+    expect(await sourcesWith({ 1: 50, 2: 3 }, 10, 0).count()).toContain('acceptor 1: it names 16 ended logs');
+  });
+
+  test('are not the only ones that are asked for their list because they were complete first', async () => {
+    const { sources, count } = sourcesWith({ 1: 3, 2: 3, 5: 50 }, 100);
+    await sources.windows([{ log: LOG, from: 0 }], 1_000);
+    expect(await count()).toBe(3);
+  });
 });
 
 describe('an acceptor whose list of logs never ends', () => {
@@ -703,7 +753,7 @@ describe('an acceptor whose list of logs never ends', () => {
       const source = { disk, configuration: first.id };
       const list = (): Promise<unknown> => {
         if (acceptor === 3 && ++pages < 1_000) return Promise.resolve({ source, names: PAGE, more: true });
-        return honest.includes(acceptor) ? Promise.resolve({ source, names: [], more: false }) : refuse();
+        return honest.includes(acceptor) ? Promise.resolve({ source, names: [], more: false, total: 0 }) : refuse();
       };
       return { list } as unknown as Peer;
     });
