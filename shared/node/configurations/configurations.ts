@@ -428,12 +428,19 @@ export class Configurations implements Own, Peer {
   }
 
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
-    return new Heir(core, new Sources(previous, own, (member) => this.peerOf(member), this.#options.inheritEndedMax), {
+    return new Heir(
+      core,
+      new Sources(previous, own, (member) => this.peerOf(member), {
+        endedMax: this.#options.inheritEndedMax,
+        clock: this.#ports.clock,
+      }),
+      {
       ...this.#ports,
       onComplete: () => {
         this.#onComplete(own.number);
       },
-    });
+      },
+    );
   }
 
   #onRefused(reason: string, finding?: Finding): void {

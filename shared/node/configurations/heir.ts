@@ -74,6 +74,7 @@ export class Heir {
   /** The broken log that was logged last. */
   #warnedOf: string | undefined;
   #hasSettled = false;
+  #isSlow = false;
   #isStopped = false;
 
   /** Puts its gate before the core. */
@@ -87,9 +88,9 @@ export class Heir {
     });
   }
 
-  /** Why copying does not go on; undefined while it does. */
+  /** Why copying does not go on, or only slowly; undefined while it does. */
   get trouble(): string | undefined {
-    return this.#isStopped ? undefined : this.#trouble?.why;
+    return this.#isStopped ? undefined : (this.#trouble?.why ?? this.#sources.slowness);
   }
 
   start(): void {
@@ -214,7 +215,7 @@ export class Heir {
   // ── one round ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Inherits the next part of each log that no other round is copying. False if there is none. */
-  async #round(names: readonly string[], waitsForAll = false): Promise<boolean> {
+  async #round(names: readonly string[], mayWait = false): Promise<boolean> {
     const logs = names.filter((log) => !this.#busy.has(log));
     if (logs.length === 0) return false;
     for (const log of logs) this.#busy.add(log);
@@ -222,7 +223,8 @@ export class Heir {
       const { machine } = this.#core;
       const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? machine.storedBelow(log) }));
       const bytesMax = Math.min(RECORD_BYTES_MAX, this.#core.journal.entryBytesMax / 4);
-      const windows = await this.#sources.windows(wanted, bytesMax, waitsForAll);
+      const windows = await this.#sources.windows(wanted, bytesMax, mayWait);
+      this.#warnOfSlowness();
       const taken = await Promise.allSettled([...windows].map(([log, window]) => this.#take(log, window)));
       for (const each of taken) if (each.status === 'rejected') throw each.reason;
       return true;
@@ -252,6 +254,13 @@ export class Heir {
     if (!isEmpty) await this.#store([wholeRecord(log)]);
     this.#next.delete(log);
     this.#gate.open(log, isEmpty);
+  }
+
+  #warnOfSlowness(): void {
+    const error = this.#isSlow ? undefined : this.#sources.slowness;
+    if (error === undefined) return;
+    this.#isSlow = true;
+    this.#ports.log.warn({ error }, 'logs are inherited slowly');
   }
 
   #onSettled(log: string, error: string): void {

@@ -13,15 +13,20 @@ import type { Configuration, ConfigurationMember } from '../../paxos/membership/
 import type { Promised } from '../../paxos/messages.ts';
 import { isPlausible } from '../../paxos/phase1.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { HandedOver, Source, Wanted } from '../../wire/codec/succession.ts';
-import { gather, setOf } from './peer.ts';
+import { gather, pause, setOf } from './peer.ts';
 import type { Peer } from './peer.ts';
+import { Shares } from './shares.ts';
 
 /** The position of a source that is complete in the heir's own configuration. */
 const COMPLETE = -1;
 
 /** Generous: a member inherits the logs of several acceptors, so it can have more than the limit for new ones (R14). */
 const LOGS_MAX = 4 * allLogsMax();
+
+/** How long the others may take to answer in the place of a doubted source. A sound one that is needed loses that in each round. */
+const DOUBT_MS = 250;
 
 const TOMBSTONE_BYTES = 16;
 /** Tombstones that are packed together. A faulty source could name one at a time, and each array takes some of the heap. */
@@ -47,6 +52,15 @@ export interface Settled extends Window {
   readonly broke: string;
 }
 
+type Windows = Map<string, Window | Settled | Broken>;
+
+export interface SourcesOptions {
+  /** `inherit.ended.max`. */
+  readonly endedMax?: number | undefined;
+  /** Without one, the answers of a doubted source are not held back. */
+  readonly clock?: Clock;
+}
+
 export class Sources {
   /** The most logs that a source had in the last answers of `windows`. */
   logs = 0;
@@ -54,24 +68,40 @@ export class Sources {
   readonly #own: Configuration;
   readonly #quorum: QuorumSystem | undefined;
   readonly #peerOf: (member: ConfigurationMember) => Peer;
+  readonly #clock: Clock | undefined;
+  readonly #shares = new Shares();
   readonly #endedMax: number;
   /** How many tombstones each source says that it has, by disk. */
   readonly #ended = new Map<string, number>();
   /** It has answered as complete, so nobody else is asked for votes while it does. */
   #complete: ConfigurationMember | undefined;
 
-  /** `previous`: undefined if it is not known. Then only complete members count. `endedMax`: `inherit.ended.max`. */
+  /** `previous`: undefined if it is not known. Then only complete members count. */
   constructor(
     previous: Configuration | undefined,
     own: Configuration,
     peerOf: (member: ConfigurationMember) => Peer,
-    endedMax: number = LIMITS.inheritEndedMax,
+    { endedMax = LIMITS.inheritEndedMax, clock }: SourcesOptions = {},
   ) {
+    this.#clock = clock;
     this.#endedMax = endedMax;
     this.#previous = previous;
     this.#own = own;
     this.#quorum = previous === undefined ? undefined : quorumOf(previous);
     this.#peerOf = peerOf;
+  }
+
+  /** For people: the source that slows the copying, if there is one. */
+  get slowness(): string | undefined {
+    const [disk, rounds = 0] = this.#shares.slowest ?? [];
+    const member = disk === undefined ? undefined : this.#members.get(disk);
+    if (member === undefined) return undefined;
+    return `acceptor ${String(member.acceptor)} has handed over very little in ${String(rounds)} answers, although more was to come. It is faulty or far behind, or its votes are scattered. If the others are a quorum, stop it until they have handed over`;
+  }
+
+  /** By disk. Where a member of both configurations has moved, the newer address counts. */
+  get #members(): Map<string, ConfigurationMember> {
+    return new Map([...(this.#previous?.members ?? []), ...this.#own.members].map((member) => [member.disk, member]));
   }
 
   /** All that there is to inherit. Rejects if too few answer. */
@@ -99,13 +129,15 @@ export class Sources {
 
   /**
    * The next part of each log. Logs that did not fit into the answers are missing, but never the first. Rejects if too few
-   * answer. `bytesMax`: of the values in one record. `waitsForAll`: also for the sources that a quorum does not need.
+   * answer. `bytesMax`: of the values in one record. `mayWait`: for all sources, if the answers of a quorum leave a log broken.
    */
-  async windows(
-    wanted: readonly Wanted[],
-    bytesMax: number,
-    waitsForAll = false,
-  ): Promise<Map<string, Window | Settled | Broken>> {
+  async windows(wanted: readonly Wanted[], bytesMax: number, mayWait = false): Promise<Windows> {
+    const windows = await this.#windows(wanted, bytesMax, false);
+    const isBroken = [...windows.values()].some((window) => 'why' in window);
+    return mayWait && isBroken ? this.#windows(wanted, bytesMax, true) : windows;
+  }
+
+  async #windows(wanted: readonly Wanted[], bytesMax: number, waitsForAll: boolean): Promise<Windows> {
     const answers = await this.#ask(
       async (peer) => withFirstOf(wanted, await peer.handOver(this.#own.number, wanted)),
       ({ pages }) => pages.every(isPlausible),
@@ -115,7 +147,7 @@ export class Sources {
     const ended = new Set([...answers.values()].flatMap((answer) => answer.ended));
     const byLog = new Map(wanted.map(({ log }) => [log, new Map<number, Promised>()]));
     for (const [position, { pages }] of answers) for (const page of pages) byLog.get(page.log)?.set(position, page);
-    const windows = new Map<string, Window | Settled | Broken>();
+    const windows: Windows = new Map();
     for (const { log, from } of wanted) {
       const pages = new Map([...(byLog.get(log) ?? [])].filter(([, page]) => continuesAt(page, from)));
       const complete = pages.get(COMPLETE);
@@ -125,6 +157,11 @@ export class Sources {
       else if (this.#quorum !== undefined && this.#isEnough([...pages.keys()]))
         windows.set(log, orBroken(log, pages, this.#quorum, from, bytesMax));
     }
+    const asked = wanted.flatMap(({ log }) => {
+      const window = windows.get(log);
+      return window !== undefined && 'why' in window ? [] : [{ log, window }];
+    });
+    this.#shares.count([...answers.values()], asked);
     return windows;
   }
 
@@ -155,18 +192,22 @@ export class Sources {
     isGood: (answer: T) => boolean = () => true,
     waitsForAll = false,
   ): Promise<Answers<T>> {
-    // Where a member of both has moved, the newer address counts.
-    const all = new Map(
-      [...(this.#previous?.members ?? []), ...this.#own.members].map((member) => [member.disk, member]),
-    );
-    const asked = this.#complete === undefined ? [...all.values()] : [this.#complete];
+    const all = this.#members;
+    const { doubted } = this.#shares;
+    const asked =
+      this.#complete === undefined || this.#complete.disk === doubted ? [...all.values()] : [this.#complete];
     const ask = async (member: ConfigurationMember): Promise<[number, T, ConfigurationMember]> => {
       const answer = await call(this.#peerOf(member), member);
       return [this.#positionOf(member, answer.source), answer, member];
     };
     const isEnough = (answers: readonly [number, ...unknown[]][]): boolean => this.#isEnough(answers.map(([at]) => at));
+    const calls = asked.map((member) => ({ member, answer: ask(member) }));
+    const others = calls.filter(({ member }) => member.disk !== doubted).map(({ answer }) => answer);
     const { answers: given, failures } = await gather(
-      asked.map((member) => [member.acceptor, ask(member)]),
+      calls.map(({ member, answer }) => [
+        member.acceptor,
+        member.disk === doubted ? this.#after(others, answer) : answer,
+      ]),
       (answers) => !waitsForAll && isEnough(answers.filter(([, answer]) => isGood(answer))),
     );
     const good = given.filter(([, answer]) => isGood(answer));
@@ -179,6 +220,13 @@ export class Sources {
       'UNAVAILABLE',
       `too few acceptors of configuration ${String(this.#own.number - 1)} hand over their logs, and no other member has them all: ${failures.join('; ')}`,
     );
+  }
+
+  /** Holds back the answer of a doubted source, so that the others are taken if they are enough. */
+  async #after<T>(others: readonly Promise<T>[], answer: Promise<T>): Promise<T> {
+    const given = await answer;
+    if (this.#clock !== undefined) await Promise.race([Promise.allSettled(others), pause(this.#clock, DOUBT_MS)]);
+    return given;
   }
 
   /** Throws if the answer is from another disk or configuration than was meant (R5). */

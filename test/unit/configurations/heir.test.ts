@@ -1,22 +1,28 @@
 // Goal: a member inherits all that is chosen, whatever happens while it copies (R17). Method: shipped acceptors on disks in memory, with
 // calls that are held back at the worst moment, and crashes all through a change.
-import { describe, expect, jest, test } from '@jest/globals';
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { CALL } from '../../../shared/node/acceptor/calls.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
 import { pause } from '../../../shared/node/configurations/peer.ts';
+import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import { ScatteredVotes } from '../../../shared/node/configurations/scattered-votes.ts';
+import { Sources } from '../../../shared/node/configurations/sources.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
+import type { Window } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { fromRivals } from '../../../shared/paxos/acceptor/rivals.ts';
+import type { Promised } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import type { Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
+import type { HandedOver, Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote, words } from '../paxos/support.ts';
 import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from './cluster.ts';
 import type { Call } from './cluster.ts';
-import { closedPage, heirOf } from './support.ts';
+import { closedPage, firstOf, heirOf, nextOf } from './support.ts';
 
 /** One vote a page. */
 const SMALL_PAGES = { machine: { pageBytes: 1 } };
@@ -401,6 +407,98 @@ describe('while a member copies', () => {
     disk.capacity = disk.used + SEGMENT_BYTES / 2;
     const third = await cluster.change({ remove: [4] });
     expect([third.previous, cluster.own(3).standing.speaks]).toEqual([second.id, true]);
+  });
+});
+
+describe('a source that is faster than the others', () => {
+  const first = firstOf([1, 2, 3], 'majority');
+  const second = nextOf(first, [3, 6, 7]);
+  const KIB = 'x'.repeat(1_024);
+  const nothing = (from: number): Promised => promised(classic(1), { from });
+  const one = (from: number, value: string): Promised =>
+    promised(classic(1), { from, until: from + 1, votes: [vote(from, classic(1), value)] });
+
+  /** Copies a log in at most 200 rounds. Acceptor 3 answers first, for the configuration `of`; the others are `silent`, `down` or have `sound`. */
+  async function copy(
+    fast: (from: number) => Promised,
+    { sound = nothing, of = first, down = 0, silent = 0 } = {},
+  ): Promise<{ rounds: number; ms: number; slowness: string | undefined }> {
+    const clock = new ManualClock();
+    const peerOf = ({ acceptor, disk }: { acceptor: number; disk: string }): Peer => {
+      const answer = (configuration: string, page: Promised) =>
+        ({ source: { disk, configuration }, pages: [page], ended: [], logs: 1 }) as const;
+      const handOver = async (_: number, [wanted]: readonly Wanted[]): Promise<unknown> => {
+        if (acceptor === 3) return answer(of.id, fast(wanted!.from));
+        await pause(clock, acceptor === silent ? 1e9 : 10);
+        return acceptor > 3 || acceptor === down ? refuse() : answer(first.id, sound(wanted!.from));
+      };
+      return { handOver } as unknown as Peer;
+    };
+    const sources = new Sources(first, second, peerOf, { clock });
+    const began = clock.now();
+    let rounds = 0;
+    for (let from: number | undefined = 0; from !== undefined && rounds < 200; rounds++) {
+      const got: Window[] = [];
+      void sources.windows([{ log: LOG, from }], 1e6).then((windows) => got.push(windows.get(LOG) as Window));
+      await setImmediate();
+      while (got.length === 0) {
+        clock.advance(10);
+        await setImmediate();
+      }
+      from = got[0]!.next;
+    }
+    return { rounds, ms: clock.now() - began, slowness: sources.slowness };
+  }
+
+  describe('and has votes that they lack', () => {
+    const lone = (from: number): Promised => one(from, KIB);
+    beforeEach(() => void jest.replaceProperty(LIMITS, 'loneVotesBytesMax', 10_000));
+    afterEach(() => void jest.restoreAllMocks());
+
+    test.each([
+      ['closed', first],
+      ['complete', second],
+    ])('gives way to them at a limit, if it says that it is %s', async (_, of) => {
+      expect((await copy(lone, { of })).rounds).toBe(11);
+    });
+
+    test('goes on, without a delay, if it is needed because another one is down', async () => {
+      expect(await copy(lone, { down: 2 })).toMatchObject({ rounds: 200, ms: 2_000 });
+    });
+
+    test('goes on, a little later each time, if another one is silent', async () => {
+      expect(await copy(lone, { silent: 2 })).toMatchObject({ rounds: 200, ms: 10 * 10 + 190 * 250 });
+    });
+
+    test('control: is not held back for votes that they have, too', async () => {
+      expect(await copy(lone, { sound: lone, silent: 2 })).toMatchObject({ rounds: 200, ms: 2_000 });
+    });
+  });
+
+  test('is named if it hands over one slot in each answer, also with padding', async () => {
+    const named = /^acceptor 3 has handed over very little in 200 answers/;
+    expect((await copy((from) => one(from, 'x'))).slowness).toMatch(named);
+    const padded = (from: number): Promised => {
+      const page = one(from, 'x');
+      return { ...page, votes: [...page.votes, vote(from + 1, classic(1), KIB.repeat(100))] };
+    };
+    expect((await copy(padded)).slowness).toMatch(named);
+  });
+
+  test('control: is not named for full answers', async () => {
+    expect(await copy((from) => one(from, KIB.repeat(100)))).toMatchObject({ rounds: 200, slowness: undefined });
+  });
+
+  test('is named in the status and the log of an heir if it hands over one log in each answer', async () => {
+    const cluster = await Cluster.formed({ bytesMax: 64 * SEGMENT_BYTES });
+    for (let log = 0; log < 128; log++) await cluster.vote([1, 2], 'v', `log-${String(log)}`);
+    cluster.network = async (call, send) => {
+      const answer = (await send()) as HandedOver;
+      return call.method === 'handOver' && call.to === 2 ? { ...answer, pages: answer.pages.slice(0, 1) } : answer;
+    };
+    await cluster.replace(3);
+    await cluster.until(() => cluster.own(3).standing.trouble.startsWith('acceptor 2 has handed over very little'));
+    expect(JSON.stringify(cluster.warnings)).toContain('acceptor 2 has handed over very little');
   });
 });
 

@@ -711,7 +711,7 @@ describe('sources with made-up tombstones', () => {
         acceptor === 5 ? Promise.resolve({ source, pages: [], ended: [LOG], logs: 0 }) : refuse();
       return (acceptor in has ? { list, handOver } : { list: refuse, handOver: refuse }) as unknown as Peer;
     };
-    const sources = new Sources(first, second, peerOf, endedMax);
+    const sources = new Sources(first, second, peerOf, { endedMax });
     const count = (): Promise<unknown> =>
       sources.list().then(({ tombstones }) => new Set(tombstones.flatMap(tombstonesIn)).size, String);
     return { sources, count, pages };
