@@ -464,6 +464,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return this.#logs.floor(log);
   }
 
+  /** Whether a phase-1 quorum of these acceptors says that it has dropped nothing from this slot on. Between them, they have every chosen value. */
+  isKept(log: string, slot: number, acceptors: number): boolean {
+    return this.#quorum.isPhase1((this.#logs.get(log)?.named.keeping(slot) ?? 0) & acceptors);
+  }
+
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */
   waitsFor(name: string): string {
     return waitsFor(this.#logs.get(name), this.#quorum);

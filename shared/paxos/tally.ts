@@ -112,6 +112,11 @@ export class Named {
     return this.#floors.reduce((a, b) => Math.max(a, b));
   }
 
+  /** The acceptors whose latest floor is at or below this slot, as bits. One that has named none is not among them. */
+  keeping(slot: number): number {
+    return this.#floors.reduce((set, floor, acceptor) => (floor <= slot ? set | (1 << acceptor) : set), 0);
+  }
+
   by(acceptor: number, slot: number, quorum: QuorumSystem): void {
     if (acceptor !== this.#acceptor) this.confirmed = Math.max(this.confirmed, Math.min(slot, this.#greatest));
     if (slot <= this.#greatest) return;

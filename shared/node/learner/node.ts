@@ -257,10 +257,21 @@ export class LearnerNode {
 
   /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
   overtaken(): string | undefined {
+    const kept = this.#keptByAcceptors();
     for (const { log, floor, next } of this.machine.belowFloor())
-      if (floor <= next)
+      if (floor <= next && !kept.has(log))
         return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
     return undefined;
+  }
+
+  /**
+   * Logs whose floor does not count for readiness, because a quorum still has all that is not on disk here. Only those of
+   * `#askForFloors`: for any other log, what the quorum said may be old.
+   */
+  #keptByAcceptors(): Set<string> {
+    const { answering } = this.acceptors;
+    const isKept = (log: string): boolean => this.machine.isKept(log, this.store.progress(log)?.held ?? 0, answering);
+    return new Set(this.applier.withoutFetches().filter((log) => isKept(log) && !this.stopped.has(log)));
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs. */
@@ -278,7 +289,8 @@ export class LearnerNode {
    * other learners. Logs that none of them can give do not count: there is nothing to wait for.
    */
   toCopy(others: readonly number[]): string[] {
-    return this.lacking().filter((log) => !this.#isNowhere(log, others));
+    const kept = this.#keptByAcceptors();
+    return this.lacking().filter((log) => !kept.has(log) && !this.#isNowhere(log, others));
   }
 
   /**

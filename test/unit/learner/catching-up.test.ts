@@ -451,6 +451,38 @@ test('a learner in a long command asks for the floor, and finds out when accepto
   expect(overtakenAt(2)).toContain(`values of log "${LOG}" that are not applied here: applying slot 1 has taken`);
 });
 
+test.each([
+  ['within what is learned', 2],
+  ['beyond it', 9],
+])(
+  "one acceptor's floor %s does not count in a long command while a quorum of others keeps the values",
+  async (_, floor) => {
+    const { learners, node, run } = await inEndlessCommand();
+    const answering = jest.spyOn(node.acceptors, 'answering', 'get').mockReturnValue(0b111);
+    run(100);
+    await learners.pass(1_000);
+    const isReadyAfter = (from: number, floor: number): boolean => {
+      node.applier.heard(from, {
+        kind: 'fetched',
+        log: LOG,
+        from: 2,
+        until: 2,
+        highest: 1,
+        watermark: Math.max(2, floor),
+        floor,
+      });
+      run(3);
+      return node.overtaken() === undefined && node.toCopy([2]).length === 0;
+    };
+    expect([isReadyAfter(2, floor), isReadyAfter(0, 0), isReadyAfter(1, 0)]).toEqual([false, false, true]);
+    // Controls: the word of a silent acceptor may be old, and a second floor leaves no quorum.
+    answering.mockReturnValue(0b101);
+    expect(isReadyAfter(2, floor)).toBe(false);
+    answering.mockReturnValue(0b111);
+    expect([isReadyAfter(2, floor), isReadyAfter(0, 2)]).toEqual([true, false]);
+  },
+);
+
 test('the floor is also asked for of a log that has no room behind a long command, and only then', async () => {
   const { learners, node, run } = await inEndlessCommand();
   const send = jest.spyOn(node.acceptors, 'send');
