@@ -21,6 +21,8 @@ const IGNORED = new Set([
   ...['$heard', '$heartbeatAt', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
   ...['$voteMemory', 'promiseRoom', 'openSlotBytes', '$measuredBytes', 'ledAnswers', 'progressCount'],
+  // What is kept only for messages to people.
+  'loneWords',
   // What a proposal carries for people.
   ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', 'watched', '$preparedAt'],
   ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', '$trimmedBelow'],

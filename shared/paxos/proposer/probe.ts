@@ -51,6 +51,7 @@ export class Probe {
     this.failures = 0;
     if (round.result.kind !== 'chosen') return;
     this.#next = round.result.from + round.result.batch.count;
+    this.#ctx.loneWords.onChosen(this.#log);
     this.#note('chosen', round);
   }
 

@@ -78,6 +78,11 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#probe.failures;
   }
 
+  /** The end of a message about those probes. */
+  get probeHint(): string {
+    return this.#probe.failingLogs.map((log) => this.#ctx.loneWords.hint(log)).join('');
+  }
+
   step(event: ProposerEvent, moment: Moment): ProposerEffect[] {
     const ctx = this.#ctx;
     ctx.now = moment.now;
@@ -180,6 +185,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     ctx.down = 0;
     ctx.usedRounds.beginConfiguration();
     this.#endings.clear();
+    ctx.loneWords.clear();
     ctx.out.push({ kind: 'configured' });
     for (const part of [this.#leaders, this.#decrees, this.#fast, this.#finishing, this.#probe]) part.clear();
     const elsewhere = this.#routing.forwarding.proposals();
@@ -240,6 +246,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   #onAcceptor(from: number, message: FromAcceptor): void {
     if (message.kind === 'rejected' && message.reason === 'ended') return this.#onSaidEnded(from, message.log);
     noteSpace(this.#ctx, message);
+    this.#ctx.loneWords.hear(from, message);
     this.#fast.onAcceptor(from, message);
     if (message.kind === 'rejected' && message.reason === 'round') bringUp(this.#ctx, from, message);
     // The attempt that asked at this ballot gets the answer.
@@ -343,7 +350,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
       const late = `not chosen within ${String(Math.round(ctx.now - proposal.since))} ms`;
-      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`);
+      const hints = ctx.loneWords.hint(proposal.log) + spaceHint(ctx, proposal);
+      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${hints}`);
     }
     this.#decrees.expire();
   }

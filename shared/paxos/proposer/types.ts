@@ -7,6 +7,8 @@ import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import { CallerShares, Expired } from './caller-shares.ts';
+import { CallerShares } from './caller-shares.ts';
+import { LoneWords } from './lone-words.ts';
 import { PromiseRoom } from './promise-room.ts';
 import { Rounds, type HeardRounds } from './rounds.ts';
 import type { NoteEffect } from '../step.ts';
@@ -49,6 +51,8 @@ export interface ProposerOptions {
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   readonly probeMs: number;
+  /** For people: the id of the acceptor at this position of the present configuration. */
+  readonly acceptorAt: (position: number) => number;
 }
 
 export const PROPOSER_DEFAULTS: ProposerOptions = {
@@ -66,6 +70,7 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
   batchValuesMax: 1_000,
   batchBytesMax: 1024 * 1024,
   hasReserve: () => false,
+  acceptorAt: (position) => position + 1,
   inFlightMax: 10_000,
   inFlightBytesMax: 256 * 1024 * 1024,
   tableBytesMax: 256 * 1024 * 1024,
@@ -263,6 +268,7 @@ export interface Context {
   /** The values that leaders keep of what they finished, and their memory. */
   readonly finished: { readonly values: Set<{ clear(): void }>; bytes: number };
   readonly promiseRoom: PromiseRoom;
+  readonly loneWords: LoneWords;
   /** By acceptor, the memory of its votes in the undecided slots of all openers. Counted anew at each tick. */
   readonly openSlotBytes: Map<number, number>;
   /** The memory of the expired proposals that leaders keep while they wait for space. Counted anew at each tick. */
@@ -300,6 +306,7 @@ export function createContext(
     promiseRoom: new PromiseRoom(options.promisedBytesMax ?? PROPOSER_DEFAULTS.promisedBytesMax, (n) => {
       out.push({ kind: 'note', note: n });
     }),
+    loneWords: new LoneWords(options.acceptorAt ?? PROPOSER_DEFAULTS.acceptorAt),
     openSlotBytes: new Map(),
     stuckBytes: 0,
     out,

@@ -26,7 +26,20 @@ import { Round } from '../../../shared/paxos/proposer/round.ts';
 import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/types.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ProposerRig, table } from './hearts.ts';
-import { accept, AcceptorRig, batch, bytes, classic, LOG, owner, prepare, promised, vote, votes } from './support.ts';
+import {
+  accept,
+  AcceptorRig,
+  batch,
+  bytes,
+  classic,
+  LOG,
+  owner,
+  prepare,
+  promised,
+  rejected,
+  vote,
+  votes,
+} from './support.ts';
 
 const MIB = 2 ** 20;
 const context = (): Context => createContext(owner(1), majority(3), new Uint8Array());
@@ -291,6 +304,53 @@ describe('what a peer repeats to a proposer', () => {
     const { incarnation } = owner(1);
     const message = { kind: 'progress', id, incarnation, progress: { kind: 'forwarded', to: 3 } } as const;
     expect(Array.from({ length: 300 }, () => rig.peer(2, message)).flat().length).toBe(256);
+  });
+});
+
+describe('a failure names the acceptor that was alone in what it said', () => {
+  const SLOTS = '. So far only acceptor 12 has said that the slots below 9 are chosen';
+  const rigged = (probeMs = 1e9): ProposerRig =>
+    new ProposerRig(owner(1), [], { probeMs, acceptorAt: (position) => 10 + position });
+  const asked = (rig: ProposerRig): Prepare => rig.take('prepare').at(-1)!;
+  const hintOf = (rig: ProposerRig, token: number): string | undefined => {
+    const answer = rig.answerTo(token);
+    return answer?.kind === 'refused' ? (/\. So far.*/.exec(answer.message)?.[0] ?? '') : undefined;
+  };
+
+  test.each([
+    [{ reason: 'floor', floor: 9 }, SLOTS],
+    [{ reason: 'led', leader: 3 }, '. So far only acceptor 12 has said that proposer 3 leads the log'],
+  ] as const)('for a decree (%j)', (word, hint) => {
+    const rig = rigged();
+    const token = rig.propose('x', { protocol: 'basic' });
+    const { ballot } = asked(rig);
+    rig.from(2, rejected(ballot, ballot, word));
+    rig.step({ kind: 'slot', log: LOG, slot: 0, entry: undefined });
+    expect(hintOf(rig, token)).toBe(hint);
+  });
+
+  test.each([
+    ['for a leader that begins at its watermark', 0, SLOTS],
+    ['control: not if a second one says the same', 9, ''],
+  ])('%s', (_, watermark, hint) => {
+    const rig = rigged();
+    const token = rig.propose('x');
+    const { ballot } = asked(rig);
+    for (const a of [0, 2]) rig.from(a, { kind: 'would-promise', log: LOG, ballot, highest: -1, watermark: 0 });
+    rig.from(0, promised(ballot, { from: watermark, watermark }));
+    rig.from(2, promised(ballot, { from: 9, watermark: 9 }));
+    rig.tick(5_100);
+    expect(hintOf(rig, token)).toBe(hint);
+  });
+
+  test('for probes, once they fail', () => {
+    const rig = rigged(10_000);
+    rig.tick(5_100);
+    const { ballot, log } = asked(rig);
+    rig.from(2, rejected(ballot, ballot, { log, reason: 'floor', floor: 9 }));
+    expect(rig.machine.probeHint).toBe('');
+    rig.tick(5_100);
+    expect(rig.machine.probeHint).toBe(SLOTS);
   });
 });
 
