@@ -335,7 +335,11 @@ export class Copying {
     }
   }
 
-  /** The log was ended. */
+  isRunning(log: string): boolean {
+    return this.#running.has(log);
+  }
+
+  /** The log was ended, or is forgotten. */
   forget(log: string): void {
     this.#queued.delete(log);
     this.#failures.delete(log);

@@ -4,7 +4,7 @@
  */
 import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../machine/machines.ts';
 import { Learner } from '../../paxos/learner.ts';
-import type { LearnerOptions } from '../../paxos/learner-options.ts';
+import { LEARNER_DEFAULTS, type LearnerOptions } from '../../paxos/learner-options.ts';
 import { idsOf, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { Note } from '../../paxos/notes.ts';
@@ -107,6 +107,7 @@ const TICK_MS = 20;
 const WANTED_MS = 50;
 const HELD_MS = 250;
 const SOURCE_MS = 1_000;
+const WARN_MS = 60_000;
 
 export class LearnerNode {
   /** Called after every command of a state machine, before the next one. One listener. */
@@ -141,6 +142,7 @@ export class LearnerNode {
   #wholeTicks = 0;
   /** How many of the logs that are held up have had their turn in `#askForFloors`. */
   #floorsAsked = 0;
+  #warnsOfDeniedAt = -Infinity;
   /** Ends the check of the disk that is under way. */
   #stopCheck: (() => void) | undefined;
   /** Another check was asked for since that one began. It may have passed the log that has damage. */
@@ -408,6 +410,7 @@ export class LearnerNode {
       this.#keeping.dropEntries();
       this.#discardUnnamed();
       this.#askForFloors();
+      this.#forgetDenied();
       for (const log of this.stopped.damaged()) this.#copying.ask(log);
       // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
       for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);
@@ -441,6 +444,27 @@ export class LearnerNode {
     for (const { log, next } of logs.slice(from, this.#floorsAsked))
       for (const { position } of this.acceptors.all)
         this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
+  }
+
+  /** See `DeniedLogs`. A copy that is under way would leave a record of its failure behind. */
+  #forgetDenied(): void {
+    const { clock, log: logger } = this.#ports;
+    const denied = this.machine
+      .denied()
+      .filter(({ log, floor }) => !this.#copying.isRunning(log) && (floor === 0 || this.isLost(log)));
+    for (const { log } of denied) {
+      this.#copying.forget(log);
+      this.#copied.delete(log);
+      this.applier.post({ kind: 'denied', log });
+    }
+    const [first] = denied;
+    if (first === undefined || clock.now() < this.#warnsOfDeniedAt) return;
+    this.#warnsOfDeniedAt = clock.now() + WARN_MS;
+    const limit = this.#options.machine?.deniedLogsMax ?? LEARNER_DEFAULTS.deniedLogsMax;
+    logger.warn(
+      { acceptor: this.#options.acceptors[first.acceptor], log: first.log, logs: denied.length, limit },
+      'one acceptor names logs of which a quorum has nothing, and this start of the learner finishes no more of those. Nothing is chosen in them, so they are forgotten. If this repeats, examine that acceptor',
+    );
   }
 
   /** Reads everything on disk, a little at a time: now, or after the check that is under way. */

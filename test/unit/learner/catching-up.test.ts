@@ -483,6 +483,39 @@ test.each([
   },
 );
 
+test.each([
+  ['forgets all but 100 logs that one acceptor makes up', 0, false, 100],
+  ['forgets them with a floor, too, once the other learner lacks them', 1, false, 100],
+  ['control: keeps those with a floor while an absent learner may have them', 1, true, 110],
+])('a learner %s', async (_, floor, absentMayHave, left) => {
+  const learners = new Learners();
+  learners.absentMayHave = absentMayHave;
+  await learners.start(1);
+  const node = await learners.start(2);
+  for (let i = 0; i < 110; i++)
+    node.applier.heard(0, { kind: 'head', log: `log ${i}`, highest: 0, watermark: 1, floor });
+  jest.spyOn(node.acceptors, 'send').mockImplementation((from, sent) => {
+    if (sent.kind === 'fetch' && from > 0)
+      node.applier.heard(from, {
+        kind: 'fetched',
+        log: sent.log,
+        from: 0,
+        until: 1,
+        highest: -1,
+        watermark: 0,
+        floor: 0,
+      });
+    return true;
+  });
+  await learners.pass(8_000);
+  expect([[...node.machine.names()].length, node.toCopy([1]).length]).toEqual([left, absentMayHave ? left : 0]);
+  expect(new Set(learners.finishes).size).toBe(floor === 0 ? 100 : 0);
+  const warned = expect.objectContaining({ acceptor: 1, limit: 100 });
+  expect(learners.warnings).toEqual(
+    absentMayHave ? expect.not.arrayContaining([warned]) : expect.arrayContaining([warned]),
+  );
+});
+
 test('the floor is also asked for of a log that has no room behind a long command, and only then', async () => {
   const { learners, node, run } = await inEndlessCommand();
   const send = jest.spyOn(node.acceptors, 'send');
