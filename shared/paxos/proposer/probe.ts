@@ -2,7 +2,7 @@
 import { probeLog } from '../../base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
 import { deliver } from './attempt.ts';
-import { note, type Context } from './types.ts';
+import { isReachable, note, type Context } from './types.ts';
 import { Round } from './round.ts';
 
 /** Acceptors that are connected and do not answer, as with disks that hang, are found by probes. One may be late. */
@@ -17,6 +17,8 @@ export class Probe {
   #next = 0;
   /** When the next round begins. The first one waits for a random part of the interval. */
   #at: number | undefined;
+  /** The acceptors that have promised or voted in this round, and those that have no room for its log, as bits. */
+  #answers = { willing: 0, full: 0 };
   /** Rounds in a row that no quorum answered in time. */
   failures = 0;
 
@@ -39,6 +41,8 @@ export class Probe {
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     if (this.#round === undefined || message.log !== this.#log || !deliver(this.#round, acceptor, message))
       return false;
+    if (message.kind !== 'rejected') this.#answers.willing |= 1 << acceptor;
+    else if (message.reason === 'space' || message.reason === 'logs') this.#answers.full |= 1 << acceptor;
     this.#settle(this.#round);
     return true;
   }
@@ -91,11 +95,15 @@ export class Probe {
     }
     if (now < this.#at || isDraining) return;
     this.#at = now + options.probeMs;
+    this.#answers = { willing: 0, full: 0 };
     this.#round = new Round(this.#ctx, this.#log, { kind: 'probe' }, this.#next);
   }
 
   #note(outcome: 'chosen' | 'timeout', { since }: Round): void {
-    this.failures = outcome === 'chosen' ? 0 : this.failures + 1;
+    const { willing, full } = this.#answers;
+    // While another acceptor is away, one refusal is enough to keep the round waiting. It is an answer all the same.
+    const isAnswered = full !== 0 && isReachable(this.#ctx.quorum, 1, ~(willing | full));
+    this.failures = outcome === 'chosen' || isAnswered ? 0 : this.failures + 1;
     note(this.#ctx, { kind: 'probe', outcome, ms: this.#ctx.now - since });
   }
 }

@@ -615,6 +615,20 @@ describe('the probe', () => {
     },
   );
 
+  test.each([
+    ['does not fail if one acceptor has no space for its log, a second one answers, and the third is away', true, 0],
+    ['control: fails if the second one is silent, too', false, 1],
+  ])('%s', (_, answers, failures) => {
+    const { rig, ballot, log } = probing();
+    rig.from(0, rejected(ballot, ballot, { log, reason: 'space' }));
+    if (answers) rig.from(1, promised(ballot, { log }));
+    rig.tick(5_100);
+    expect(rig.machine.failedProbes).toBe(failures);
+    // The answers count for their round only.
+    for (let i = 0; i < 2; i++) rig.tick(5_100);
+    expect(rig.machine.failedProbes).toBe(failures + 1);
+  });
+
   test('goes on in the next log of its own as soon as two acceptors say that its log was ended', () => {
     const { rig, ballot, log } = probing();
     for (const a of [0, 1]) rig.from(a, promised(ballot, { log, watermark: 5 }));
