@@ -9,23 +9,28 @@ import type { QuorumSystem } from './quorum/quorum.ts';
 /** So many requests go to a quorum that has not answered, before a proposer is asked: an acceptor may hang. */
 const UNANSWERED_STEPS = 4;
 
-export interface Hearing {
+interface Hearing {
   readonly quorum: QuorumSystem;
   /** The acceptors that are heard, as bits. */
   readonly heard: number;
 }
 
 export class DeniedLogs {
+  readonly max: number;
   /** How many more are kept. Never given back: a liar could have any number finished, one after the other. */
   #left: number;
   readonly #excess = new Set<LearnerLog>();
+  readonly #hearing: () => Hearing;
 
-  constructor(max: number) {
+  constructor(max: number, hearing: () => Hearing) {
+    this.#hearing = hearing;
+    this.max = max;
     this.#left = max;
   }
 
   /** Call before each request for the log. False if no proposer is to be asked to finish it now. */
-  mayFinish(log: LearnerLog, hearing: Hearing): boolean {
+  mayFinish(log: LearnerLog): boolean {
+    const hearing = this.#hearing();
     // At the first request, the other votes may be on their way.
     if (!isLone(log) || log.step === 0) return true;
     if (!isDenied(log, hearing))
@@ -40,14 +45,15 @@ export class DeniedLogs {
   }
 
   /** Whether the log may be forgotten. */
-  isExcess(log: LearnerLog | undefined, hearing: Hearing): boolean {
-    return log !== undefined && this.#excess.has(log) && isDenied(log, hearing);
+  isExcess(log: LearnerLog | undefined): boolean {
+    return log !== undefined && this.#excess.has(log) && isDenied(log, this.#hearing());
   }
 
-  /** All such logs. */
-  excess(hearing: Hearing): LearnerLog[] {
+  /** All such logs, with the position of the acceptor that names each. */
+  excess(): { log: string; floor: number; acceptor: number }[] {
+    const hearing = this.#hearing();
     for (const log of this.#excess) if (!isDenied(log, hearing)) this.#excess.delete(log);
-    return [...this.#excess];
+    return Array.from(this.#excess, ({ name, floor, named }) => ({ log: name, floor, acceptor: named.acceptor }));
   }
 
   onForgotten(log: LearnerLog): void {

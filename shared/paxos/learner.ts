@@ -7,7 +7,7 @@ import { assert, assertNever, InvariantError } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
 import { LIMITS } from '../base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
-import { DeniedLogs, type Hearing } from './denied-logs.ts';
+import { DeniedLogs } from './denied-logs.ts';
 import { Fetches } from './fetches.ts';
 import { requestsFor } from './gap.ts';
 import { identityOfOne } from './identity.ts';
@@ -17,14 +17,15 @@ import { IN_VAIN_STEPS, LEARNER_DEFAULTS, type LearnerOptions } from './learner-
 import type { Fetched, Head, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment } from './step.ts';
-import { assertOneChosen, bytesOf, differ, everybody, isChosen, Named, withFewVotes, type Tally } from './tally.ts';
+import { takeChosen } from './taken.ts';
+import { assertOneChosen, bytesOf, isChosen, Named, withFewVotes, type Tally } from './tally.ts';
 import { VoteMemory } from './vote-memory.ts';
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
   readonly #options: LearnerOptions;
   readonly #logs: LearnerLogs;
-  readonly #denied: DeniedLogs;
+  readonly denied: DeniedLogs;
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
   /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
@@ -46,7 +47,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#source = source % quorum.size;
     this.#options = { ...LEARNER_DEFAULTS, ...options };
     this.#logs = new LearnerLogs(this.#options, this.#onHead.bind(this));
-    this.#denied = new DeniedLogs(this.#options.deniedLogsMax);
+    this.denied = new DeniedLogs(this.#options.deniedLogsMax, () => ({ quorum: this.#quorum, heard: this.#heard }));
   }
 
   /** Continues a log whose slots below `next` are applied. Only before the first step. */
@@ -86,7 +87,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#hold(log, -log.bytes);
     this.#behind.delete(log);
     this.#touched.delete(log);
-    this.#denied.onForgotten(log);
+    this.denied.onForgotten(log);
     this.#fetches.places.onEnded(name);
   }
 
@@ -152,7 +153,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'ended':
         return this.#forget(event.log);
       case 'denied':
-        return this.#denied.isExcess(this.#logs.get(event.log), this.#hearing) ? this.#forget(event.log) : undefined;
+        return this.denied.isExcess(this.#logs.get(event.log)) ? this.#forget(event.log) : undefined;
       case 'tick':
         return this.#onTick(new Set(event.full));
       default:
@@ -273,28 +274,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const part = batch.slice(from - first, Math.min(end, from + LIMITS.slotsAheadMax) - first);
     // Tallies at fast ballots cover one slot each.
     const pieces = isFast(ballot) ? part.values().map((value) => Batch.of([value])) : [part];
-    for (const [i, piece] of pieces.entries()) this.#takeChosen(log, from + i, piece, ballot);
+    const taker = { quorum: this.#quorum, voteMemory: this.#voteMemory, hold: this.#hold.bind(this) };
+    for (const [i, piece] of pieces.entries()) takeChosen(log, from + i, piece, ballot, taker);
     this.#deliver(log);
-  }
-
-  #takeChosen(log: LearnerLog, from: number, batch: Batch, ballot: Ballot): void {
-    const cut = batch.cutter(0);
-    log.tallies.update(from, from + batch.count, (old, a, b) => {
-      this.#voteMemory.onTally();
-      const part = this.#voteMemory.keep(cut(b - a));
-      const identity = isFast(ballot) ? identityOfOne(part) : undefined;
-      // A chosen value stays chosen, so it needs no more votes.
-      const taken: Tally = { ballot, identity, voters: everybody(this.#quorum), batch: part };
-      this.#hold(log, -bytesOf(old ?? []));
-      const rival = (old ?? []).find((t) => isChosen(t, this.#quorum));
-      assert(
-        rival === undefined || !differ(rival, taken),
-        'R9',
-        () => `${log.name}: another learner has another value in slots ${String(a)} to ${String(b - 1)}`,
-      );
-      this.#hold(log, part.bytes.length);
-      return [taken];
-    });
   }
 
   /** Passes on the chosen values that continue the log. */
@@ -411,22 +393,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
   }
 
-  get #hearing(): Hearing {
-    return { quorum: this.#quorum, heard: this.#heard };
-  }
-
-  /** The logs that may be forgotten (`DeniedLogs`), with the position of the acceptor that names each. */
-  denied(): { log: string; floor: number; acceptor: number }[] {
-    return this.#denied
-      .excess(this.#hearing)
-      .map(({ name, floor, named }) => ({ log: name, floor, acceptor: named.acceptor }));
-  }
-
   #ask(log: LearnerLog): void {
     const to = Math.min(log.head + 1, log.next + this.#options.fetchSlots);
-    const mayFinish = this.#denied.mayFinish(log, this.#hearing);
+    const mayFinish = this.denied.mayFinish(log);
     // It is about to be forgotten. With a floor, other learners are asked first: that may be the only sign that disks went back.
-    if (log.floor === 0 && this.#denied.isExcess(log, this.#hearing)) {
+    if (log.floor === 0 && this.denied.isExcess(log)) {
       log.progressAt = this.#now;
       return;
     }

@@ -85,6 +85,8 @@ interface Question {
 export class Copying {
   readonly #ports: CopyingPorts;
   readonly #running = new Map<string, Copy | undefined>();
+  /** The logs that are being copied. */
+  readonly running: ReadonlyMap<string, unknown> = this.#running;
   /** Logs that wait for their turn. The machine asks for a log again only after a while, and there may be thousands. */
   readonly #queued = new Set<string>();
   /** Copies that failed one after the other, how often the log was asked for since, and which learner's turn is next. */
@@ -333,10 +335,6 @@ export class Copying {
       if (!this.#givers.has(log) && !hasHadItsTurn) this.#givers.set(log, learner);
       this.ask(log);
     }
-  }
-
-  isRunning(log: string): boolean {
-    return this.#running.has(log);
   }
 
   /** The log was ended, or is forgotten. */

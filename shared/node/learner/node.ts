@@ -4,7 +4,7 @@
  */
 import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../machine/machines.ts';
 import { Learner } from '../../paxos/learner.ts';
-import { LEARNER_DEFAULTS, type LearnerOptions } from '../../paxos/learner-options.ts';
+import type { LearnerOptions } from '../../paxos/learner-options.ts';
 import { idsOf, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { Note } from '../../paxos/notes.ts';
@@ -28,6 +28,7 @@ import { CopySource } from './copy-source.ts';
 import { COPY_LIMITS, Copying, SWEPT_ROWS } from './copying.ts';
 import type { CopyLimits, Outcome } from './copying.ts';
 import type { Copy, CopyQuestion } from './copy-parts.ts';
+import { Doubts } from './doubts.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
 import { Keeping } from './keeping.ts';
@@ -100,14 +101,11 @@ const SWEEP_MS = 100;
 const DROP_MS = 1_000;
 /** Acceptors name all their logs when a stream begins. After so many ticks of `DROP_MS`, they have done so. */
 const WHOLE_TICKS = 60;
-/** An acceptor serves only some dozen fetches of a learner at a time. */
-const FLOORS_AT_ONCE = 16;
 const CHECK_STEP_MS = 10;
 const TICK_MS = 20;
 const WANTED_MS = 50;
 const HELD_MS = 250;
 const SOURCE_MS = 1_000;
-const WARN_MS = 60_000;
 
 export class LearnerNode {
   /** Called after every command of a state machine, before the next one. One listener. */
@@ -130,6 +128,7 @@ export class LearnerNode {
   readonly #copying: Copying;
   /** Logs of which other learners have given slots, or shall, that acceptors no longer hold: all below the one given here. */
   readonly #copied = new Map<string, number>();
+  readonly #doubts: Doubts;
   readonly #held: HeldReports;
   readonly #keeping: Keeping;
   readonly #tips: Tips;
@@ -140,9 +139,6 @@ export class LearnerNode {
   #maySweep = true;
   /** Ticks in a row at which no log was known to lack anything. */
   #wholeTicks = 0;
-  /** How many of the logs that are held up have had their turn in `#askForFloors`. */
-  #floorsAsked = 0;
-  #warnsOfDeniedAt = -Infinity;
   /** Ends the check of the disk that is under way. */
   #stopCheck: (() => void) | undefined;
   /** Another check was asked for since that one began. It may have passed the log that has damage. */
@@ -210,6 +206,7 @@ export class LearnerNode {
       soon: ports.soon,
       onFatal: ports.onFatal,
     });
+    this.#doubts = new Doubts(this, { clock, log, copying: this.#copying, copied: this.#copied });
     this.#listen();
   }
 
@@ -259,21 +256,11 @@ export class LearnerNode {
 
   /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
   overtaken(): string | undefined {
-    const kept = this.#keptByAcceptors();
+    const kept = this.#doubts.keptByAcceptors();
     for (const { log, floor, next } of this.machine.belowFloor())
       if (floor <= next && !kept.has(log))
         return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
     return undefined;
-  }
-
-  /**
-   * Logs whose floor does not count for readiness, because a quorum still has all that is not on disk here. Only those of
-   * `#askForFloors`: for any other log, what the quorum said may be old.
-   */
-  #keptByAcceptors(): Set<string> {
-    const { answering } = this.acceptors;
-    const isKept = (log: string): boolean => this.machine.isKept(log, this.store.progress(log)?.held ?? 0, answering);
-    return new Set(this.applier.withoutFetches().filter((log) => isKept(log) && !this.stopped.has(log)));
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs. */
@@ -291,7 +278,7 @@ export class LearnerNode {
    * other learners. Logs that none of them can give do not count: there is nothing to wait for.
    */
   toCopy(others: readonly number[]): string[] {
-    const kept = this.#keptByAcceptors();
+    const kept = this.#doubts.keptByAcceptors();
     return this.lacking().filter((log) => !kept.has(log) && !this.#isNowhere(log, others));
   }
 
@@ -409,8 +396,8 @@ export class LearnerNode {
       this.ended.tick();
       this.#keeping.dropEntries();
       this.#discardUnnamed();
-      this.#askForFloors();
-      this.#forgetDenied();
+      this.#doubts.askForFloors();
+      this.#doubts.forgetDenied();
       for (const log of this.stopped.damaged()) this.#copying.ask(log);
       // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
       for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);
@@ -434,37 +421,6 @@ export class LearnerNode {
     const isWhole = isHeard && this.stopped.length === 0 && this.lacking().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
-  }
-
-  /** A log that is held up, or waits behind one, fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
-  #askForFloors(): void {
-    const logs = [...this.machine.status(this.applier.withoutFetches())].filter(({ applied, head }) => applied <= head);
-    const from = this.#floorsAsked < logs.length ? this.#floorsAsked : 0;
-    this.#floorsAsked = from + FLOORS_AT_ONCE;
-    for (const { log, next } of logs.slice(from, this.#floorsAsked))
-      for (const { position } of this.acceptors.all)
-        this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
-  }
-
-  /** See `DeniedLogs`. A copy that is under way would leave a record of its failure behind. */
-  #forgetDenied(): void {
-    const { clock, log: logger } = this.#ports;
-    const denied = this.machine
-      .denied()
-      .filter(({ log, floor }) => !this.#copying.isRunning(log) && (floor === 0 || this.isLost(log)));
-    for (const { log } of denied) {
-      this.#copying.forget(log);
-      this.#copied.delete(log);
-      this.applier.post({ kind: 'denied', log });
-    }
-    const [first] = denied;
-    if (first === undefined || clock.now() < this.#warnsOfDeniedAt) return;
-    this.#warnsOfDeniedAt = clock.now() + WARN_MS;
-    const limit = this.#options.machine?.deniedLogsMax ?? LEARNER_DEFAULTS.deniedLogsMax;
-    logger.warn(
-      { acceptor: this.#options.acceptors[first.acceptor], log: first.log, logs: denied.length, limit },
-      'one acceptor names logs of which a quorum has nothing, and this start of the learner finishes no more of those. Nothing is chosen in them, so they are forgotten. If this repeats, examine that acceptor',
-    );
   }
 
   /** Reads everything on disk, a little at a time: now, or after the check that is under way. */

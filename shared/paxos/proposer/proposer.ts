@@ -350,8 +350,12 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
       const late = `not chosen within ${String(Math.round(ctx.now - proposal.since))} ms`;
-      const hints = ctx.loneWords.hint(proposal.log) + spaceHint(ctx, proposal);
-      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${hints}`);
+      refuse(
+        ctx,
+        proposal,
+        'DEADLINE_EXCEEDED',
+        `${late}: ${this.#whyLate(proposal)}${ctx.loneWords.hint(proposal.log)}${spaceHint(ctx, proposal)}`,
+      );
     }
     this.#decrees.expire();
   }

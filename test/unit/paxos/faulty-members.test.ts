@@ -239,7 +239,7 @@ describe('state that does not grow with the number of messages', () => {
           for (const from of deniers) rig.step({ kind: 'acceptor', from, message: { ...NOTHING, log } }, 50);
         const finished = (now: number): string[] =>
           rig.step({ kind: 'tick' }, now).flatMap((effect) => (effect.kind === 'finish' ? [effect.log] : []));
-        return { ...rig, finished, denied: (): string[] => rig.learner.denied().map(({ log }) => log) };
+        return { ...rig, finished, denied: (): string[] => rig.learner.denied.excess().map(({ log }) => log) };
       }
 
       test('are finished only up to a limit if a quorum has nothing of them; the others can be forgotten, and begin anew', () => {
