@@ -7,7 +7,6 @@ import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import { CallerShares, Expired } from './caller-shares.ts';
-import { CallerShares } from './caller-shares.ts';
 import { LoneWords } from './lone-words.ts';
 import { PromiseRoom } from './promise-room.ts';
 import { Rounds, type HeardRounds } from './rounds.ts';
