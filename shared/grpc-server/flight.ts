@@ -13,6 +13,9 @@ export const TOO_MANY_CERTIFICATES = `its certificates take more than ${CERTIFIC
 /** Each takes half a millisecond to read, however small it is, and whether or not it belongs to the chain. */
 export const CHAIN_MAX = 10;
 
+/** A chain within both takes a few milliseconds to check, whatever it holds. Three keys of RSA with 2,048 bits fit. */
+const SHORT = { certificates: 3, bytes: 4 * 1024 };
+
 /** SSL_OP_NO_RX_CERTIFICATE_COMPRESSION, which Node does not name. Some builds of OpenSSL 3.2 and later would ask for what cannot be read here. */
 export const NO_COMPRESSION = 2 ** 34;
 
@@ -44,6 +47,12 @@ export class Flight {
   #message: Buffer = NOTHING;
   #decrypt: ((record: Buffer) => Buffer) | undefined;
   #isOver = false;
+  #isLong = false;
+
+  /** Its chain may be costly to check. This is known before OpenSSL has all of it. */
+  get isLong(): boolean {
+    return this.#isLong;
+  }
 
   /**
    * The bytes that OpenSSL may have now: whole records, so that both agree on where one begins. Throws if the other side is to be
@@ -73,25 +82,31 @@ export class Flight {
     let rest = Buffer.concat([this.#message, plain.subarray(0, end)]);
     while (rest.length >= 4 && rest.length >= 4 + rest.readUIntBE(1, 3) && !this.#isOver) {
       const [type, body] = [rest.readUInt8(0), rest.subarray(4, 4 + rest.readUIntBE(1, 3))];
-      if (type === MESSAGE.certificate) requireUsual(body);
+      if (type === MESSAGE.certificate) this.#readChain(body);
       else if (type === MESSAGE.finished) this.#isOver = true;
       else if (!HARMLESS.has(type)) throw malformed();
       rest = rest.subarray(4 + body.length);
     }
     this.#message = rest;
   }
+
+  #readChain(message: Buffer): void {
+    if (countUsual(message) > SHORT.certificates || message.length > SHORT.bytes) this.#isLong = true;
+  }
 }
 
-/** The message has a context and a list, and each certificate in the list has extensions (RFC 8446, section 4.4.2). */
-function requireUsual(message: Buffer): void {
+/** Throws unless all are usual. The message has a context and a list, and each certificate in the list has extensions (RFC 8446, section 4.4.2). */
+function countUsual(message: Buffer): number {
   if (message.length > CERTIFICATES_BYTES_MAX) throw new Error(TOO_MANY_CERTIFICATES);
   let [list] = vector(vector(message, 1)[1], 3);
-  for (let count = 1; list.length > 0; count++) {
-    if (count > CHAIN_MAX) throw new Error(`it shows more than ${CHAIN_MAX} certificates, which is a fixed limit`);
+  let count = 0;
+  while (list.length > 0) {
+    if (++count > CHAIN_MAX) throw new Error(`it shows more than ${CHAIN_MAX} certificates, which is a fixed limit`);
     const [certificate, rest] = vector(list, 3);
     if (!isUsual(certificate)) throw new Error(`each of its certificates must be in DER, with ${USUAL}`);
     [, list] = vector(rest, 2);
   }
+  return count;
 }
 
 /** Bytes with their length before them, and what follows. */

@@ -13,6 +13,7 @@ import { readSync } from 'node:fs';
 import { TLSSocket } from 'node:tls';
 import type { Server } from 'node:tls';
 import { CERTIFICATES_BYTES_MAX, Flight, NO_COMPRESSION, TOO_MANY_CERTIFICATES } from './flight.ts';
+import { LongChains } from './long-chains.ts';
 
 /** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket of another server may hold the caller's certificate. */
 export const HELLO_BYTES_MAX = 12 * 1024;
@@ -21,7 +22,7 @@ export const HELLO_BYTES_MAX = 12 * 1024;
 interface Bounds {
   readonly before: { readonly bytes: number; readonly why: string };
   readonly after: { readonly bytes: number; readonly why: string };
-  /** Undefined: nobody is charged. */
+  /** Undefined: no address is charged. */
   readonly waiting?: Waiting;
 }
 
@@ -81,6 +82,8 @@ interface Handle {
 }
 
 const scratch = Buffer.allocUnsafeSlow(HELLO_BYTES_MAX);
+
+const longChains = new LongChains();
 
 const distrusted = new WeakSet<TLSSocket>();
 
@@ -183,6 +186,8 @@ class Handshake {
   #began = performance.now();
   #leftBytes: number;
   readonly #flight = new Flight();
+  /** What `Flight` has passed of a long chain that waits for its turn. Nothing more is read meanwhile. */
+  #held: Buffer | undefined;
   #secret: Buffer | undefined;
   /** In processor time. What is done for the caller from then on is no cost of its handshake. */
   #endedAt: number | undefined;
@@ -203,6 +208,9 @@ class Handshake {
       this.#endedAt = processorMs();
       this.#handle.readStart();
     });
+    this.#socket.once('close', () => {
+      longChains.leave(this.#checkHeld);
+    });
     this.#plan();
     return this;
   }
@@ -222,6 +230,10 @@ class Handshake {
     return this.#endedAt !== undefined || this.#socket.destroyed;
   }
 
+  get #addressWaits(): boolean {
+    return this.#isGreeted && this.#bounds.waiting?.has(this.#address) === true;
+  }
+
   #plan(): void {
     if (this.#isOver) return;
     const pauseMs = Math.ceil((performance.now() - this.#began) * PAUSE_PART);
@@ -230,17 +242,22 @@ class Handshake {
   }
 
   readonly #look = (): void => {
+    if (this.#held === undefined) this.#take();
+    else this.#checkHeld();
+    this.#plan();
+  };
+
+  #take(): void {
     if (this.#isOver) return;
     if (this.#leftBytes === 0) {
       const { why } = this.#isGreeted ? this.#bounds.after : this.#bounds.before;
       this.#socket.destroy(new Error(why));
       return;
     }
-    const bytes = this.#isGreeted && this.#bounds.waiting?.has(this.#address) === true ? undefined : this.#read();
+    const bytes = this.#addressWaits ? undefined : this.#read();
     if (bytes === 0) this.#socket.destroy();
     else if (bytes !== undefined) this.#feed(bytes);
-    this.#plan();
-  };
+  }
 
   /** How many bytes are now in `scratch`. Undefined: none have come. 0: the other side has left. */
   #read(): number | undefined {
@@ -252,33 +269,52 @@ class Handshake {
     }
   }
 
-  /** The time counts, and not the verdict: a caller can leave after its chain was checked, and before there is one. */
   #feed(bytes: number): void {
     this.#leftBytes -= bytes;
+    if (this.#isGreeted) return this.#charged(() => this.#inspect(bytes));
     // Not charged: with a large key of the server, every hello is costly.
-    if (!this.#isGreeted) {
-      this.#pass(bytes);
-      // A server's certificates come together with its hello.
-      if (this.#secret !== undefined && !this.#isOver) this.#pass(0);
-      return;
-    }
+    this.#pass(this.#inspect(bytes));
+    if (this.#secret === undefined || this.#isOver) return;
+    // A server's certificates come together with its hello.
+    const kept = this.#inspect(0);
+    if (kept.length > 0) this.#charged(() => kept);
+  }
+
+  /** If its address waits, it loses its place in the line, and a later look gets another. */
+  readonly #checkHeld = (): void => {
+    const held = this.#held;
+    if (held === undefined || this.#isOver || this.#addressWaits) return;
+    if (longChains.isResting) return longChains.join(this.#checkHeld);
+    this.#held = undefined;
+    this.#charged(() => held);
+  };
+
+  /** The time counts, and not the verdict: a caller can leave after its chain was checked, and before there is one. */
+  #charged(next: () => Buffer): void {
     const before = processorMs();
-    this.#pass(bytes);
+    this.#pass(next());
     const excessMs = (this.#endedAt ?? processorMs()) - before - USUAL_MS;
     if (excessMs <= 0 || (this.#socket.authorized && !distrusted.has(this.#socket))) return;
     this.#bounds.waiting?.charge(this.#address, excessMs);
+    if (this.#flight.isLong) longChains.rest(excessMs);
   }
 
-  #pass(bytes: number): void {
-    let passed: Buffer;
+  /** What OpenSSL may have, after so many more bytes in `scratch`. */
+  #inspect(bytes: number): Buffer {
     try {
       const key = this.#secret && { secret: this.#secret, suite: this.#socket.getCipher().standardName };
-      passed = this.#flight.pass(scratch.subarray(0, bytes), key);
+      return this.#flight.pass(scratch.subarray(0, bytes), key);
     } catch (error) {
       this.#socket.destroy(error as Error);
-      return;
+      return Buffer.alloc(0);
     }
-    if (passed.length > 0) this.#handle.receive(passed);
+  }
+
+  #pass(bytes: Buffer): void {
+    if (bytes.length === 0) return;
+    if (!this.#flight.isLong || !longChains.isResting) return this.#handle.receive(bytes);
+    this.#held = bytes;
+    longChains.join(this.#checkHeld);
   }
 }
 

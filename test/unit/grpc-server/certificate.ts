@@ -26,15 +26,22 @@ export function distributionPoint(name: 'full' | 'relative'): Buffer {
 /** An extension that only takes room. */
 export const padding = (bytes: number): Buffer => der(LIST, der(ID, '\x2a\x03'), der(BYTES, Buffer.alloc(bytes)));
 
+/** A key of RSA whose exponent has so many bytes. Nobody has its private part. */
+export function rsaKey(exponentBytes: number): Buffer {
+  const numbers = der(LIST, der(INTEGER, Buffer.alloc(256, 0x7f)), der(INTEGER, Buffer.alloc(exponentBytes, 1)));
+  return der(LIST, der(LIST, der(ID, '\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01'), der(5)), der(BITS, '\0', numbers));
+}
+
 /** Key and certificate as PEM. */
 export function makeCertificate(...extensions: readonly Buffer[]): { readonly key: string; readonly cert: string } {
   return certificateWith({ namedCurve: 'P-256' }, extensions);
 }
 
-/** The same with a key on this curve. */
+/** The same with a key on this curve. `shownKey` takes its place in the certificate. */
 export function certificateWith(
   curve: { readonly namedCurve: string; readonly paramEncoding?: 'explicit' },
   extensions: readonly Buffer[] = [],
+  shownKey?: Buffer,
 ): { readonly key: string; readonly cert: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', curve);
   const ecdsaWithSha256 = der(LIST, der(ID, '\x2a\x86\x48\xce\x3d\x04\x03\x02'));
@@ -48,7 +55,7 @@ export function certificateWith(
     name,
     der(LIST, der(TIME, '20000101000000Z'), der(TIME, '99991231235959Z')),
     name,
-    publicKey.export({ type: 'spki', format: 'der' }),
+    shownKey ?? publicKey.export({ type: 'spki', format: 'der' }),
     der(0xa3, der(LIST, otherNames, ...extensions)),
   );
   const signature = sign('sha256', content, privateKey);

@@ -13,6 +13,7 @@ import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { CERTIFICATES_BYTES_MAX } from '../../../shared/grpc-server/flight.ts';
 import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
+import { REST_MS_MAX } from '../../../shared/grpc-server/long-chains.ts';
 import { CHEAP_HELLOS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { boundParsing, boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
@@ -22,7 +23,7 @@ import { shakeHands } from '../../../shared/platform/tls/handshake.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { certificateWith, distributionPoint, makeCertificate, ODD_USAGE, padding } from './certificate.ts';
+import { certificateWith, distributionPoint, makeCertificate, ODD_USAGE, padding, rsaKey } from './certificate.ts';
 import { call, frame, RawClient, request } from './raw-client.ts';
 import { ECHO } from './routes.ts';
 
@@ -61,6 +62,12 @@ async function serve(refused?: string) {
     return new RawClient(socket);
   };
   return { port, open, refusals, greeted };
+}
+
+async function portOf(server: Server): Promise<number> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  cleanups.push(() => server.close());
+  return (server.address() as AddressInfo).port;
 }
 
 async function isHeard(client: RawClient): Promise<boolean> {
@@ -114,6 +121,16 @@ test('a distribution point that is relative to the issuer never reaches OpenSSL,
   expect(await isHeard(open(makeCertificate(distributionPoint('relative'))))).toBe(false);
   expect(refusals).toEqual([expect.stringContaining('full names in its CRL distribution points')]);
   expect(await isHeard(open(makeCertificate(distributionPoint('full'))))).toBe(true);
+});
+
+test('a key of RSA with a large exponent never reaches OpenSSL, and one with a small one does', async () => {
+  const { open, refusals } = await serve();
+  const withExponent = (bytes: number): typeof own => ({
+    key: friend.key,
+    cert: friend.cert + certificateWith({ namedCurve: 'P-256' }, [], rsaKey(bytes)).cert,
+  });
+  expect([await isHeard(open(withExponent(6))), await isHeard(open(withExponent(5)))]).toEqual([false, true]);
+  expect(refusals).toEqual([expect.stringContaining('an exponent of up to 5 bytes')]);
 });
 
 test('more than ten certificates are refused, also behind a valid one', async () => {
@@ -257,6 +274,87 @@ test('a valid certificate makes nobody wait (control)', async () => {
   for (let i = 0; i < 2; i++) expect(await isHeard(open(friend))).toBe(true);
 });
 
+(process.platform === 'linux' ? describe : describe.skip)('long chains', () => {
+  const [usual, long] = [2, 3].map((more) => ({ key: friend.key, cert: friend.cert + own.cert.repeat(more) }));
+
+  /** Nothing costs time, and a rest after a costly chain lasts until the test ends it. */
+  async function serveChains() {
+    const served = await serve();
+    const cpuUsage = jest.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });
+    // It is heard once the rest of an earlier test is over.
+    await isHeard(served.open(long!));
+    // So no pause between two looks at a socket grows to that of a rest.
+    jest.spyOn(performance, 'now').mockReturnValue(performance.now());
+    const rests: (() => void)[] = [];
+    const real = setTimeout;
+    jest.spyOn(globalThis, 'setTimeout').mockImplementation((work: () => void, ms) => {
+      if (ms !== REST_MS_MAX) return real(work, ms);
+      rests.push(work);
+      return real(() => undefined);
+    });
+    const endRest = (): void => rests.shift()?.();
+    cleanups.push(() => {
+      cpuUsage.mockReturnValue({ user: 0, system: 0 });
+      endRest();
+    });
+    /** Resolves when the server has looked at what this caller shows. */
+    const show = async (host: number, shown: ConnectionOptions): Promise<void> => {
+      const socket = connectPlain({ port: served.port, host: '127.0.0.1', localAddress: `127.0.0.${String(host)}` });
+      const looks = cpuUsage.mock.calls.length;
+      served.open({ ...shown, socket });
+      await until(() => cpuUsage.mock.calls.length > looks);
+    };
+    const heard = (): number[] => served.greeted.slice(1).map((address) => Number(address?.split('.')[3]));
+    return { show, heard, endRest };
+  }
+
+  test('of all addresses take turns after a costly one of a stranger, and short ones do not wait', async () => {
+    const { show, heard, endRest } = await serveChains();
+    makeCostly();
+    await show(2, fitting);
+    await show(3, fitting);
+    await show(4, long!);
+    await show(5, {});
+    await show(6, usual!);
+    expect(heard()).toEqual([2, 5, 6]);
+    makeCostly();
+    endRest();
+    expect(heard()).toEqual([2, 5, 6, 3]);
+    endRest();
+    expect(heard()).toEqual([2, 5, 6, 3, 4]);
+  });
+
+  test('of one address get one turn, however many of them wait', async () => {
+    const { show, heard, endRest } = await serveChains();
+    makeCostly();
+    for (const host of [2, 3, 3, 3]) await show(host, fitting);
+    await show(4, long!);
+    makeCostly();
+    endRest();
+    endRest();
+    expect(heard()).toEqual([2, 3, 4]);
+  });
+
+  test('that are valid make nobody wait (control)', async () => {
+    const { show, heard } = await serveChains();
+    makeCostly();
+    for (const host of [2, 3]) await show(host, long!);
+    expect(heard()).toEqual([2, 3]);
+  });
+
+  test('of a server that is a stranger count too', async () => {
+    const { show, heard, endRest } = await serveChains();
+    const socket = connectPlain(await portOf(createServer(fitting)), '127.0.0.1');
+    await once(socket, 'connect');
+    makeCostly();
+    await expect(shakeHands(socket, { ca: own.cert })).rejects.toThrow('self-signed');
+    await show(2, long!);
+    expect(heard()).toEqual([]);
+    endRest();
+    expect(heard()).toEqual([2]);
+  });
+});
+
 test('a caller that renews its keys without end is cut off, and one that does so a few times is not', async () => {
   const served = await serve();
   const [few, many] = [await updater(served), await updater(served)];
@@ -310,12 +408,6 @@ describe('small records', () => {
     raw.cork();
     for (const byte of bytes) await new Promise((resolve) => socket.write(Buffer.of(byte), resolve));
     return { socket, raw };
-  }
-
-  async function portOf(server: Server): Promise<number> {
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    cleanups.push(() => server.close());
-    return (server.address() as AddressInfo).port;
   }
 
   /** How many sockets are read in the first turn in which any is. */
