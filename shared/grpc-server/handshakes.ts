@@ -92,6 +92,11 @@ export function distrust(socket: TLSSocket): void {
   distrusted.add(socket);
 }
 
+/** Whether a line of a server's key log tells of a KeyUpdate. */
+export function isKeyUpdate(line: Buffer): boolean {
+  return line.toString('latin1', 0, UPDATED_KEY.length) === UPDATED_KEY;
+}
+
 /** What each server does with a new socket. */
 let onSockets: WeakMap<object, (socket: TLSSocket) => void> | undefined;
 
@@ -133,7 +138,7 @@ export function boundHandshakes(server: Server, onCutOff?: (socket: TLSSocket, w
     handshakes.set(socket, begin(socket, { before: HELLO, after, waiting }));
   });
   server.on('keylog', (line: Buffer, socket: TLSSocket) => {
-    if (line.toString('latin1', 0, UPDATED_KEY.length) === UPDATED_KEY) onUpdate(socket);
+    if (isKeyUpdate(line)) onUpdate(socket);
     if (line.toString('latin1', 0, HELLO_KEY.length) === HELLO_KEY) handshakes.get(socket)?.greeted(line);
   });
 }

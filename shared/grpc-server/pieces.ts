@@ -6,6 +6,7 @@
  */
 import type { Server, Socket } from 'node:net';
 import { Server as TlsServer, TLSSocket } from 'node:tls';
+import { isKeyUpdate } from './handshakes.ts';
 
 /** A piece below this size costs more than its bytes. */
 const SMALL_BYTES = 256;
@@ -13,6 +14,8 @@ const SMALL_BYTES = 256;
 const PIECES_MAX = 32;
 /** The connections of a caller together may bring so many more in a turn: about 10 ms of work. */
 const EXCESS_MAX = 2_048;
+/** A KeyUpdate costs as much as so many of them. */
+const UPDATE_PIECES = 4;
 /** What TLS 1.3 adds to the content of a record. */
 const RECORD_BYTES = 22;
 
@@ -67,6 +70,10 @@ function bound(server: Server, countOf: (bytes: number) => number): void {
     const reader = new Reader(socket, caller, countOf);
     callers.set(name, caller);
     caller.readers.add(reader);
+    // These bring no piece. A connection is closed for too many, but TLS still handles all of its last read.
+    socket.on('keylog', (line: Buffer) => {
+      if (isKeyUpdate(line)) caller.isExcess(reader, UPDATE_PIECES);
+    });
     socket.once('close', () => {
       caller.readers.delete(reader);
       if (caller.readers.size === 0) callers.delete(name);

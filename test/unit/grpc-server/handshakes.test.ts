@@ -477,6 +477,25 @@ describe('small records', () => {
     await until(() => sockets.every(({ readableEnded }) => readableEnded));
   });
 
+  test.each([
+    ['that renew keys count too, so that connections do not all bring a read full of them in one turn', 600, true],
+    ['that renew keys a few times make nobody wait (control)', KEY_UPDATES_MAX, false],
+  ])('%s', async (_, count, someWait) => {
+    const server = createServer({ ...own, minVersion: 'TLSv1.3' });
+    boundRecords(server);
+    const sockets: TLSSocket[] = [];
+    server.on('secureConnection', (socket: TLSSocket) => sockets.push(socket.resume()));
+    const port = await portOf(server);
+    const callers = [];
+    for (let i = 0; i < 6; i++) callers.push(await updater({ port, greeted: sockets }));
+    const updated = new Set<TLSSocket>();
+    for (const socket of sockets) socket.on('keylog', () => updated.add(socket));
+    for (const { update } of callers) update(count);
+    while (updated.size === 0) await nextTurn();
+    expect(updated.size).toBe(someWait ? 1 : 6);
+    await until(() => updated.size === 6);
+  });
+
   test('do not gather in a socket that is paused', async () => {
     const server = createServer(own);
     boundRecords(server);
