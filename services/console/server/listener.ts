@@ -55,6 +55,9 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
         },
       }),
   );
+  void certificates.faultAtStart().then((error) => {
+    if (error !== undefined) log.warn({ error: ownNames(error) }, 'browsers will probably refuse the certificate');
+  });
   let authorities: Buffer = certificates.clientsCa;
   const tls = (): TlsOptions => ({
     cert: certificates.own?.cert,

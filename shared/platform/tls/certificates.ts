@@ -17,7 +17,7 @@ import { RenewedCredentials } from './credentials.ts';
 import { callerContext, shakeHands } from './handshake.ts';
 import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
 import type { Shown } from './revoked.ts';
-import { faultInHandshake } from './trial.ts';
+import { faultInHandshake, TOO_SLOW } from './trial.ts';
 import type { Use } from './trial.ts';
 
 /** PEM files. Without a certificate and its key, this process shows none. */
@@ -213,30 +213,46 @@ export class Certificates {
     clearInterval(this.#timer);
   }
 
+  /**
+   * Why others will probably refuse the files of the start. That is no reason to end: there are no older ones, the clock may be wrong for
+   * now, and the next files are taken while the process runs.
+   */
+  faultAtStart(): Promise<string | undefined> {
+    return this.#faultIn(this.#loaded).catch(messageOf);
+  }
+
+  async #faultIn(loaded: Loaded): Promise<string | undefined> {
+    const { own, ca } = loaded;
+    if (own === undefined) return undefined;
+    const { files, use } = this.#options;
+    if (!isValidNow(own.x509)) return notValidNow(files, own.x509);
+    const hasAuthority = leadsToRoot(own.cert, ca);
+    if (use === 'member' && !hasAuthority) return notSigned(files);
+    // A start can keep the process busy for longer than a trial may take.
+    while (!this.#isClosed) {
+      const fault = await faultInHandshake(tlsOf(loaded), use, hasAuthority);
+      if (fault !== TOO_SLOW) return fault === undefined ? undefined : failsTrial(files, fault);
+    }
+    return undefined;
+  }
+
   /** Throws if others would refuse the new files. Open connections would hide that until some restart. */
   async #requireUsable(loaded: Loaded): Promise<void> {
     const { own, ca } = loaded;
     const old = this.own;
     if (own === undefined || old === undefined) return;
     const { files, use } = this.#options;
-    const what = `the certificate in ${files.cert ?? ''} (tls.cert)`;
-    if (!own.cert.equals(old.cert) && !isValidNow(own.x509))
-      throw refusal(
-        `${what} is valid from ${own.x509.validFrom} to ${own.x509.validTo}, and not now: issue another, or correct the clock`,
-      );
+    if (!own.cert.equals(old.cert) && !isValidNow(own.x509)) throw refusal(notValidNow(files, own.x509));
     if (!own.cert.equals(old.cert) && isRevoked(loaded.revoked, shownOf(own.x509)))
-      throw refusal(`${what} is revoked in ${files.ca ?? ''} (tls.ca): issue another`);
+      throw refusal(`${named(files)} is revoked in ${files.ca ?? ''} (tls.ca): issue another`);
     const [hasAuthority, hadAuthority] = [leadsToRoot(own.cert, ca), leadsToRoot(old.cert, this.ca)];
     // Where the old one did not lead to these authorities either, the others may trust other ones.
-    if (use === 'member' && hadAuthority && !hasAuthority)
-      throw refusal(
-        `${what} is not signed by an authority in ${files.ca ?? ''} (tls.ca): add its authority there, and intermediate ones after the certificate`,
-      );
+    if (use === 'member' && hadAuthority && !hasAuthority) throw refusal(notSigned(files));
     const fault = await faultInHandshake(tlsOf(loaded), use, hasAuthority);
     if (fault === undefined) return;
     // A certificate that fails already, as after it has expired, is no reason to go on with the old authorities.
     if (own.cert.equals(old.cert) && fault === (await faultInHandshake(tlsOf(this.#loaded), use, hadAuthority))) return;
-    throw refusal(`a trial handshake with ${what} fails: ${fault}`);
+    throw refusal(failsTrial(files, fault));
   }
 
   #load(readFile: (file: string) => Buffer, old?: Loaded): Loaded {
@@ -292,6 +308,22 @@ export class Certificates {
     }
     return { ca, clientsCa, revoked, own: { cert, key, x509 } };
   }
+}
+
+function named({ cert = '' }: CertificateFiles): string {
+  return `the certificate in ${cert} (tls.cert)`;
+}
+
+function notValidNow(files: CertificateFiles, { validFrom, validTo }: X509Certificate): string {
+  return `${named(files)} is valid from ${validFrom} to ${validTo}, and not now: issue another, or correct the clock`;
+}
+
+function notSigned(files: CertificateFiles): string {
+  return `${named(files)} is not signed by an authority in ${files.ca ?? ''} (tls.ca): add its authority there, and intermediate ones after the certificate`;
+}
+
+function failsTrial(files: CertificateFiles, fault: string): string {
+  return `a trial handshake with ${named(files)} fails: ${fault}`;
 }
 
 function tlsOf({ ca, own }: Loaded): SecureContextOptions {

@@ -80,6 +80,9 @@ export class TlsMembership implements Membership {
       },
     });
     this.#sayIfRevoked(log);
+    void this.certificates.faultAtStart().then((error) => {
+      if (error !== undefined) log.warn({ error }, "others will probably refuse this member's certificate");
+    });
   }
 
   #sayIfRevoked(log: Log): void {

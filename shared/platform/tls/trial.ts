@@ -9,6 +9,8 @@ import { CERTIFICATES_BYTES_MAX } from '../../grpc-server/flight.ts';
 export type Use = 'member' | 'client' | 'server';
 
 const TRIAL_MS = 4_000;
+/** The one fault that says nothing about the certificate. */
+export const TOO_SLOW = `it does not end within ${TRIAL_MS} ms, and is tried again`;
 /** Signatures differ by some bytes from one handshake to the next. */
 const SPARE_BYTES = 8;
 
@@ -58,7 +60,7 @@ async function shakeHands(tls: SecureContextOptions): Promise<Outcome> {
   let timer: NodeJS.Timeout | undefined;
   try {
     return await new Promise<Outcome>((resolve, reject) => {
-      timer = setTimeout(reject, TRIAL_MS, new Error(`it does not end within ${TRIAL_MS} ms, and is tried again`));
+      timer = setTimeout(reject, TRIAL_MS, new Error(TOO_SLOW));
       const options = { ...tls, rejectUnauthorized: false };
       const server = createServer({ ...options, requestCert: true }).on('tlsClientError', reject);
       const client = connect({ ...options, socket: near, checkServerIdentity: () => undefined }).on('error', reject);

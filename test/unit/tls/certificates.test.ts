@@ -17,7 +17,9 @@ import { makePair } from '../../../services/cli/cert/x509.ts';
 import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
 import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
+import { TlsMembership } from '../../../shared/platform/tls/membership.ts';
 import type { Use } from '../../../shared/platform/tls/trial.ts';
+import type { Header } from '../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { certificateWith, makeCertificate, ODD_USAGE, padding } from '../grpc-server/certificate.ts';
 
@@ -438,6 +440,49 @@ test('a certificate that does not work any more keeps no new authority out', asy
   const member = open();
   write('ca', root.certificate + authority.certificate);
   expect(await news(member)).toEqual(['renewed']);
+});
+
+test('a start goes on with a certificate that others will refuse, and the trial says what is wrong', async () => {
+  const root = await authorityOf('root', 30);
+  write('ca', authority.certificate + root.certificate);
+  const faultOf = (pair: Pair, use?: Use): Promise<string | undefined> => {
+    writePair(pair);
+    return open(use).certificates.faultAtStart();
+  };
+  const foreign = await issue(await makeAuthority({ cluster: 'shop' }), MEMBER);
+  expect(await faultOf(changed(second!, authority, [UNKNOWN]))).toMatch('unhandled critical extension');
+  expect(await faultOf(padded(10_240))).toMatch('limit of 10240');
+  expect(await faultOf(await issue(root, { ...MEMBER, from: inDays(-9), days: 8 }))).toMatch('and not now');
+  expect(await faultOf(foreign)).toMatch('is not signed by an authority in');
+  expect([await faultOf(foreign, 'server'), await faultOf(second!)]).toEqual([undefined, undefined]);
+});
+
+test('a start that holds up the trial is not taken for a fault of the certificate', async () => {
+  const { certificates } = open();
+  const timers = jest.spyOn(globalThis, 'setTimeout');
+  const fault = certificates.faultAtStart();
+  const [expire, , error] = timers.mock.lastCall as unknown as [(error: Error) => void, number, Error];
+  expire(error);
+  expect([error.message, await fault]).toEqual([expect.stringContaining('does not end within'), undefined]);
+});
+
+test('a member warns at its start of a certificate that fails the trial', async () => {
+  writePair(changed(second!, authority, [UNKNOWN]));
+  const warning = await new Promise((warn) => {
+    const { certificates } = new TlsMembership(
+      {
+        ...{ 'tls.ca': file('ca'), 'tls.cert': file('cert'), 'tls.key': file('key'), 'tls.clients.ca': undefined },
+        ...{ 'tls.clients': 'certificate', 'tls.id': 'spiffe://{cluster}/{role}/{id}' },
+      },
+      {
+        self: { cluster: 'shop', role: 'acceptor', id: 1 } as Header,
+        log: { ...silentLog, warn },
+        onRenewed: () => undefined,
+      },
+    );
+    opened.push(certificates);
+  });
+  expect(warning).toEqual({ error: expect.stringContaining('unhandled critical extension') });
 });
 
 test('an authority with which the certificate in use would fail is not taken', async () => {
