@@ -313,7 +313,7 @@ export class Changes {
       // R8 holds for any phase-1 quorum. If one has no vote, nothing is chosen.
       const free = (await this.#ask(present, ballot, undefined, true)).filter(({ vote }) => vote === undefined);
       const isFree = quorumOf(present).isPhase1(setOf(free.map(({ position }) => position)));
-      if (!isFree) throw inTheWay(found, error);
+      if (!isFree) throw inTheWay(present, found, error);
       if (reserved === undefined) throw error;
       return reserved;
     }
@@ -363,10 +363,10 @@ export class Changes {
   }
 }
 
-function inTheWay({ number, change }: Configuration, cause: unknown): SynodError {
+function inTheWay(present: Configuration, found: Configuration, cause: unknown): SynodError {
   return new SynodError(
     'FAILED_PRECONDITION',
-    `configuration ${String(number)} (${change}) may be chosen, so no other change can be made, and the cluster goes on as it is. ` +
+    `configuration ${String(found.number)} (${changeText([present], found)}) may be chosen, so no other change can be made, and the cluster goes on as it is. ` +
       `Acceptors that it names do not run: ${messageOf(cause)}. ${WAY_OUT}`,
   );
 }

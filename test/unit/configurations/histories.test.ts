@@ -332,6 +332,18 @@ describe('12: a dead successor', () => {
     expect(await cluster.find([1, 2])).toBe('-');
   });
 
+  test.each(['add 4, add 5, remove 2, remove 3', 'delete all disks'])(
+    'is named in that error by what it does, if its caller said "%s"',
+    async (change) => {
+      const [cluster, plan] = await planned();
+      const dead = successorOf(cluster.own(1).history[0]!, { ...plan, change });
+      for (const id of [1, 2]) await cluster.wait(cluster.own(id).ballot(dead.previous, classic(1), dead));
+      await expect(cluster.change({ add: await cluster.newcomers(6) })).rejects.toThrow(
+        'configuration 2 (add 4, add 5, remove 2, remove 3) may be chosen',
+      );
+    },
+  );
+
   test('control: once it is known to be chosen, the cluster stands; its acceptors say why, and name the way out', async () => {
     const [cluster, dead] = await planned();
     cluster.own(1).learn([cluster.newest(1), dead]);
