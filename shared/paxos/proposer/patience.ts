@@ -1,7 +1,7 @@
 /**
  * How long phase 1 waits for its promises. They bring the values of all slots that are open, which may take long over a slow link: it gives
- * up when nothing more comes, and sends its Prepare again more and more rarely, because each one brings the same values once more. Each
- * acceptor has its own wait for that, so the pages of one cannot keep a lost Prepare from the others.
+ * up when nothing more comes, and sends its Prepare again more and more rarely, because each one brings the same values once more. The pages
+ * of one acceptor put that off for the others, whose pages may be behind them on the same link, but by two timeouts at most.
  */
 import type { Phase1 } from '../phase1.ts';
 import type { Context } from './types.ts';
@@ -44,7 +44,8 @@ export class Patience {
     const longestMs = Math.max(options.resendMs, 2 * options.timeoutMs);
     return this.#asked.flatMap((asked, acceptor) => {
       const from = this.#phase1.nextFrom(acceptor);
-      const isDue = now - asked.at >= Math.min(options.resendMs * 2 ** asked.again, longestMs);
+      const silentMs = now - Math.max(asked.at, this.#heardAt);
+      const isDue = silentMs >= options.resendMs * 2 ** asked.again || now - asked.at >= longestMs;
       if (from === undefined || (which === 'due' && !isDue)) return [];
       this.#sentAt = now;
       asked.at = now;

@@ -629,10 +629,28 @@ describe.each<[string, (ctx: Context) => Campaign | Round | Opener]>([
   }
 
   test('sends it again, at least once in two timeouts, although another acceptor keeps sending pages', () => {
-    expect(askedAt(1)).toEqual([200, 600, 1_400, 2_400, 3_400]);
+    expect(askedAt(1)).toEqual([1_000, 2_000, 3_000, 4_000]);
   });
 
   test('does not repeat it to the acceptor whose pages arrive (control)', () => {
     expect(askedAt(0)).toEqual([]);
+  });
+
+  test.each([
+    ['asks for no page twice while the pages of all acceptors take turns on a slow link', 100, false],
+    ['control: it asks again when no page comes for a while', 250, true],
+  ])('%s', (_, pageMs, isRepeated) => {
+    const ctx = context();
+    const asker = begin(ctx);
+    const repeats = Array.from({ length: 12 }, (_, page) => {
+      ctx.now += pageMs;
+      ctx.out.length = 0;
+      asker.onTick();
+      const sent = ctx.out.filter(({ kind }) => kind === 'to-acceptor');
+      const from = Math.floor(page / 3);
+      asker.onPromised(page % 3, promised(asker.ballot!, { from, until: from + 1 }));
+      return sent;
+    });
+    expect(repeats.flat().length > 0).toBe(isRepeated);
   });
 });
