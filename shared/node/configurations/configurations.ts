@@ -435,10 +435,10 @@ export class Configurations implements Own, Peer {
         clock: this.#ports.clock,
       }),
       {
-      ...this.#ports,
-      onComplete: () => {
-        this.#onComplete(own.number);
-      },
+        ...this.#ports,
+        onComplete: () => {
+          this.#onComplete(own.number);
+        },
       },
     );
   }
