@@ -268,7 +268,7 @@ export class Heir {
     this.#hasSettled = true;
     this.#ports.log.warn(
       { log, error },
-      'a log has several values at one ballot; the one that may be chosen is inherited. Look for a faulty proposer',
+      'a log has several values at one ballot; one of them is inherited. Look for a faulty proposer or acceptor, and check that the learners agree',
     );
   }
 
