@@ -25,7 +25,7 @@ const COMPLETE = -1;
 /** Generous: a member inherits the logs of several acceptors, so it can have more than the limit for new ones (R14). */
 const LOGS_MAX = 4 * allLogsMax();
 
-/** How long the others may take to answer in the place of a doubted source. A sound one that is needed loses that in each round. */
+/** How long the others may take to answer in the place of a doubted source. */
 const DOUBT_MS = 250;
 
 const TOMBSTONE_BYTES = 16;
@@ -34,6 +34,11 @@ const PACKED_MIN = 1_000;
 
 /** Answers by the position of their source in the configuration before. */
 type Answers<T> = ReadonlyMap<number, T>;
+
+interface Call<T> {
+  readonly member: ConfigurationMember;
+  readonly answer: Promise<T>;
+}
 
 interface Names {
   readonly source: Source;
@@ -73,6 +78,8 @@ export class Sources {
   readonly #endedMax: number;
   /** How many tombstones each source says that it has, by disk. */
   readonly #ended = new Map<string, number>();
+  /** Disks that were waited for in vain, and have not answered since. */
+  readonly #silent = new Set<string>();
   /** It has answered as complete, so nobody else is asked for votes while it does. */
   #complete: ConfigurationMember | undefined;
 
@@ -198,11 +205,12 @@ export class Sources {
       this.#complete === undefined || this.#complete.disk === doubted ? [...all.values()] : [this.#complete];
     const ask = async (member: ConfigurationMember): Promise<[number, T, ConfigurationMember]> => {
       const answer = await call(this.#peerOf(member), member);
+      this.#silent.delete(member.disk);
       return [this.#positionOf(member, answer.source), answer, member];
     };
     const isEnough = (answers: readonly [number, ...unknown[]][]): boolean => this.#isEnough(answers.map(([at]) => at));
     const calls = asked.map((member) => ({ member, answer: ask(member) }));
-    const others = calls.filter(({ member }) => member.disk !== doubted).map(({ answer }) => answer);
+    const others = calls.filter(({ member }) => member.disk !== doubted && !this.#silent.has(member.disk));
     const { answers: given, failures } = await gather(
       calls.map(({ member, answer }) => [
         member.acceptor,
@@ -222,10 +230,17 @@ export class Sources {
     );
   }
 
-  /** Holds back the answer of a doubted source, so that the others are taken if they are enough. */
-  async #after<T>(others: readonly Promise<T>[], answer: Promise<T>): Promise<T> {
+  /**
+   * Holds back the answer of a doubted source, so that the others are taken if they are enough. A dead one is waited for only once: most
+   * changes have one, and a sound source that alone is complete is doubted, too.
+   */
+  async #after<T>(others: readonly Call<T>[], answer: Promise<T>): Promise<T> {
     const given = await answer;
-    if (this.#clock !== undefined) await Promise.race([Promise.allSettled(others), pause(this.#clock, DOUBT_MS)]);
+    if (this.#clock === undefined) return given;
+    const missing = new Set(others.map(({ member }) => member.disk));
+    const ends = others.map((call) => call.answer.then(() => missing.delete(call.member.disk)));
+    await Promise.race([Promise.allSettled(ends), pause(this.#clock, DOUBT_MS)]);
+    for (const disk of missing) this.#silent.add(disk);
     return given;
   }
 

@@ -6,7 +6,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { CALL } from '../../../shared/node/acceptor/calls.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
-import { pause } from '../../../shared/node/configurations/peer.ts';
+import { pause, setOf } from '../../../shared/node/configurations/peer.ts';
 import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import { ScatteredVotes } from '../../../shared/node/configurations/scattered-votes.ts';
 import { Sources } from '../../../shared/node/configurations/sources.ts';
@@ -15,8 +15,9 @@ import { INHERITED } from '../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
 import type { Window } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { fromRivals } from '../../../shared/paxos/acceptor/rivals.ts';
+import { hasBothQuorums } from '../../../shared/paxos/membership/configuration.ts';
 import type { Promised } from '../../../shared/paxos/messages.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { bySize, grid, majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { HandedOver, Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote, words } from '../paxos/support.ts';
@@ -359,6 +360,34 @@ describe('while a member copies', () => {
     expect([taken('x'), taken('y')]).toEqual([['x'], ['y']]);
   });
 
+  test.each([
+    ['a majority of 3', majority(3)],
+    ['a majority of 4', majority(4)],
+    ['quorums of 4 and 2 of 5', bySize(5, 4, 2)],
+    ['quorums of 2 and 3 of 4', bySize(4, 2, 3)],
+    ['a grid', grid(4, 2, 2)],
+  ])('of several values at one ballot, no sources yield another one than is chosen there, with %s', (_, quorum) => {
+    const kinds = [vote(0, classic(2), 'x'), vote(0, classic(2), 'y'), vote(0, classic(1), 'y'), undefined];
+    const positions = Array.from({ length: quorum.size }, (_, at) => at);
+    const taken = new Set<string>();
+    for (let world = 0; world < 4 ** quorum.size; world++) {
+      const kindAt = (at: number): number => (world >> (2 * at)) & 3;
+      if (!quorum.isPhase2(setOf(positions.filter((at) => kindAt(at) === 0)))) continue;
+      const pages = positions.map((at) => promised(classic(2), { votes: [kinds[kindAt(at)] ?? []].flat() }));
+      for (let set = 0; set < 1 << quorum.size; set++) {
+        if (!hasBothQuorums(quorum, set)) continue;
+        const answers = new Map([...pages.entries()].filter(([at]) => set & (1 << at)).reverse());
+        try {
+          const { records } = fromRivals(answers, quorum, 0, 1_000);
+          taken.add(String(records.flatMap((each) => ('batch' in each ? words(each.batch) : []))));
+        } catch (error) {
+          taken.add(String(error).includes('two values') ? 'waits' : String(error));
+        }
+      }
+    }
+    expect([...taken].filter((each) => each !== 'waits')).toEqual(['x']);
+  });
+
   test('two values at one ballot are settled a few thousand slots at a time, and not while both may be chosen', () => {
     const page = (value: string) =>
       promised(classic(1), { votes: [vote(9_000, classic(1), value), vote(20_000, classic(1), 'last')] });
@@ -421,21 +450,21 @@ describe('a source that is faster than the others', () => {
   /** Copies a log in at most 200 rounds. Acceptor 3 answers first, for the configuration `of`; the others are `silent`, `down` or have `sound`. */
   async function copy(
     fast: (from: number) => Promised,
-    { sound = nothing, of = first, down = 0, silent = 0 } = {},
+    { sound = nothing, of = first, down = 0, silent = 0, silentUntil = 1e9 } = {},
   ): Promise<{ rounds: number; ms: number; slowness: string | undefined }> {
     const clock = new ManualClock();
+    const began = clock.now();
     const peerOf = ({ acceptor, disk }: { acceptor: number; disk: string }): Peer => {
       const answer = (configuration: string, page: Promised) =>
         ({ source: { disk, configuration }, pages: [page], ended: [], logs: 1 }) as const;
       const handOver = async (_: number, [wanted]: readonly Wanted[]): Promise<unknown> => {
         if (acceptor === 3) return answer(of.id, fast(wanted!.from));
-        await pause(clock, acceptor === silent ? 1e9 : 10);
+        await pause(clock, acceptor === silent ? Math.max(10, began + silentUntil - clock.now()) : 10);
         return acceptor > 3 || acceptor === down ? refuse() : answer(first.id, sound(wanted!.from));
       };
       return { handOver } as unknown as Peer;
     };
     const sources = new Sources(first, second, peerOf, { clock });
-    const began = clock.now();
     let rounds = 0;
     for (let from: number | undefined = 0; from !== undefined && rounds < 200; rounds++) {
       const got: Window[] = [];
@@ -466,8 +495,19 @@ describe('a source that is faster than the others', () => {
       expect(await copy(lone, { down: 2 })).toMatchObject({ rounds: 200, ms: 2_000 });
     });
 
-    test('goes on, a little later each time, if another one is silent', async () => {
-      expect(await copy(lone, { silent: 2 })).toMatchObject({ rounds: 200, ms: 10 * 10 + 190 * 250 });
+    test('waits only once for another one that is silent', async () => {
+      expect(await copy(lone, { silent: 2 })).toMatchObject({ rounds: 200, ms: 199 * 10 + 250 });
+    });
+
+    test('waits only once for a silent one, too, if it is sound and the only one that is complete', async () => {
+      expect(await copy(lone, { of: second, sound: lone, silent: 2 })).toMatchObject({
+        rounds: 200,
+        ms: 189 * 10 + 250,
+      });
+    });
+
+    test('gives way again once the silent one has answered', async () => {
+      expect((await copy(lone, { silent: 2, silentUntil: 500 })).rounds).toBeLessThan(30);
     });
 
     test('control: is not held back for votes that they have, too', async () => {
