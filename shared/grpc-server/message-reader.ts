@@ -3,6 +3,8 @@ import { PREFIX_BYTES } from './output.ts';
 
 /** Pieces are joined up to this size: each buffer takes a hundred bytes, whatever is in it. Bytes. */
 const JOINED_BYTES = 4_096;
+/** A large message waits in blocks of about this size. Its frames would leave gaps in the memory that are too small for the next read. */
+const BLOCK_BYTES = 256 * 1024;
 
 /** A message that cannot be taken: the call ends with this status. */
 export interface MessageFault {
@@ -34,6 +36,13 @@ export class MessageReader {
       this.#pieces[this.#pieces.length - 1] = join([last, piece]);
     else this.#pieces.push(join([piece]));
     this.#bytes += piece.length;
+    // Only within one message: a small one that is a view of a block would keep all of it.
+    if (this.#bytes < (this.#length ?? 0) && this.#bytes % BLOCK_BYTES < piece.length) this.#makeBlock();
+  }
+
+  #makeBlock(): void {
+    const loose = this.#pieces.splice(this.#pieces.findLastIndex(({ length }) => length > BLOCK_BYTES / 2) + 1);
+    if (loose.length > 0) this.#pieces.push(join(loose));
   }
 
   /** Drops what waits here, for a call that is over. */

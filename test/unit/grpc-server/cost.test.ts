@@ -8,6 +8,7 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { Call } from '../../../shared/grpc-server/call.ts';
 import type { Route, ServedCall } from '../../../shared/grpc-server/call.ts';
 import { CODE, FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
+import { MessageReader } from '../../../shared/grpc-server/message-reader.ts';
 import { ResponseHeaders } from '../../../shared/grpc-server/response-headers.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
 import { call, field, frame, request, uint32 } from './raw-client.ts';
@@ -196,6 +197,32 @@ test('a stream that is reset keeps no half message, although its handler keeps t
   });
   expect(streams).toHaveLength(1_000);
   expect(bytes).toBeLessThan(8 * MIB);
+});
+
+/** A reader that got these messages in frames of 16 KiB. Only the first frame was looked at. */
+function readerOf(...messages: readonly Buffer[]): MessageReader {
+  const reader = new MessageReader(4 * MIB);
+  const bytes = Buffer.concat(messages.flatMap((each) => [Buffer.from([0]), uint32(each.length), each]));
+  for (let at = 0; at < bytes.length; at += 16_384) {
+    reader.push(bytes.subarray(at, at + 16_384));
+    if (at === 0) reader.next();
+  }
+  return reader;
+}
+
+test('a large message waits in a few blocks, and not in a buffer for each frame', () => {
+  const message = Buffer.alloc(4_000_000, 'a text of 19 bytes.');
+  const reader = readerOf(message);
+  const copies = jest.spyOn(Buffer.prototype as Buffer, 'copy');
+  expect(message.equals(reader.next() as Buffer)).toBe(true);
+  expect(copies.mock.calls.length).toBeLessThan(32);
+});
+
+test('control: small messages that wait behind a large one keep no block', () => {
+  const reader = readerOf(Buffer.alloc(300_000), ...new Array<Buffer>(600).fill(Buffer.alloc(1_000)));
+  expect(reader.next()).toHaveLength(300_000);
+  const sizes = Array.from({ length: 600 }, () => (reader.next() as Buffer).buffer.byteLength);
+  expect(Math.max(...sizes)).toBeLessThanOrEqual(16_384);
 });
 
 test('half requests of a caller that takes no answers give way to others, too', () => {
