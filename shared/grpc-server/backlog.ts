@@ -3,7 +3,8 @@
  * are thousands of streams: so all of them together have a limit.
  */
 import { whoGivesWay } from './giving-way.ts';
-import type { Holder } from './giving-way.ts';
+import type { Holder, Load } from './giving-way.ts';
+import type { Refusal } from './limits.ts';
 
 /** How long a caller may leave a message waiting when there is no room for those of others. Milliseconds. */
 const PATIENCE_MS = 10_000;
@@ -13,7 +14,7 @@ const MESSAGE_BYTES = 1_024;
 export interface WaitingStream {
   readonly holder: Holder;
   /** Ends the stream, and drops its messages. */
-  shed(why: string): void;
+  shed(why: string, refusal: Refusal): void;
 }
 
 export class Backlog {
@@ -58,9 +59,20 @@ export class Backlog {
       const stream = this.#worst(bytesMax, now);
       if (stream === undefined || (this.#streams.size === 1 && stream !== writer)) return;
       const why = `${this.#bytes} bytes of messages wait here to be taken, and requests.size.max is ${bytesMax}: open the stream again, and read faster`;
-      this.delete(stream);
-      stream.shed(why);
+      this.#shed(stream, why, 'requests.size.max');
     }
+  }
+
+  *loads(): Iterable<Load> {
+    for (const [stream, { bytes }] of this.#streams) {
+      const { name, address } = stream.holder;
+      yield { name, address, bytes, end: (why) => this.#shed(stream, why, 'memory') };
+    }
+  }
+
+  #shed(stream: WaitingStream, why: string, refusal: Refusal): void {
+    this.delete(stream);
+    stream.shed(why, refusal);
   }
 
   /**

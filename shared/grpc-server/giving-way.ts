@@ -6,6 +6,12 @@ export interface Holder {
   readonly address: string;
 }
 
+/** Requests or answers of one connection or stream, which go when it is ended. */
+export interface Load extends Holder {
+  readonly bytes: number;
+  readonly end: (why: string) => void;
+}
+
 /** Callers without a certificate may be monitors, or clients where anybody may call. So they keep this part against a greedy certificate. */
 const NAMELESS_PART = 1 / 10;
 

@@ -6,6 +6,7 @@ import { Budget } from './budget.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import { whoGivesWay } from './giving-way.ts';
+import type { Load } from './giving-way.ts';
 import type { Place, Places } from './places.ts';
 import type { Held, RequestHub } from './requests.ts';
 import { TRUSTED_SLICE_MS, Turns } from './turns.ts';
@@ -30,6 +31,8 @@ export class Room implements Held, Iterable<Connection> {
   http1Refusals = 0;
   /** Connections by HTTP/1, with the header fields of their requests. */
   readonly http1Connections = new Budget(HTTP1_CONNECTIONS_BYTES_MAX);
+  /** Tells the load of each connection by HTTP/1. */
+  readonly http1Loads = new Set<() => Load>();
   /** The open connections of each server. */
   readonly servers = new Set<Iterable<Connection>>();
   /** The connections that have a place, each with the places of its port. */
@@ -68,6 +71,13 @@ export class Room implements Held, Iterable<Connection> {
     const part = this.partOf(max);
     if (all < this.commonMax(max) || own < part) return undefined;
     return `all stores together have ${all} ${what}, so this one may have only ${part}; raise ${what}.max, or the learner's heap`;
+  }
+
+  /** What can be taken from callers. Trusted ones keep theirs. */
+  *loads(): Iterable<Load> {
+    for (const each of this) if (!each.isTrusted) yield each.load;
+    for (const load of this.http1Loads) yield load();
+    yield* this.backlog.loads();
   }
 
   *[Symbol.iterator](): Iterator<Connection> {
@@ -122,9 +132,33 @@ export function relieveHeap(connections: Iterable<Connection>, why: string): voi
   }
 }
 
+/** Ends the largest loads of the callers that give way, until so many bytes are free. One caller loses half of its bytes at a time. */
+export function relieveMemory(loads: readonly Load[], bytes: number, why: string): void {
+  const left = new Set([...loads].sort((a, b) => b.bytes - a.bytes));
+  const all = bytesOf(loads);
+  for (let freed = 0; freed < bytes;) {
+    const losers = whoGivesWay(left, (each) => each.bytes, all);
+    if (losers.length === 0) return;
+    const held = bytesOf(losers);
+    const enough = Math.min(bytes, freed + held / 2);
+    for (const each of losers) {
+      if (freed >= enough) break;
+      freed += each.bytes;
+      left.delete(each);
+      each.end(
+        `${why}, and this caller holds ${held} bytes in requests and answers: send and read faster, or give the role more memory`,
+      );
+    }
+  }
+}
+
+export function bytesOf(loads: readonly Load[]): number {
+  return loads.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
 /** Undefined if none has anything. */
-function mostOf(connections: Iterable<Connection>, bytesOf: (each: Connection) => number): Connection | undefined {
+function mostOf(connections: Iterable<Connection>, amountOf: (each: Connection) => number): Connection | undefined {
   let most: Connection | undefined;
-  for (const each of connections) if (bytesOf(each) > (most === undefined ? 0 : bytesOf(most))) most = each;
+  for (const each of connections) if (amountOf(each) > (most === undefined ? 0 : amountOf(most))) most = each;
   return most;
 }

@@ -95,6 +95,8 @@ export class Requests {
   /** Bytes of answers that wait, and the requests that wait for them to leave. */
   queuedBytes = 0;
   #waiting = new Set<Call>();
+  /** The whole of those answers: each keeps all its memory until its last byte has left. */
+  keptBytes = 0;
   /** Handlers that are still at work although their callers gave up. */
   #abandoned = 0;
 
@@ -344,6 +346,7 @@ export class Requests {
   /** So many more bytes of answers wait to be sent, and are kept in memory; or fewer. */
   queued(bytes: number, keptBytes: number): void {
     this.queuedBytes += bytes;
+    this.keptBytes += keptBytes;
     this.#hub.room.answers.add(this.#ports.carrier.caller, keptBytes, this.#hub.limits.unfinishedBytesMax);
   }
 

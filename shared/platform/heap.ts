@@ -74,16 +74,20 @@ export function heapGuard(heap: Heap = realHeap()): (free: (why: string) => void
 }
 
 function realHeap(): Heap {
-  let collect: (() => void) | undefined;
-  return {
-    limit: heapLimit(),
-    size: () => oldBytes('space_size'),
-    collect: () => {
-      // The flag gives `gc` only to contexts that are made afterwards.
-      if (collect === undefined) setFlagsFromString('--expose-gc');
-      (collect ??= runInNewContext('gc') as () => void)();
-    },
-  };
+  return { limit: heapLimit(), size: () => oldBytes('space_size'), collect: collectGarbage };
+}
+
+type Collect = (options?: { readonly type: 'minor' }) => void;
+let gc: Collect | undefined;
+
+/** A full collection, at once. */
+export function collectGarbage(): void {
+  // The flag gives `gc` only to contexts that are made afterwards.
+  if (gc === undefined) setFlagsFromString('--expose-gc');
+  gc ??= runInNewContext('gc') as Collect;
+  gc();
+  // Another thread frees the buffers. The next collection waits for it, however small it is.
+  gc({ type: 'minor' });
 }
 
 function oldBytes(of: 'space_size' | 'space_used_size'): number {

@@ -41,6 +41,7 @@ import type { RunningServer, ServeOptions } from './grpc/server.ts';
 import type { LimitSettings } from './grpc/transport.ts';
 import { EventLoop } from './telemetry/event-loop.ts';
 import { heapLimit, watchHeap, youngSpaceAdvice } from './heap.ts';
+import { watchMemory } from './memory.ts';
 import { Member } from './member.ts';
 import type { Membership, MemberRole } from './membership.ts';
 import { membershipOf } from './membership-of.ts';
@@ -292,14 +293,20 @@ export class Host {
     };
     const own = this.membership.ports(config.listen).map((port) => ({ ...common, ...port, room: new Room() }));
     for (const port of own) this.#servers.push(await serve(port));
-    // The heap of an embedded role is the application's.
+    // The memory of an embedded role is the application's.
     if (ports.isEmbedded === true) return;
     const advice = youngSpaceAdvice();
     if (advice !== undefined) this.log.warn({}, advice);
-    const stop = watchHeap((why) => {
-      relieveHeap([...this.#room, ...own.flatMap(({ room }) => [...room])], why);
-    });
-    this.#timers.push(stop);
+    const rooms = [this.#room, ...own.map(({ room }) => room)];
+    this.#timers.push(
+      watchHeap((why) => {
+        relieveHeap(
+          rooms.flatMap((room) => [...room]),
+          why,
+        );
+      }),
+      watchMemory(() => rooms.flatMap((room) => [...room.loads()])),
+    );
   }
 
   /** Serves other services to clients, at another address. Throws SynodError when it cannot listen. */

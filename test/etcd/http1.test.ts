@@ -5,7 +5,7 @@ import type { ServerResponse } from 'node:http';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { Budget } from '../../shared/grpc-server/budget.ts';
-import { Room } from '../../shared/grpc-server/relief.ts';
+import { relieveMemory, Room } from '../../shared/grpc-server/relief.ts';
 import { Http1 } from '../../shared/platform/grpc/http1.ts';
 import type { Unread } from '../../shared/platform/grpc/http1.ts';
 import { until } from '../support/until.ts';
@@ -14,12 +14,14 @@ import { until } from '../support/until.ts';
 const ANSWER_BYTES = 20_000_000;
 
 let http1: Http1;
+let common: Room;
 let server: Server;
 let unread: Unread;
 const answers: ServerResponse[] = [];
 const callers: Socket[] = [];
 
 beforeEach(async () => {
+  common = new Room();
   http1 = new Http1(
     (request, response, _identity, room) => {
       unread = room;
@@ -27,6 +29,7 @@ beforeEach(async () => {
       if (request.url !== '/endless') response.end(Buffer.alloc(ANSWER_BYTES / answers.length));
     },
     { requestMsMax: 60_000, stallMsMax: 20_000, answerBytesMax: 100 },
+    common,
   );
   server = createServer((socket) => {
     http1.take(socket, undefined);
@@ -52,6 +55,17 @@ async function ask(): Promise<Socket> {
 }
 
 const areOpen = (): boolean[] => answers.map(({ destroyed, socket }) => !destroyed && socket?.destroyed === false);
+
+test('a full memory costs the connection with the largest unread answer, and not the other one', async () => {
+  const said: string[] = [];
+  http1.onShed = (_, why) => said.push(why);
+  await ask();
+  await ask();
+  relieveMemory([...common.loads()], ANSWER_BYTES, 'full');
+  expect(areOpen()).toEqual([false, true]);
+  expect(said).toEqual([expect.stringMatching(/^full, and this caller holds 30000\d+ bytes/)]);
+  await until(() => common.http1Loads.size === 1);
+});
 
 test('a caller that takes nothing of its answer is cut off after a time', async () => {
   await ask();

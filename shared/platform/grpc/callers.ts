@@ -3,7 +3,7 @@ import { LIMIT_NAMES, MEMBER_LIMIT_NAMES } from '../../grpc-server/limits.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import type { TransportCounts } from './transport.ts';
 
-const REFUSALS = [...Object.values(LIMIT_NAMES), ...MEMBER_LIMIT_NAMES, 'heap', 'protocol', 'tls'] as const;
+const REFUSALS = [...Object.values(LIMIT_NAMES), ...MEMBER_LIMIT_NAMES, 'heap', 'memory', 'protocol', 'tls'] as const;
 
 /** `counts`: of each port. The server of grpc-js does not count. */
 export function exposeCallers(metrics: Metrics, counts: () => readonly (TransportCounts | undefined)[]): void {
@@ -20,7 +20,7 @@ export function exposeCallers(metrics: Metrics, counts: () => readonly (Transpor
   );
   metrics.counterOf(
     `${prefix}_refused_total`,
-    'Connections and calls refused, by the setting that limits them; heap: nearly full; protocol: no correct HTTP/2; tls: no handshake or no right certificate',
+    'Connections and calls refused, by the setting that limits them; heap, memory: nearly full; protocol: no correct HTTP/2; tls: no handshake or no right certificate',
     { limit: REFUSALS },
     () => REFUSALS.map((limit) => [{ limit }, sum(({ refusals }) => refusals.get(limit) ?? 0)] as const),
   );

@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
+import type { Load } from '../../grpc-server/giving-way.ts';
 import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
 import { peerOf } from '../../grpc-server/peer.ts';
@@ -68,6 +69,8 @@ interface Reader {
 }
 
 export class Http1 {
+  /** A connection is ended because memory is short. */
+  onShed: ((peer: string, why: string) => void) | undefined;
   readonly #server: Server;
   readonly #limits: Http1Limits;
   readonly #room: Room;
@@ -132,11 +135,23 @@ export class Http1 {
   #count(socket: Socket, name: string | undefined): void {
     const budget = this.#room.http1Connections;
     const share = { name, address: socket.remoteAddress ?? '', end: () => void socket.destroy() };
+    const end = (why: string): void => {
+      this.onShed?.(peerOf(socket), why);
+      socket.destroy();
+    };
+    const load = (): Load => ({
+      name,
+      address: share.address,
+      bytes: socket.destroyed ? 0 : socket.writableLength,
+      end,
+    });
+    this.#room.http1Loads.add(load);
     const measure = (): void => {
       if (!socket.destroyed) budget.hold(share, memoryOf(socket));
     };
     socket.on('data', measure).once('close', () => {
       budget.forget(share);
+      this.#room.http1Loads.delete(load);
     });
     measure();
   }

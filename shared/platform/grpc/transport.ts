@@ -105,13 +105,12 @@ export function ownTransport(
       );
     },
   });
+  if (pages !== undefined) pages.onShed = (peer, why) => server.countRefusal('memory', peer, why);
   const services = new Services({
     backlog: room?.backlog ?? new Backlog(),
     trustedBacklog: room?.trustedBacklog ?? new Backlog(),
     bytesMax: answerBytesMax,
-    onShed: () => {
-      server.countRefusal('requests.size.max');
-    },
+    onShed: server.countRefusal.bind(server),
   });
   return {
     addService: (definition, implementation) => {

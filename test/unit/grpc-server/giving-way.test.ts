@@ -1,9 +1,14 @@
 /** Goal: who has most gives way, and callers without a certificate before all. Method: holders without a network. */
 import { expect, test } from '@jest/globals';
 import { Budget } from '../../../shared/grpc-server/budget.ts';
+import { FRAME } from '../../../shared/grpc-server/frames.ts';
 import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
-import { relieveHeap } from '../../../shared/grpc-server/relief.ts';
+import { bytesOf, relieveHeap, relieveMemory, Room } from '../../../shared/grpc-server/relief.ts';
 import { heapAlarm, heapLimit } from '../../../shared/platform/heap.ts';
+import { defendMemory, memoryLimit } from '../../../shared/platform/memory.ts';
+import { FakeCaller, makeHub } from './fake-caller.ts';
+import { call, frame, request, uint32 } from './raw-client.ts';
+import { ECHO } from './routes.ts';
 
 type Holding = readonly [name: string | undefined, address: string, amount: number];
 
@@ -60,4 +65,64 @@ test('the limit of the heap is the last one that Node was given', () => {
 
 test('a heap that stays full raises one alarm, and another only if it grows or was relieved in between', () => {
   expect([70, 76, 77, 76, 80, 50, 75].filter(heapAlarm(100))).toEqual([76, 80, 75]);
+});
+
+/** What one look does with a memory of 1,000. `loads`: the bytes of each connection, by caller. */
+function defended(others: number, garbage: number, loads: Readonly<Record<string, readonly number[]>>): string[] {
+  const done: string[] = [];
+  const all = Object.entries(loads).flatMap(([name, sizes]) =>
+    sizes.map((bytes) => ({ name, address: '', bytes, end: () => done.push(`${name} ${bytes}`) })),
+  );
+  const used = (): number => others + bytesOf(all) + (done.includes('collect') ? 0 : garbage);
+  defendMemory({ limit: 1_000, used, collect: () => done.push('collect') }, () => all);
+  return done;
+}
+
+test('a full memory costs the caller that holds most its largest loads, and no more than is needed', () => {
+  const loads = { sound: [90], greedy: [50, 70, 60, 80, 40, 30] };
+  expect(defended(90, 0, loads)).toEqual(['collect', 'greedy 80', 'greedy 70']);
+  expect(defended(70, 0, loads)).toEqual([]);
+});
+
+test('callers that hold as much as one another all give way', () => {
+  const loads = { ann: [51, 51, 51, 51], bob: [50, 50, 50, 50] };
+  expect(defended(190, 0, loads)).toEqual(['collect', 'ann 51', 'ann 51', 'bob 50', 'bob 50']);
+});
+
+test('garbage is collected, and costs nobody anything', () => {
+  expect(defended(100, 300, { ann: [300] })).toEqual(['collect']);
+});
+
+test('callers that hold little go on in a memory that something else has filled', () => {
+  expect(defended(800, 0, { ann: [60, 65] })).toEqual([]);
+  expect(defended(800, 0, { ann: [60, 70] })).toEqual(['collect', 'ann 70']);
+});
+
+test('the limit of the memory is that of the container, or else that of the machine', () => {
+  expect([10, 0, 2 ** 64].map((constrained) => memoryLimit(constrained, 100))).toEqual([10, 100, 100]);
+});
+
+test('half requests, unread answers and unread messages are freed for the memory, but not those of members', () => {
+  let isMember = false;
+  const room = new Room();
+  const hub = { ...makeHub(new Map([['/t/Echo', ECHO]])), room, admit: () => isMember };
+  room.servers.add(hub.open);
+  const [idle, half, mute, member] = [1, 2, 3, 4].map(() => FakeCaller.greeted(hub));
+  const begun = frame(FRAME.data, 0, 1, Buffer.concat([Buffer.from([0]), uint32(9_000), Buffer.alloc(1_000)]));
+  const noWindow = frame(FRAME.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), uint32(0)]));
+  half?.send(call(1, '/t/Echo'), begun);
+  mute?.send(noWindow, call(1, '/t/Echo'), request(1, Buffer.alloc(2_000)));
+  isMember = true;
+  member?.send(call(1, '/t/Echo'), begun);
+  const holder = { name: undefined, address: '' };
+  for (const backlog of [room.backlog, room.trustedBacklog])
+    backlog.add({ holder, shed: (_, refusal) => hub.refusals.push(refusal) }, 3_000, 0);
+  const sizes = (): number[] => [...room.loads()].map(({ bytes }) => bytes);
+  expect(sizes()).toEqual([0, 1_005, 2_005, 4_024]);
+  relieveMemory([...room.loads()], Infinity, 'full');
+  expect([idle, half, mute, member].map((each) => each?.socket.destroyed)).toEqual([false, true, true, false]);
+  expect([sizes(), hub.refusals]).toEqual([
+    [0, 0, 0],
+    ['memory', 'memory', 'memory'],
+  ]);
 });
