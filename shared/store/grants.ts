@@ -10,6 +10,8 @@ import { Spans } from './spans.ts';
 
 /** Bytes of rows: fewer are decoded each time, and all that are kept have no more (R14). Their spans take up to four times as much. */
 const KEPT_BYTES = { min: 4 * 1024, max: 8 * 1024 * 1024 };
+/** What the copy of a row takes in memory beyond its bytes. One user can have a thousand tiny roles. */
+const ROW_BYTES = 200;
 
 interface Kept {
   readonly roles: readonly Uint8Array[];
@@ -54,7 +56,7 @@ function areEqual(a: readonly Uint8Array[], b: readonly Uint8Array[]): boolean {
 }
 
 function bytesOf(rows: readonly Uint8Array[]): number {
-  return rows.reduce((sum, { length }) => sum + length, 0);
+  return rows.reduce((sum, { length }) => sum + length + ROW_BYTES, 0);
 }
 
 function spansOf(roles: readonly Uint8Array[], type: Permission_Type): Spans {

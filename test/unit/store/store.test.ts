@@ -1,6 +1,7 @@
 /** Goal: a store answers as etcd does, point by point. Method: its state machine over rows in memory. */
 import { describe, expect, jest, test } from '@jest/globals';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import { grantedBy } from '../../../shared/store/grants.ts';
 import { Permission, Permission_Type, Role } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { Command, Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import {
@@ -700,6 +701,19 @@ test('many permissions are decoded once for all reads and writes, and again when
   expect(read('z', store)).toThrow('permission denied');
   expect(read('y', other)).toThrow('permission denied');
   expect(read('z', other)).not.toThrow();
+});
+
+test('the kept permissions of many tiny roles count by the memory of their rows (R14)', () => {
+  const roles = Array.from({ length: 1_000 }, () => Role.encode({ name: utf8('abc'), keyPermission: [] }).finish());
+  const decode = jest.spyOn(Role, 'decode');
+  const isDecoded = (set: number): boolean => {
+    decode.mockClear();
+    grantedBy(roles, Permission_Type.READ, () => `tiny ${String(set)}`);
+    return decode.mock.calls.length > 0;
+  };
+  for (let set = 0; set < 50; set++) isDecoded(set);
+  expect([isDecoded(49), isDecoded(0)]).toEqual([false, true]);
+  decode.mockRestore();
 });
 
 describe('a lease with very many keys', () => {
