@@ -297,6 +297,8 @@ export class Applier {
    * the copy, or from where it was.
    */
   async exclusively(log: string, work: () => Promise<void>): Promise<void> {
+    // Space may never come, and there are few places for copies.
+    if (this.#store.shortageOf(log) === 'space') throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
     this.#replacing.add(log);
     let isReplaced = false;
     try {

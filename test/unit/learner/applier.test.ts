@@ -109,6 +109,16 @@ test('what is chosen while a log is copied is learned again, whether there was a
   expect(store.progress('a')?.next).toBe(2);
 });
 
+test('a log that waits for space takes no place for a copy, which would wait as long', async () => {
+  const { applier, store, run } = await rigOf(0.001);
+  store.shortageOf = (log) => (log === 'a' ? 'space' : undefined);
+  applier.post(chosen('a', [{ add: 'x' }]));
+  run();
+  const copy = (log: string): Promise<void> => applier.exclusively(log, () => Promise.resolve());
+  await expect(Promise.race([copy('a'), copy('b')])).rejects.toThrow('too little space');
+  await expect(copy('b')).resolves.toBeUndefined();
+});
+
 test.each([
   ['space', 2],
   ['save', 1],
