@@ -71,7 +71,7 @@ export interface Rows {
   readonly isNearlyFull?: boolean;
   /** Undefined where nobody counts it. */
   readonly space?: SpaceLeft;
-  /** Whether one more transaction with both would fit now, and leave some space to others. Undefined where nobody counts it. */
+  /** Whether one more transaction with both would fit now. Undefined where nobody counts it. */
   hasSpaceFor?(command: Amount, unsaved?: Amount): boolean;
   /** The bytes that a transaction of these changes may take, by where they lie. Yields now and then. */
   measure?(changes: readonly Change[]): Generator<void, number>;

@@ -43,8 +43,8 @@ export interface LmdbRowsOptions {
 const SMALL_BYTES = 64 * 1024;
 /** Left to others: the files of the table of readers, of acceptors on the same disk, of logs. */
 const RESERVE_BYTES = 1024 * 1024;
-/** The part of the margin that commands leave: for small logs, and for the commands that trim and end logs. */
-const LEFT_PART = 1 / 8;
+/** What a command leaves for the small rows that are saved with it. No more: it may be the deletion or compaction that frees the disk. */
+const LEFT_BYTES = 256 * 1024;
 /** Fewer free too few pages to matter. */
 const MANY_CHANGES = 500;
 const NO_CHANGES: Amount = { rows: 0, keyBytes: 0, valueBytes: 0 };
@@ -408,7 +408,7 @@ export class LmdbRows implements Rows {
 
   hasSpaceFor(command: Amount, unsaved = NO_CHANGES): boolean {
     const file = this.#file();
-    const needed = neededForBoth(command, unsaved, file) + this.space.margin * LEFT_PART;
+    const needed = neededForBoth(command, unsaved, file) + LEFT_BYTES;
     return this.#waiting === undefined && this.#hasBytes(needed, file);
   }
 

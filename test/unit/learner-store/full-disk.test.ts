@@ -588,6 +588,12 @@ function fill(left = 256 * 1024): void {
     expect(store.progress('a')).toMatchObject({ next: 21, held: 21 });
   });
 
+  test('may use the last space of the disk, because they may be what frees it', async () => {
+    leave(7_400_000);
+    await learn().settle();
+    expect(store.progress('a')).toMatchObject({ next: 21, held: 21 });
+  });
+
   test('would not fit into one save there', async () => {
     leave(10_000_000);
     await expect(applyAll(store, [deletions])).rejects.toThrow('the disk is full');
