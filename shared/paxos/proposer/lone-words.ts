@@ -48,10 +48,11 @@ export class LoneWords {
     const hints = words.map(([acceptor, { below, leader }]) => {
       const others = words.filter(([other]) => other !== acceptor).map(([, word]) => word);
       const only = `. So far only acceptor ${String(this.#acceptorAt(acceptor))} has said that`;
-      if (below > Math.max(0, ...others.map((word) => word.below)))
-        return `${only} the slots below ${String(below)} are chosen`;
-      const isAlone = leader !== undefined && others.every((word) => word.leader !== leader);
-      return isAlone ? `${only} proposer ${String(leader)} leads the log` : '';
+      // The leader comes first: such a refusal names a watermark, too, but that is not why it fails.
+      if (leader !== undefined && others.every((word) => word.leader !== leader))
+        return `${only} proposer ${String(leader)} leads the log`;
+      const isAlone = below > Math.max(0, ...others.map((word) => word.below));
+      return isAlone ? `${only} the slots below ${String(below)} are chosen` : '';
     });
     return hints.join('');
   }

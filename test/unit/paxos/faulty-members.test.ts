@@ -365,6 +365,7 @@ describe('a failure names the acceptor that was alone in what it said', () => {
   test.each([
     [{ reason: 'floor', floor: 9 }, SLOTS],
     [{ reason: 'led', leader: 3 }, '. So far only acceptor 12 has said that proposer 3 leads the log'],
+    [{ reason: 'led', leader: 3, watermark: 9 }, '. So far only acceptor 12 has said that proposer 3 leads the log'],
   ] as const)('for a decree (%j)', (word, hint) => {
     const rig = rigged();
     const token = rig.propose('x', { protocol: 'basic' });
