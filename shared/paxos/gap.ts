@@ -11,7 +11,6 @@ export interface Sources {
   readonly source: number;
   /** Other learners are believed about the slots below this one. */
   readonly believedBelow: number;
-  readonly mayFinish: boolean;
 }
 
 export interface Requests {
@@ -37,7 +36,7 @@ export function requestsFor(log: LearnerLog, to: number, sources: Sources): Requ
     if (from < floor && (step === 0 || step % 4 !== 0)) return { effects, source: sources.source, askedForValues: 0 };
   }
   const chosen = chosenWithoutValue(log, quorum);
-  if (sources.mayFinish && (step % 4 === 3 || (step % 4 === 1 && chosen === undefined))) {
+  if (step % 4 === 3 || (step % 4 === 1 && chosen === undefined)) {
     // All existing votes have arrived or were requested, and they are not enough: a proposer must complete these slots. Where one is
     // known to be chosen and nobody has sent its value, the acceptors may have voted again since, each at another ballot.
     effects.push({ kind: 'finish', log: name, from, to: Math.min(to, from + FINISH_SLOTS) });

@@ -33,8 +33,6 @@ export type LearnerEvent =
   | { readonly kind: 'stopped'; readonly log: string }
   /** The log was ended, and is forgotten. */
   | { readonly kind: 'ended'; readonly log: string }
-  /** No other learner has the log, or needs to be asked for it. It is forgotten if it is still among the `denied` ones. */
-  | { readonly kind: 'denied'; readonly log: string }
   /** `full`: logs whose values could not be taken now, so that it is no use to ask for them. */
   | { readonly kind: 'tick'; readonly full?: readonly string[] };
 

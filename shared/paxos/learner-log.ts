@@ -27,8 +27,6 @@ export interface LearnerLog {
   /** The first slot of the last request, so that replies from several acceptors cause only one request for the next part. */
   askedFrom: number;
   isStopped: boolean;
-  /** It is kept and finished even if a quorum says that it has nothing of it (`DeniedLogs`). */
-  isSpared: boolean;
 }
 
 export interface LearnerLogStatus {
@@ -146,7 +144,6 @@ function newLog(name: string, now: number): LearnerLog {
     step: 0,
     askedFrom: -1,
     isStopped: false,
-    isSpared: false,
   };
 }
 

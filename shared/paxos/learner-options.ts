@@ -20,8 +20,6 @@ export interface LearnerOptions {
   readonly logsMax: number;
   /** Number of logs that are asked for on the word of one acceptor, for each acceptor. */
   readonly loneLogsMax: number;
-  /** Number of such logs that one start keeps and has finished, although a phase-1 quorum has nothing of them. */
-  readonly deniedLogsMax: number;
 }
 
 export const LEARNER_DEFAULTS: LearnerOptions = {
@@ -34,7 +32,6 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   catchUpLogs: 64,
   logsMax: allLogsMax(),
   loneLogsMax: 2_000,
-  deniedLogsMax: 100,
 };
 
 /** Limit for the slots that a proposer is asked to complete at once. */

@@ -7,7 +7,6 @@ import { assert, assertNever, InvariantError } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
 import { LIMITS } from '../base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
-import { DeniedLogs } from './denied-logs.ts';
 import { Fetches } from './fetches.ts';
 import { requestsFor } from './gap.ts';
 import { identityOfOne } from './identity.ts';
@@ -25,7 +24,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
   readonly #options: LearnerOptions;
   readonly #logs: LearnerLogs;
-  readonly denied: DeniedLogs;
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
   /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
@@ -47,7 +45,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#source = source % quorum.size;
     this.#options = { ...LEARNER_DEFAULTS, ...options };
     this.#logs = new LearnerLogs(this.#options, this.#onHead.bind(this));
-    this.denied = new DeniedLogs(this.#options.deniedLogsMax, () => ({ quorum: this.#quorum, heard: this.#heard }));
   }
 
   /** Continues a log whose slots below `next` are applied. Only before the first step. */
@@ -87,7 +84,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#hold(log, -log.bytes);
     this.#behind.delete(log);
     this.#touched.delete(log);
-    this.denied.onForgotten(log);
     this.#fetches.places.onEnded(name);
   }
 
@@ -141,7 +137,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         // The slot may be the word of one acceptor. If the log exists, acceptors name it.
         if (!this.#logs.hasPlace(event.log)) return;
         const log = this.#log(event.log);
-        log.isSpared = true;
         this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
         // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
@@ -152,8 +147,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         return this.#stop(event.log);
       case 'ended':
         return this.#forget(event.log);
-      case 'denied':
-        return this.denied.isExcess(this.#logs.get(event.log)) ? this.#forget(event.log) : undefined;
       case 'tick':
         return this.#onTick(new Set(event.full));
       default:
@@ -395,13 +388,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #ask(log: LearnerLog): void {
     const to = Math.min(log.head + 1, log.next + this.#options.fetchSlots);
-    const mayFinish = this.denied.mayFinish(log);
-    // It is about to be forgotten. With a floor, other learners are asked first: that may be the only sign that disks went back.
-    if (log.floor === 0 && this.denied.isExcess(log)) {
-      log.progressAt = this.#now;
-      return;
-    }
-    const sources = { quorum: this.#quorum, source: this.#source, believedBelow: this.#believedBelow(log), mayFinish };
+    const sources = { quorum: this.#quorum, source: this.#source, believedBelow: this.#believedBelow(log) };
     const { effects, source, askedForValues } = requestsFor(log, to, sources);
     this.#out.push(...effects);
     this.#source = source;

@@ -95,11 +95,9 @@ export function voterOf(tally: Tally, preferred: number, size: number): number {
 export class Named {
   /** The greatest slot that two acceptors have named or passed, or one that is a quorum; −1 for none. */
   confirmed = -1;
-  /** The acceptors whose latest word is that they have no slot of the log, as bits. */
-  deniers = 0;
   #greatest = -1;
   /** The position of the acceptor that named the greatest slot. */
-  acceptor = -1;
+  #acceptor = -1;
   /** By the position of the acceptor. */
   readonly #floors: number[] = [];
 
@@ -120,11 +118,10 @@ export class Named {
   }
 
   by(acceptor: number, slot: number, quorum: QuorumSystem): void {
-    this.deniers = slot < 0 ? this.deniers | (1 << acceptor) : this.deniers & ~(1 << acceptor);
-    if (acceptor !== this.acceptor) this.confirmed = Math.max(this.confirmed, Math.min(slot, this.#greatest));
+    if (acceptor !== this.#acceptor) this.confirmed = Math.max(this.confirmed, Math.min(slot, this.#greatest));
     if (slot <= this.#greatest) return;
     this.#greatest = slot;
-    this.acceptor = acceptor;
+    this.#acceptor = acceptor;
     if (quorum.isPhase2(1 << acceptor)) this.confirmed = slot;
   }
 }

@@ -85,8 +85,6 @@ interface Question {
 export class Copying {
   readonly #ports: CopyingPorts;
   readonly #running = new Map<string, Copy | undefined>();
-  /** The logs that are being copied. */
-  readonly running: ReadonlyMap<string, unknown> = this.#running;
   /** Logs that wait for their turn. The machine asks for a log again only after a while, and there may be thousands. */
   readonly #queued = new Set<string>();
   /** Copies that failed one after the other, how often the log was asked for since, and which learner's turn is next. */
@@ -337,7 +335,7 @@ export class Copying {
     }
   }
 
-  /** The log was ended, or is forgotten. */
+  /** The log was ended. */
   forget(log: string): void {
     this.#queued.delete(log);
     this.#failures.delete(log);

@@ -206,7 +206,7 @@ export class LearnerNode {
       soon: ports.soon,
       onFatal: ports.onFatal,
     });
-    this.#doubts = new Doubts(this, { clock, log, copying: this.#copying, copied: this.#copied });
+    this.#doubts = new Doubts(this);
     this.#listen();
   }
 
@@ -397,7 +397,6 @@ export class LearnerNode {
       this.#keeping.dropEntries();
       this.#discardUnnamed();
       this.#doubts.askForFloors();
-      this.#doubts.forgetDenied();
       for (const log of this.stopped.damaged()) this.#copying.ask(log);
       // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
       for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);

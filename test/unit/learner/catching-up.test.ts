@@ -484,36 +484,27 @@ test.each([
 );
 
 test.each([
-  ['forgets all but 100 logs that one acceptor makes up', 0, false, 100],
-  ['forgets them with a floor, too, once the other learner lacks them', 1, false, 100],
-  ['control: keeps those with a floor while an absent learner may have them', 1, true, 110],
-])('a learner %s', async (_, floor, absentMayHave, left) => {
+  ['after many logs in which a proposer left one vote', 200],
+  ['control: in the first such log', 0],
+])('a value is finished whose second voter had denied the log, and is gone unheard: %s', async (_, before) => {
   const learners = new Learners();
-  learners.absentMayHave = absentMayHave;
-  await learners.start(1);
-  const node = await learners.start(2);
-  for (let i = 0; i < 110; i++)
-    node.applier.heard(0, { kind: 'head', log: `log ${i}`, highest: 0, watermark: 1, floor });
+  const node = await learners.start(1);
+  const logs = [...Array.from({ length: before }, (_, i) => `log ${i}`), 'last'];
+  for (const log of logs) node.applier.heard(0, { kind: 'head', log, highest: 0, watermark: 0, floor: 0 });
+  let up = [0, 1, 2];
+  const reply = { kind: 'fetched', from: 0, until: 1, watermark: 0, floor: 0 } as const;
   jest.spyOn(node.acceptors, 'send').mockImplementation((from, sent) => {
-    if (sent.kind === 'fetch' && from > 0)
-      node.applier.heard(from, {
-        kind: 'fetched',
-        log: sent.log,
-        from: 0,
-        until: 1,
-        highest: -1,
-        watermark: 0,
-        floor: 0,
-      });
+    if (sent.kind === 'fetch' && up.includes(from))
+      node.applier.heard(from, { ...reply, log: sent.log, highest: from === 0 ? 0 : -1 });
     return true;
   });
-  await learners.pass(8_000);
-  expect([[...node.machine.names()].length, node.toCopy([1]).length]).toEqual([left, absentMayHave ? left : 0]);
-  expect(new Set(learners.finishes).size).toBe(floor === 0 ? 100 : 0);
-  const warned = expect.objectContaining({ acceptor: 1, limit: 100 });
-  expect(learners.warnings).toEqual(
-    absentMayHave ? expect.not.arrayContaining([warned]) : expect.arrayContaining([warned]),
-  );
+  await learners.pass(3_000);
+  // Acceptor 1 can now vote at the same ballot, and so choose the value. Acceptor 0 has no reason to name the log again.
+  up = [0, 2];
+  node.applier.post({ kind: 'acceptor-down', acceptor: 1 });
+  learners.finishes.length = 0;
+  await learners.pass(5_000);
+  expect(learners.finishes).toContain('last 0,1');
 });
 
 test('the floor is also asked for of a log that has no room behind a long command, and only then', async () => {

@@ -228,51 +228,6 @@ describe('state that does not grow with the number of messages', () => {
       expect(names().at(-1)).toBe('of its successor');
     });
 
-    describe('logs that only acceptor 0 names', () => {
-      const NOTHING = { kind: 'fetched', from: 0, until: 1, highest: -1, watermark: 0, floor: 0 } as const;
-      /** After the first request for each log, which these acceptors answer with nothing. */
-      function asked(logs: readonly string[], deniers: readonly number[], deniedLogsMax: number) {
-        const rig = naming({ deniedLogsMax });
-        for (const log of logs) rig.name(0, log);
-        rig.step({ kind: 'tick' }, 50);
-        for (const log of logs)
-          for (const from of deniers) rig.step({ kind: 'acceptor', from, message: { ...NOTHING, log } }, 50);
-        const finished = (now: number): string[] =>
-          rig.step({ kind: 'tick' }, now).flatMap((effect) => (effect.kind === 'finish' ? [effect.log] : []));
-        return { ...rig, finished, denied: (): string[] => rig.learner.denied.excess().map(({ log }) => log) };
-      }
-
-      test('are finished only up to a limit if a quorum has nothing of them; the others can be forgotten, and begin anew', () => {
-        const { step, name, names, finished, denied } = asked(['a', 'b', 'c'], [1, 2], 1);
-        expect([finished(350), denied()]).toEqual([['a'], ['b', 'c']]);
-        // A vote that comes in between keeps the log.
-        name(1, 'c');
-        for (const log of ['a', 'b', 'c']) step({ kind: 'denied', log });
-        expect([names(), denied()]).toEqual([['a', 'c'], []]);
-        name(1, 'b');
-        expect(name(2, 'b')).toContainEqual(expect.objectContaining({ kind: 'chosen', log: 'b' }));
-      });
-
-      test('are all finished while the other acceptor that may have voted is down', () => {
-        expect(asked(['a', 'b'], [1], 0).finished(350)).toEqual(['a', 'b']);
-        const { step, finished, denied } = asked(['a'], [1, 2], 0);
-        step({ kind: 'acceptor-down', acceptor: 2 });
-        expect([finished(350), denied()]).toEqual([['a'], []]);
-      });
-
-      test('are finished a little later while it is connected and does not answer', () => {
-        const { name, finished } = asked(['a'], [1], 0);
-        for (const from of [1, 2]) name(from, 'another');
-        expect([1, 2, 3, 4, 5].map((s) => finished(s * 1_000).includes('a')).indexOf(true)).toBe(4);
-      });
-
-      test('are finished for a reader', () => {
-        const { step, finished, denied } = asked(['a', 'b'], [1, 2], 0);
-        step({ kind: 'wanted', log: 'a', slot: 0 }, 50);
-        expect([finished(350), denied()]).toEqual([['a'], ['b']]);
-      });
-    });
-
     test('a value that is chosen above a gap stays chosen', () => {
       const chosenBy = counting();
       for (const from of [0, 1]) chosenBy(from, votes(classic(1), 1, 'y'));
