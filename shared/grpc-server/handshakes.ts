@@ -285,11 +285,11 @@ class Handshake {
     if (kept.length > 0) this.#charged(() => kept);
   }
 
-  /** If its address waits, it loses its place in the line, and a later look gets another. */
+  /** If it has lost its place in the line, a look gets another, once its address does not wait. */
   readonly #checkHeld = (): void => {
     const held = this.#held;
     if (held === undefined || this.#isOver || this.#addressWaits) return;
-    if (longChains.isResting) return longChains.join(this.#checkHeld);
+    if (longChains.isResting) return longChains.join(this.#checkHeld, this.#address);
     this.#held = undefined;
     this.#charged(() => held);
   };
@@ -301,7 +301,7 @@ class Handshake {
     const excessMs = (this.#endedAt ?? processorMs()) - before - USUAL_MS;
     if (excessMs <= 0 || (this.#socket.authorized && !distrusted.has(this.#socket))) return;
     this.#bounds.waiting?.charge(this.#address, excessMs);
-    if (this.#flight.isLong) longChains.rest(excessMs);
+    if (this.#flight.isLong) longChains.rest(excessMs, this.#address);
   }
 
   /** What OpenSSL may have, after so many more bytes in `scratch`. */
@@ -319,7 +319,7 @@ class Handshake {
     if (bytes.length === 0) return;
     if (!this.#flight.isLong || !longChains.isResting) return this.#handle.receive(bytes);
     this.#held = bytes;
-    longChains.join(this.#checkHeld);
+    longChains.join(this.#checkHeld, this.#address);
   }
 }
 

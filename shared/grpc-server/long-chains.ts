@@ -2,15 +2,16 @@
  * Strangers at many addresses must not take all time of this process with long chains of certificates. So after one that was not valid, all
  * long chains rest for as long as it took, at every port and also those of servers.
  *
- * A valid chain cannot be told from the others before it is checked. So the line keeps its order, and the rest is short: a chain waits about
- * twice as long as it would without it.
+ * A valid chain cannot be told from the others before it is checked. So the line keeps its order, and an address that causes a rest loses all its
+ * places: a chain waits for one check and one rest of each address before it.
  */
 
 /** Above what any chain costs. Processor time also counts the other threads. Milliseconds. */
 export const REST_MS_MAX = 250;
 
 export class LongChains {
-  readonly #line = new Set<() => void>();
+  /** With the address of each. */
+  readonly #line = new Map<() => void, string>();
   #isResting = false;
 
   get isResting(): boolean {
@@ -18,15 +19,17 @@ export class LongChains {
   }
 
   /** Calls `check` once, after a rest. One that is in the line keeps its place. */
-  join(check: () => void): void {
-    this.#line.add(check);
+  join(check: () => void, address: string): void {
+    this.#line.set(check, address);
   }
 
   leave(check: () => void): void {
     this.#line.delete(check);
   }
 
-  rest(ms: number): void {
+  /** The wait of the address is not enough to take its places: it is over after the turns of four others. */
+  rest(ms: number, address: string): void {
+    for (const [check, each] of this.#line) if (each === address) this.leave(check);
     if (this.#isResting) return;
     this.#isResting = true;
     setTimeout(this.#goOn, Math.min(ms, REST_MS_MAX)).unref();
@@ -34,7 +37,7 @@ export class LongChains {
 
   readonly #goOn = (): void => {
     this.#isResting = false;
-    for (const check of this.#line) {
+    for (const check of this.#line.keys()) {
       if (this.isResting) return;
       this.leave(check);
       check();

@@ -335,6 +335,19 @@ test('a valid certificate makes nobody wait (control)', async () => {
     expect(heard()).toEqual([2, 3, 4]);
   });
 
+  test('of one address get one turn, also if its own wait ends before the next turn', async () => {
+    const { show, heard, endRest } = await serveChains();
+    makeCostly();
+    for (const host of [2, 3, 3, 3]) await show(host, fitting);
+    await show(4, long!);
+    const timers = jest.mocked(setTimeout).mockClear();
+    makeCostly();
+    endRest();
+    for (const [endWait, ms = 0] of timers.mock.calls) if (ms > REST_MS_MAX) endWait();
+    endRest();
+    expect(heard()).toEqual([2, 3, 4]);
+  });
+
   test('that are valid make nobody wait (control)', async () => {
     const { show, heard } = await serveChains();
     makeCostly();
