@@ -42,6 +42,34 @@ export function whoGivesWay<T extends Holder>(
   return heaviest([...nameless.values(), ...(namelessAmount > max * NAMELESS_PART ? [] : named.values())]);
 }
 
+/**
+ * Again and again the largest load of the caller that gives way, with what that caller holds by then. Asking `whoGivesWay` each time would
+ * take seconds with thousands of callers.
+ */
+export function inOrderOfGivingWay(loads: readonly Load[], max: number): readonly { load: Load; held: number }[] {
+  const [named, nameless] = [new Map<string, number>(), new Map<string, number>()];
+  // From the last to go to the first.
+  const rising = loads
+    .filter(({ bytes }) => bytes > 0)
+    .sort((a, b) => a.bytes - b.bytes)
+    .map((load) => {
+      const callers = load.name === undefined ? nameless : named;
+      const key = load.name ?? load.address;
+      const held = (callers.get(key) ?? 0) + load.bytes;
+      callers.set(key, held);
+      return { load, held };
+    })
+    .sort((a, b) => a.held - b.held);
+  const [late, early]: [typeof rising, typeof rising] = [[], []];
+  let namelessBytes = 0;
+  for (const each of rising) {
+    const isNameless = each.load.name === undefined;
+    if (isNameless) namelessBytes += each.load.bytes;
+    (isNameless && namelessBytes > max * NAMELESS_PART ? early : late).push(each);
+  }
+  return [...late, ...early].reverse();
+}
+
 interface Holdings<T> {
   amount: number;
   readonly order: number;

@@ -5,7 +5,7 @@ import { Backlog } from './backlog.ts';
 import { Budget } from './budget.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
-import { whoGivesWay } from './giving-way.ts';
+import { inOrderOfGivingWay, whoGivesWay } from './giving-way.ts';
 import type { Load } from './giving-way.ts';
 import type { Place, Places } from './places.ts';
 import type { Held, RequestHub } from './requests.ts';
@@ -132,23 +132,15 @@ export function relieveHeap(connections: Iterable<Connection>, why: string): voi
   }
 }
 
-/** Ends the largest loads of the callers that give way, until so many bytes are free. One caller loses half of its bytes at a time. */
+/** Ends the largest loads of the callers that give way, until so many bytes are free. */
 export function relieveMemory(loads: readonly Load[], bytes: number, why: string): void {
-  const left = new Set([...loads].sort((a, b) => b.bytes - a.bytes));
-  const all = bytesOf(loads);
-  for (let freed = 0; freed < bytes;) {
-    const losers = whoGivesWay(left, (each) => each.bytes, all);
-    if (losers.length === 0) return;
-    const held = bytesOf(losers);
-    const enough = Math.min(bytes, freed + held / 2);
-    for (const each of losers) {
-      if (freed >= enough) break;
-      freed += each.bytes;
-      left.delete(each);
-      each.end(
-        `${why}, and this caller holds ${held} bytes in requests and answers: send and read faster, or give the role more memory`,
-      );
-    }
+  let freed = 0;
+  for (const { load, held } of inOrderOfGivingWay(loads, bytesOf(loads))) {
+    if (freed >= bytes) return;
+    freed += load.bytes;
+    load.end(
+      `${why}, and this caller holds ${held} bytes in requests and answers: send and read faster, or give the role more memory`,
+    );
   }
 }
 

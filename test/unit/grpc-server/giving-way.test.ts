@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { Budget } from '../../../shared/grpc-server/budget.ts';
 import { FRAME } from '../../../shared/grpc-server/frames.ts';
 import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
+import type { Load } from '../../../shared/grpc-server/giving-way.ts';
 import { bytesOf, relieveHeap, relieveMemory, Room } from '../../../shared/grpc-server/relief.ts';
 import { heapAlarm, heapLimit } from '../../../shared/platform/heap.ts';
 import { defendMemory, memoryLimit } from '../../../shared/platform/memory.ts';
@@ -86,7 +87,36 @@ test('a full memory costs the caller that holds most its largest loads, and no m
 
 test('callers that hold as much as one another all give way', () => {
   const loads = { ann: [51, 51, 51, 51], bob: [50, 50, 50, 50] };
-  expect(defended(190, 0, loads)).toEqual(['collect', 'ann 51', 'ann 51', 'bob 50', 'bob 50']);
+  expect(defended(190, 0, loads)).toEqual(['collect', 'ann 51', 'bob 50', 'ann 51', 'bob 50']);
+});
+
+test('callers without a certificate free the memory first, until they hold only a tenth', () => {
+  const ended: string[] = [];
+  const of = (name: string | undefined, address: string, bytes: number): Load => ({
+    name,
+    address,
+    bytes,
+    end: () => ended.push(address),
+  });
+  const loads = [of('ann', 'a', 700), of(undefined, 'b', 120), of(undefined, 'c', 100), of(undefined, 'd', 80)];
+  relieveMemory(loads, 500, 'full');
+  expect(ended).toEqual(['b', 'c', 'a']);
+});
+
+test('freeing the memory does not look at all callers anew for each one that gives way', () => {
+  let [looks, ended] = [0, 0];
+  const loads = Array.from({ length: 1_000 }, (_, at) => ({
+    name: undefined,
+    get address() {
+      looks++;
+      return String(at);
+    },
+    bytes: 1,
+    end: () => ended++,
+  }));
+  relieveMemory(loads, 600, 'full');
+  expect(ended).toBe(600);
+  expect(looks).toBeLessThan(10_000);
 });
 
 test('garbage is collected, and costs nobody anything', () => {
