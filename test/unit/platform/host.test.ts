@@ -4,9 +4,10 @@
  */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Peers, PEERS_MAX } from '../../../services/acceptor/peers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { FRAME } from '../../../shared/grpc-server/frames.ts';
 import type { Asked } from '../../../shared/platform/discovery/arrival.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
 import { connect } from '../../../shared/platform/grpc/connection.ts';
@@ -26,6 +27,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
+import { call, frame, RawClient, uint32 } from '../grpc-server/raw-client.ts';
 
 const HEADER: Header = {
   cluster: 'test',
@@ -100,6 +102,25 @@ async function health(): Promise<number | undefined> {
 async function readyz(): Promise<string> {
   return (await getPage(`http://${host.http}/readyz`)).text();
 }
+
+describe('the host of a role whose container is full', () => {
+  beforeAll(() => void jest.spyOn(process, 'constrainedMemory').mockReturnValue(8_000));
+  afterAll(() => void jest.restoreAllMocks());
+
+  test('ends and counts the connection with a large unfinished request, and not the one with a small one', async () => {
+    const [small, large] = [100, 2_000].map((bytes) => {
+      const client = new RawClient(Number(host.address.split(':')[1]));
+      const begun = Buffer.concat([Buffer.from([0]), uint32(3_000), Buffer.alloc(bytes)]);
+      client.send(call(1, '/grpc.health.v1.Health/Check'), frame(FRAME.data, 0, 1, begun));
+      return client;
+    });
+    await until(() => large?.isClosed === true);
+    const metrics = await (await getPage(`http://${host.http}/metrics`)).text();
+    expect(metrics).toMatch(/_grpc_refused_total\{.*limit="memory".*\} 1\n/);
+    expect(small?.isClosed).toBe(false);
+    small?.socket.destroy();
+  });
+});
 
 describe('the host of a role', () => {
   test('reports one reason why the role is not ready to `/readyz`, gRPC health and `Status`', async () => {
