@@ -12,7 +12,7 @@ const LOOK_MS = 50;
 /** Parts of the limit. The rest is for Node itself, for the gaps that the allocator leaves, and for what comes between two looks. */
 const FULL_PART = 0.5;
 const RELIEVED_PART = 0.4;
-/** Callers that together hold no more are not to blame. If they hold more, they keep half of it: so forced collections stay rare. */
+/** Callers that together hold no more are not to blame. If they hold more, they keep half of it, or each further request would force a collection. */
 const BLAMED_PART = 1 / 8;
 
 export interface Memory {
