@@ -27,7 +27,7 @@ export class LongChains {
     this.#line.delete(check);
   }
 
-  /** The wait of the address is not enough to take its places: it is over after the turns of four others. */
+  /** The address loses its places here. Its own wait would not see to that: it can end before their turn comes. */
   rest(ms: number, address: string): void {
     for (const [check, each] of this.#line) if (each === address) this.leave(check);
     if (this.#isResting) return;

@@ -88,7 +88,7 @@ export class Heir {
     });
   }
 
-  /** Why copying does not go on, or only slowly; undefined while it does. */
+  /** Why copying has stalled, or is slow; undefined otherwise. */
   get trouble(): string | undefined {
     return this.#isStopped ? undefined : (this.#trouble?.why ?? this.#sources.slowness);
   }
