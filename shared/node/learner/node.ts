@@ -28,7 +28,7 @@ import { CopySource } from './copy-source.ts';
 import { COPY_LIMITS, Copying, SWEPT_ROWS } from './copying.ts';
 import type { CopyLimits, Outcome } from './copying.ts';
 import type { Copy, CopyQuestion } from './copy-parts.ts';
-import { Doubts } from './doubts.ts';
+import { Floors } from './floors.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
 import { Keeping } from './keeping.ts';
@@ -128,7 +128,7 @@ export class LearnerNode {
   readonly #copying: Copying;
   /** Logs of which other learners have given slots, or shall, that acceptors no longer hold: all below the one given here. */
   readonly #copied = new Map<string, number>();
-  readonly #doubts: Doubts;
+  readonly #floors: Floors;
   readonly #held: HeldReports;
   readonly #keeping: Keeping;
   readonly #tips: Tips;
@@ -206,7 +206,7 @@ export class LearnerNode {
       soon: ports.soon,
       onFatal: ports.onFatal,
     });
-    this.#doubts = new Doubts(this);
+    this.#floors = new Floors(this);
     this.#listen();
   }
 
@@ -256,7 +256,7 @@ export class LearnerNode {
 
   /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
   overtaken(): string | undefined {
-    const kept = this.#doubts.keptByAcceptors();
+    const kept = this.#floors.keptByAcceptors();
     for (const { log, floor, next } of this.machine.belowFloor())
       if (floor <= next && !kept.has(log))
         return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
@@ -278,7 +278,7 @@ export class LearnerNode {
    * other learners. Logs that none of them can give do not count: there is nothing to wait for.
    */
   toCopy(others: readonly number[]): string[] {
-    const kept = this.#doubts.keptByAcceptors();
+    const kept = this.#floors.keptByAcceptors();
     return this.lacking().filter((log) => !kept.has(log) && !this.#isNowhere(log, others));
   }
 
@@ -396,7 +396,7 @@ export class LearnerNode {
       this.ended.tick();
       this.#keeping.dropEntries();
       this.#discardUnnamed();
-      this.#doubts.askForFloors();
+      this.#floors.askForFloors();
       for (const log of this.stopped.damaged()) this.#copying.ask(log);
       // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
       for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);

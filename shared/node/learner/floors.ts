@@ -16,7 +16,7 @@ interface Parts {
   readonly stopped: StoppedLogs;
 }
 
-export class Doubts {
+export class Floors {
   readonly #node: Parts;
   /** How many of the logs that are held up have had their turn in `askForFloors`. */
   #floorsAsked = 0;
