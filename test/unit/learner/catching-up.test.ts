@@ -486,7 +486,7 @@ test.each([
 test.each([
   ['after many logs in which a proposer left one vote', 200],
   ['control: in the first such log', 0],
-])('a log of which a quorum had nothing is still finished, since a later vote may go unheard: %s', async (_, before) => {
+])('a log is finished although a quorum had nothing of it, as a vote may go unheard: %s', async (_, before) => {
   const learners = new Learners();
   const node = await learners.start(1);
   const logs = [...Array.from({ length: before }, (_, i) => `log ${i}`), 'last'];
