@@ -298,7 +298,8 @@ export class Applier {
    */
   async exclusively(log: string, work: () => Promise<void>): Promise<void> {
     // Space may never come, and there are few places for copies.
-    if (this.#store.shortageOf(log) === 'space') throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
+    if (this.#store.shortageOf(log) === 'space' || this.#putBack.why(log) === NO_SPACE_FOR_COMMAND)
+      throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
     this.#replacing.add(log);
     let isReplaced = false;
     try {

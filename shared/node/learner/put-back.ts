@@ -60,6 +60,11 @@ export class PutBackCommands {
     return this.#byLog.get(log)?.hasBegun === false;
   }
 
+  /** Undefined unless the command of this log was put back. */
+  why(log: string): string | undefined {
+    return this.#byLog.get(log)?.why;
+  }
+
   /** For people. Undefined unless the command of this log was put back. */
   describe(log: string): string | undefined {
     const command = this.#byLog.get(log);

@@ -145,6 +145,33 @@ test.each([
   expect([store.progress('a')?.next, store.progress('b')?.next]).toEqual([1, next]);
 });
 
+test.each([
+  ['a command that was put back for lack of space takes no place for a copy either', true],
+  ['control: one that was put back for the heap keeps its place', false],
+])('%s', async (_, isForSpace) => {
+  const machine: StateMachine = {
+    ...counters(1),
+    *apply(command, rows) {
+      rows.set(command, new Uint8Array(10_000 * command.length));
+      yield;
+      return command;
+    },
+  };
+  const { applier, store, run } = await rigOf(1, 10_000, machine);
+  store.shortageOf = (log) => (log === 'a' && store.commandBytes(log) > 0 ? 'space' : undefined);
+  applier.post(chosen('a', [['larger']]));
+  run();
+  await store.save();
+  applier.post(chosen('b', [[1]]));
+  run();
+  if (isForSpace) applier.tick();
+  else applier.putBack('the heap is full');
+  expect(applier.waitsFor('a')).toContain('was put back');
+  const copy = applier.exclusively('a', () => Promise.resolve()).catch(String);
+  const outcome = await Promise.race([copy, new Promise(setImmediate).then(() => 'waits')]);
+  expect(outcome).toContain(isForSpace ? 'too little space' : 'waits');
+});
+
 test('long commands wait while earlier changes fill the memory, until these are saved, and hold up no stop (R14)', async () => {
   const machine: StateMachine = {
     ...counters(1),
