@@ -275,9 +275,9 @@ export class Applier {
     return withoutVotes(event.from, event.message);
   }
 
-  /** Resolves when the queue has room for this log. */
+  /** Resolves when the queue has room for this log. Throws RESOURCE_EXHAUSTED if a command of it waits for space instead. */
   hasRoom(log: string): Promise<void> {
-    return this.#until(() => !this.#isFullFor(log));
+    return this.#untilOrShort(log, () => !this.#isFullFor(log));
   }
 
   /** Call often: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
@@ -297,9 +297,6 @@ export class Applier {
    * the copy, or from where it was.
    */
   async exclusively(log: string, work: () => Promise<void>): Promise<void> {
-    // Space may never come, and there are few places for copies.
-    if (this.#store.shortageOf(log) === 'space' || this.#putBack.why(log) === NO_SPACE_FOR_COMMAND)
-      throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
     this.#replacing.add(log);
     let isReplaced = false;
     try {
@@ -311,9 +308,9 @@ export class Applier {
     }
   }
 
-  /** Resolves once nothing of the log is being applied, or waits for that. */
+  /** Resolves once nothing of the log is being applied, or waits for that. Throws as `hasRoom` does. */
   atRest(log: string): Promise<void> {
-    return this.#until(() => !this.#work.has(log));
+    return this.#untilOrShort(log, () => !this.#work.has(log));
   }
 
   /**
@@ -485,6 +482,14 @@ export class Applier {
     if (next > 0) this.#options.onApplied(log, next);
     if (isReplaced) this.#options.onReplaced(log);
     if (this.#work.size > 0) this.#schedule();
+  }
+
+  /** Space may never come, and there are few places for copies. So a copy does not wait for it. */
+  async #untilOrShort(log: string, condition: () => boolean): Promise<void> {
+    const isShort = (): boolean =>
+      this.#store.shortageOf(log) === 'space' || this.#putBack.why(log) === NO_SPACE_FOR_COMMAND;
+    await this.#until(() => condition() || isShort());
+    if (!condition() && isShort()) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
   }
 
   /** Resolves after a turn when the condition holds. */

@@ -120,6 +120,24 @@ test('a log that waits for space takes no place for a copy, which would wait as 
 });
 
 test.each([
+  ['a copy of rows gives up its place if its log begins to wait for space', 'rows', 'space'],
+  ['so does a copy of batches', 'batches', 'space'],
+  ['control: a copy of rows keeps its place while its log waits for a save', 'rows', 'save'],
+  ['control: so does a copy of batches', 'batches', 'save'],
+] as const)('%s', async (_, kind, shortage) => {
+  const { applier, store, run } = await rigOf(0.001, 1);
+  store.shortageOf = () => 'save';
+  applier.post(chosen('a', [{ add: 'x' }]));
+  run();
+  const copy = kind === 'rows' ? applier.exclusively('a', () => Promise.resolve()) : applier.hasRoom('a');
+  store.shortageOf = () => shortage;
+  applier.tick();
+  run();
+  const outcome = await Promise.race([copy.catch(String), new Promise(setImmediate).then(() => 'waits')]);
+  expect(outcome).toContain(shortage === 'space' ? 'too little space' : 'waits');
+});
+
+test.each([
   ['space', 2],
   ['save', 1],
 ] as const)('the memory of a command that waits for %s lets another log come to slot %i', async (shortage, next) => {
