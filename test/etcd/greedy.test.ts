@@ -1,4 +1,5 @@
 /** Goal: no request takes much more memory or time than its size lets expect. Method: a store on a log in memory, called over real sockets. */
+import { EventEmitter } from 'node:events';
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, Socket } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
@@ -8,10 +9,13 @@ import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { lineOf } from '../../services/learner/etcd/line.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
 import { watchPlaces } from '../../services/learner/etcd/served-store.ts';
+import { sendSnapshot } from '../../services/learner/etcd/snapshot.ts';
 import { StorePlaces } from '../../services/learner/etcd/store-places.ts';
 import { Shares } from '../../shared/base/shares.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
+import { errorReader } from '../../shared/platform/grpc/call-error.ts';
+import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import { Unread } from '../../shared/platform/grpc/http1.ts';
 import { STORE_KEY_BYTES_MAX } from '../../shared/store/rows.ts';
@@ -132,6 +136,27 @@ test('requests that wait behind a watch keep nothing once their connection has e
   socket.destroy();
   await until(() => store.streams < open);
   expect([store.streams, store.served.snapshots.taken]).toEqual([0, 0]);
+});
+
+test.each([
+  ['all roles of a snapshot wait in its stream at once, where the limits for unread messages count them', 700, 3],
+  ['control: few roles take one message', 1, 1],
+])('%s', async (_, roles, messages) => {
+  const caller = connectTo(store.address, { fromStatus: errorReader(store.address) });
+  for (let i = 0; i < roles; i++) {
+    const name = `role ${i}`;
+    await caller.unary(AuthService.roleAdd, { name }, { timeoutMs: 60_000 });
+    const perm = { permType: 0, key: new Uint8Array(1_800), rangeEnd: new Uint8Array(1_800).fill(1) };
+    await caller.unary(AuthService.roleGrantPermission, { name, perm }, { timeoutMs: 60_000 });
+  }
+  caller.close();
+  // Its caller takes nothing.
+  const stream = Object.assign(new EventEmitter(), { write: jest.fn() });
+  const sending = sendSnapshot(store.served, stream as never, callOf('somebody'));
+  await until(() => stream.write.mock.calls.length > 0);
+  stream.emit('cancelled');
+  await sending;
+  expect(stream.write).toHaveBeenCalledTimes(messages);
 });
 
 const callOf = (source: string): CallContext =>

@@ -113,7 +113,7 @@ export class ServedStore {
   readonly watches: StorePlaces;
   /** Those that wait for their hashes. */
   readonly passwords: StorePlaces;
-  /** Each holds all leases, users and roles in memory until its caller has taken them. */
+  /** Each puts all leases, users and roles into its stream at once. */
   readonly snapshots = new Shares(SNAPSHOTS_MAX);
   /** Each may wait for a read before it is proposed. Other changes are calls, which have places of their own. */
   readonly renewals = new Shares(RENEWALS_MAX);

@@ -51,33 +51,42 @@ async function sendParts(
   const sum = createHash('sha256');
   let size = 0;
   let header: SnapshotResponse['header'];
-  /** `left`: bytes that are to follow; nobody knows exactly. */
-  const send = async (bytes: Uint8Array, left: number): Promise<boolean> => {
+  /** `left`: bytes that are to follow; nobody knows exactly. All of `bytes` goes to the stream at once, where limits count it (R14). */
+  const send = (bytes: Uint8Array, left: number): Promise<boolean> => {
     for (let at = 0; at < bytes.length; at += PART_BYTES) {
-      const blob = bytes.subarray(at, at + PART_BYTES);
-      if (!(await writeTo(stream, { header, remainingBytes: BigInt(left), blob, version: '' }))) return false;
+      const message = { header, remainingBytes: BigInt(left), blob: bytes.subarray(at, at + PART_BYTES), version: '' };
       header = undefined;
+      if (at + PART_BYTES >= bytes.length) return writeTo(stream, message);
+      stream.write(message);
     }
-    return true;
+    return Promise.resolve(true);
   };
   const add = (bytes: Uint8Array, left: number): Promise<boolean> => {
     sum.update(bytes);
     size += bytes.length;
     return send(bytes, Math.max(CHECKSUM_BYTES, left));
   };
-  const { revision, bytes, records } = await store.read(call, false, function* (rows, head, permits) {
-    permits.manage();
-    return { revision: head.revision, bytes: head.bytes, records: yield* beginning(rows, head, store.node.now) };
-  });
-  header = store.header(BigInt(revision));
-  if (!(await add(records, bytes))) return;
-  for (let from: Uint8Array | undefined = NOTHING; from !== undefined;) {
-    const first: Uint8Array = from;
-    const part: Part = await store.read(call, true, (rows, head, permits) => {
+  // These two return before the caller has taken anything: a function that waited would keep its records, which nothing counts.
+  const begin = async (): Promise<{ revision: number; bytes: number; sent: Promise<boolean> }> => {
+    const { revision, bytes, records } = await store.read(call, false, function* (rows, head, permits) {
       permits.manage();
-      return partOf(rows, head, first, revision);
+      return { revision: head.revision, bytes: head.bytes, records: yield* beginning(rows, head, store.node.now) };
     });
-    if (!(await add(part.records, bytes - size))) return;
+    header = store.header(BigInt(revision));
+    return { revision, bytes, sent: add(records, bytes) };
+  };
+  const goOn = async (from: Uint8Array): Promise<{ next: Uint8Array | undefined; sent: Promise<boolean> }> => {
+    const { records, next } = await store.read(call, true, (rows, head, permits) => {
+      permits.manage();
+      return partOf(rows, head, from, revision);
+    });
+    return { next, sent: add(records, bytes - size) };
+  };
+  const { revision, bytes, sent } = await begin();
+  if (!(await sent)) return;
+  for (let from: Uint8Array | undefined = NOTHING; from !== undefined;) {
+    const part = await goOn(from);
+    if (!(await part.sent)) return;
     from = part.next;
   }
   if ((await add(paddingAfter(size), 0)) && (await send(sum.digest(), 0))) stream.end();
