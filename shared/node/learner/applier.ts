@@ -145,7 +145,7 @@ export class Applier {
 
   /** Whether something waits for the next save. */
   get needsSave(): boolean {
-    return this.isFull || this.#shortOf('save').length > 0;
+    return this.isFull || (this.#work.size > 0 && this.#shortOf('save').length > 0);
   }
 
   #shortOf(what: Shortage): string[] {
@@ -286,7 +286,7 @@ export class Applier {
     if (this.#onTurn.size > 0 || this.#work.size > 0) this.#schedule();
     this.#lookAtSpace();
     // Space may never come, so the memory of such commands must not hold up other logs.
-    if (this.#paused.areTooLarge) this.#rewind(this.#shortOf('space'), NO_SPACE_FOR_COMMAND);
+    if (this.#work.size > 0 && this.#paused.areTooLarge) this.#rewind(this.#shortOf('space'), NO_SPACE_FOR_COMMAND);
     if (this.#machine.behind === 0) return;
     if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
     this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#withoutSpace] });

@@ -116,7 +116,7 @@ export class Leaders {
 
   onTick(act: (leader: Leader) => void): void {
     this.#ctx.stuckBytes = 0;
-    this.#ctx.expired = new Expired();
+    if (this.#ctx.expired.bytes > 0) this.#ctx.expired = new Expired();
     for (const leader of this.#active) {
       leader.onTick();
       act(leader);

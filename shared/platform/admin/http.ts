@@ -19,6 +19,7 @@ import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
 import { boundParsing } from '../../grpc-server/pieces.ts';
+import { boundWrites } from '../../grpc-server/tls-writes.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
@@ -149,6 +150,7 @@ interface Visit extends Holder {
 /** Bounds the connections of a server for HTTP/1 to `max`, and what it parses of them in one turn. */
 export function boundCallers(server: Server, secured: SecuredPages | undefined, max = CONNECTIONS_MAX): void {
   boundParsing(server);
+  server.on('secureConnection', boundWrites);
   makeRoom(server, secured, max);
 }
 

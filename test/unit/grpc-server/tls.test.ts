@@ -1,8 +1,9 @@
 /** Goal: over TLS, calls are as they are without. Method: a certificate made here, the client of grpc-js, and plain connections. */
 import { once } from 'node:events';
 import { connect as connectPlain } from 'node:net';
-import { connect } from 'node:tls';
-import type { ConnectionOptions, TLSSocket } from 'node:tls';
+import { Writable } from 'node:stream';
+import { connect, TLSSocket } from 'node:tls';
+import type { ConnectionOptions } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import type { Client } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
@@ -11,6 +12,7 @@ import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import type { ServerLimits } from '../../../shared/grpc-server/limits.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import type { GrpcServerOptions } from '../../../shared/grpc-server/server.ts';
+import { boundWrites, LARGE_WRITERS_MAX } from '../../../shared/grpc-server/tls-writes.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from './certificate.ts';
@@ -257,3 +259,40 @@ test.each(['GET / HTTP/1.1\r\n\r\n', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'])(
     expect(reasons).toEqual(['this port has TLS, and the caller spoke without it']);
   },
 );
+
+/** Connections that have taken all places for large pieces. */
+function takeLargePlaces(): Writable[] {
+  const sockets = Array.from({ length: LARGE_WRITERS_MAX }, () => new Writable({ writev: () => undefined }));
+  for (const socket of sockets) {
+    boundWrites(socket);
+    socket.write(Buffer.alloc(100_000));
+    cleanups.push(async () => {
+      if (!socket.closed) await once(socket.destroy(), 'close');
+    });
+  }
+  return sockets;
+}
+
+test.each([
+  ['a large answer is encrypted in small pieces while others have the places for large ones', 'client', 64],
+  ['control: a place that is given back lets the pieces be large', 'next client', 1_024],
+  ['control: a member needs no place', 'member', 1_024],
+])('%s', async (_, caller, kib) => {
+  const [first] = takeLargePlaces();
+  if (caller === 'next client') await once((first as Writable).destroy(), 'close');
+  const answer = Buffer.alloc(3_000_000, 'some text');
+  const writev = jest.spyOn(TLSSocket.prototype as Required<Writable>, '_writev');
+  cleanups.push(() => writev.mockRestore());
+  const onHttp1: GrpcServerOptions['onHttp1'] = (socket) => {
+    socket.cork();
+    socket.write('ä', 'latin1');
+    socket.write(answer);
+    socket.uncork();
+    socket.end(answer);
+  };
+  const { open } = await serve({}, { onHttp1, hasPlace: () => caller === 'member' });
+  const received = Buffer.concat(await open({ ALPNProtocols: ['http/1.1'] }).toArray());
+  expect(received.equals(Buffer.concat([Uint8Array.of(0xe4), answer, answer]))).toBe(true);
+  const pieces = writev.mock.calls.map(([chunks]) => Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)).length);
+  expect([Math.max(...pieces), pieces.reduce((sum, bytes) => sum + bytes)]).toEqual([kib * 1_024, received.length]);
+});

@@ -1,0 +1,60 @@
+/**
+ * Bounds what a connection with TLS keeps of its writes (R14). Node encrypts a whole write into one buffer outside the heap, and keeps
+ * that buffer until the connection closes. No limit sees it, so a large write is made in pieces, one after the other.
+ */
+import type { Writable } from 'node:stream';
+
+const PIECE_BYTES = 64 * 1024;
+/** Each piece takes a turn of the event loop, so small ones are slow in a busy process. */
+const LARGE_PIECE_BYTES = 1024 * 1024;
+/** So many connections of the process may have large pieces, besides those of members. The first that need them get them. */
+export const LARGE_WRITERS_MAX = 32;
+
+const largeWriters = new Set<Writable>();
+
+type Chunks = { chunk: Buffer | string; encoding: BufferEncoding }[];
+type Done = (error?: Error | null) => void;
+
+/** `isMember`: it always has large pieces, so that clients cannot slow it. */
+export function boundWrites(socket: Writable, isMember = false): void {
+  const write = socket._write.bind(socket);
+  const writev = socket._writev?.bind(socket) as (chunks: Chunks, done: Done) => void;
+  const inPieces = (chunks: Chunks, done: Done): void => {
+    const rest = chunks.map(({ chunk, encoding }) =>
+      typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk,
+    );
+    const next: Done = (error) => {
+      if (error instanceof Error || rest.length === 0) done(error);
+      else writev(takePiece(rest, isMember || mayWriteLarge(socket) ? LARGE_PIECE_BYTES : PIECE_BYTES), next);
+    };
+    next();
+  };
+  socket._write = (chunk: Buffer | string, encoding, done) => {
+    if (chunk.length <= PIECE_BYTES) write(chunk, encoding, done);
+    else inPieces([{ chunk, encoding }], done);
+  };
+  socket._writev = (chunks: Chunks, done) => {
+    if (chunks.reduce((sum, { chunk }) => sum + chunk.length, 0) <= PIECE_BYTES) writev(chunks, done);
+    else inPieces(chunks, done);
+  };
+}
+
+function mayWriteLarge(socket: Writable): boolean {
+  if (largeWriters.has(socket)) return true;
+  if (largeWriters.size >= LARGE_WRITERS_MAX || socket.destroyed) return false;
+  largeWriters.add(socket);
+  socket.once('close', () => largeWriters.delete(socket));
+  return true;
+}
+
+/** Takes up to so many bytes from the front of `rest`. */
+function takePiece(rest: Buffer[], bytes: number): Chunks {
+  const piece: Chunks = [];
+  for (let left = bytes; left > 0 && rest.length > 0;) {
+    const first = rest.shift() as Buffer;
+    if (first.length > left) rest.unshift(first.subarray(left));
+    piece.push({ chunk: first.subarray(0, left), encoding: 'binary' });
+    left -= first.length;
+  }
+  return piece;
+}
