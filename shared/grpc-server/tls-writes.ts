@@ -20,9 +20,9 @@ export function boundWrites(socket: Writable, isMember = false): void {
   const write = socket._write.bind(socket);
   const writev = socket._writev?.bind(socket) as (chunks: Chunks, done: Done) => void;
   const inPieces = (chunks: Chunks, done: Done): void => {
-    const rest = chunks.map(({ chunk, encoding }) =>
-      typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk,
-    );
+    const rest = chunks
+      .map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk))
+      .reverse();
     const next: Done = (error) => {
       if (error instanceof Error || rest.length === 0) done(error);
       else writev(takePiece(rest, isMember || mayWriteLarge(socket) ? LARGE_PIECE_BYTES : PIECE_BYTES), next);
@@ -47,12 +47,12 @@ function mayWriteLarge(socket: Writable): boolean {
   return true;
 }
 
-/** Takes up to so many bytes from the front of `rest`. */
+/** Takes up to so many bytes from `rest`, which has its first chunk last: `shift` would copy all of a long array. */
 function takePiece(rest: Buffer[], bytes: number): Chunks {
   const piece: Chunks = [];
   for (let left = bytes; left > 0 && rest.length > 0;) {
-    const first = rest.shift() as Buffer;
-    if (first.length > left) rest.unshift(first.subarray(left));
+    const first = rest.pop() as Buffer;
+    if (first.length > left) rest.push(first.subarray(left));
     piece.push({ chunk: first.subarray(0, left), encoding: 'binary' });
     left -= first.length;
   }

@@ -296,3 +296,24 @@ test.each([
   const pieces = writev.mock.calls.map(([chunks]) => Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)).length);
   expect([Math.max(...pieces), pieces.reduce((sum, bytes) => sum + bytes)]).toEqual([kib * 1_024, received.length]);
 });
+
+test.each([
+  ['very many small writes that waited together are put into pieces in little time', 100_000],
+  ['control: so are few', 10_000],
+])('%s', async (_, count) => {
+  const written: Buffer[] = [];
+  const socket = new Writable({
+    writev(chunks, done) {
+      for (const { chunk } of chunks) written.push(chunk as Buffer);
+      done();
+    },
+  });
+  boundWrites(socket, true);
+  const bytes = Buffer.alloc(8 * count, 'some text');
+  socket.cork();
+  for (let at = 0; at < bytes.length; at += 8) socket.write(bytes.subarray(at, at + 8));
+  const before = process.cpuUsage();
+  await once(socket.end(), 'finish');
+  expect(process.cpuUsage(before).user).toBeLessThan(1_500_000);
+  expect(Buffer.concat(written).equals(bytes)).toBe(true);
+});
