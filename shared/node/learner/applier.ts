@@ -80,6 +80,8 @@ interface Work {
   running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
   /** Called when the running batch has ended, before the next one begins. */
   between?: Set<() => void>;
+  /** A copy was given up while this waited. The machine learns on only after it, or its slots would come a second time. */
+  resumesAtEnd?: boolean;
 }
 
 export class Applier {
@@ -298,6 +300,8 @@ export class Applier {
    */
   async exclusively(log: string, work: () => Promise<void>): Promise<void> {
     this.#replacing.add(log);
+    const waiting = this.#work.get(log);
+    if (waiting !== undefined) waiting.resumesAtEnd = false;
     let isReplaced = false;
     try {
       await this.atRest(log);
@@ -401,6 +405,7 @@ export class Applier {
       if (this.#waitsForMemory(log)) continue;
       this.#work.delete(log);
       if (!this.#advance(log, work, until)) this.#work.set(log, work);
+      else if (work.resumesAtEnd === true) this.#resume(log, false);
       this.#tellApplied(log);
       now = this.#options.clock.now();
       if (now >= until) break;
@@ -471,6 +476,11 @@ export class Applier {
   }
 
   #resume(log: string, isReplaced: boolean): void {
+    const left = this.#work.get(log);
+    if (left !== undefined) {
+      left.resumesAtEnd = true;
+      return;
+    }
     const next = this.#applied(log);
     this.#replacing.delete(log);
     try {

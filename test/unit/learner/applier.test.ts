@@ -120,6 +120,29 @@ test('a log that waits for space takes no place for a copy, which would wait as 
 });
 
 test.each([
+  ['a copy that gave up its place leaves no slot to be applied twice, and none out', true],
+  ['control: nor does a wait for space without a copy', false],
+])('%s', async (_, isCopied) => {
+  const { applier, store, run } = await rigOf(0.001);
+  const first = chosen('a', [{ add: 'x' }]);
+  const second = { ...first, first: 2 };
+  store.shortageOf = () => 'space';
+  applier.post(first);
+  run();
+  const copy = isCopied ? applier.exclusively('a', () => Promise.resolve()).catch(String) : undefined;
+  applier.post(second);
+  await copy;
+  applier.post(first);
+  applier.post(second);
+  store.shortageOf = () => undefined;
+  applier.tick();
+  run();
+  applier.post(second);
+  run();
+  expect(store.progress('a')?.next).toBe(4);
+});
+
+test.each([
   ['a copy of rows gives up its place if its log begins to wait for space', 'rows', 'space'],
   ['so does a copy of batches', 'batches', 'space'],
   ['control: a copy of rows keeps its place while its log waits for a save', 'rows', 'save'],
