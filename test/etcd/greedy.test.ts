@@ -146,7 +146,7 @@ test.each([
   for (let i = 0; i < roles; i++) {
     const name = `role ${i}`;
     await caller.unary(AuthService.roleAdd, { name }, { timeoutMs: 60_000 });
-    const perm = { permType: 0, key: new Uint8Array(1_800), rangeEnd: new Uint8Array(1_800).fill(1) };
+    const perm = { permType: 0 as const, key: new Uint8Array(1_800), rangeEnd: new Uint8Array(1_800).fill(1) };
     await caller.unary(AuthService.roleGrantPermission, { name, perm }, { timeoutMs: 60_000 });
   }
   caller.close();
