@@ -160,19 +160,21 @@ test.each([
   expect(outcome).toContain(shortage === 'space' ? 'too little space' : 'waits');
 });
 
+/** Each command writes 10,000 bytes for each of its own, and then pauses. */
+const PAUSING: StateMachine = {
+  ...counters(1),
+  *apply(command, rows) {
+    rows.set(command, new Uint8Array(10_000 * command.length));
+    yield;
+    return command;
+  },
+};
+
 test.each([
   ['space', 2],
   ['save', 1],
 ] as const)('the memory of a command that waits for %s lets another log come to slot %i', async (shortage, next) => {
-  const machine: StateMachine = {
-    ...counters(1),
-    *apply(command, rows) {
-      rows.set(command, new Uint8Array(10_000 * command.length));
-      yield;
-      return command;
-    },
-  };
-  const { applier, store, run } = await rigOf(1, 10_000, machine);
+  const { applier, store, run } = await rigOf(1, 10_000, PAUSING);
   store.shortageOf = (log) => (log === 'a' && store.commandBytes(log) > 0 ? shortage : undefined);
   applier.post(chosen('a', [['larger']]));
   run();
@@ -190,15 +192,7 @@ test.each([
   ['a command that was put back for lack of space takes no place for a copy either', true],
   ['control: one that was put back for the heap keeps its place', false],
 ])('%s', async (_, isForSpace) => {
-  const machine: StateMachine = {
-    ...counters(1),
-    *apply(command, rows) {
-      rows.set(command, new Uint8Array(10_000 * command.length));
-      yield;
-      return command;
-    },
-  };
-  const { applier, store, run } = await rigOf(1, 10_000, machine);
+  const { applier, store, run } = await rigOf(1, 10_000, PAUSING);
   store.shortageOf = (log) => (log === 'a' && store.commandBytes(log) > 0 ? 'space' : undefined);
   applier.post(chosen('a', [['larger']]));
   run();
