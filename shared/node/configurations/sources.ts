@@ -17,7 +17,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { HandedOver, Source, Wanted } from '../../wire/codec/succession.ts';
 import { gather, pause, setOf } from './peer.ts';
 import type { Peer } from './peer.ts';
-import { Shares } from './shares.ts';
+import { SourceCosts } from './source-costs.ts';
 
 /** The position of a source that is complete in the heir's own configuration. */
 const COMPLETE = -1;
@@ -74,7 +74,7 @@ export class Sources {
   readonly #quorum: QuorumSystem | undefined;
   readonly #peerOf: (member: ConfigurationMember) => Peer;
   readonly #clock: Clock | undefined;
-  readonly #shares = new Shares();
+  readonly #costs = new SourceCosts();
   readonly #endedMax: number;
   /** How many tombstones each source says that it has, by disk. */
   readonly #ended = new Map<string, number>();
@@ -100,7 +100,7 @@ export class Sources {
 
   /** For people: the source that slows the copying, if there is one. */
   get slowness(): string | undefined {
-    const [disk, rounds = 0] = this.#shares.slowest ?? [];
+    const [disk, rounds = 0] = this.#costs.slowest ?? [];
     const member = disk === undefined ? undefined : this.#members.get(disk);
     if (member === undefined) return undefined;
     return `acceptor ${String(member.acceptor)} has handed over very little in ${String(rounds)} answers, although more was to come. It is faulty or far behind, or its votes are scattered. If the others are a quorum, stop it until they have handed over`;
@@ -168,7 +168,7 @@ export class Sources {
       const window = windows.get(log);
       return window !== undefined && 'why' in window ? [] : [{ log, window }];
     });
-    this.#shares.count([...answers.values()], asked);
+    this.#costs.count([...answers.values()], asked);
     return windows;
   }
 
@@ -200,7 +200,7 @@ export class Sources {
     waitsForAll = false,
   ): Promise<Answers<T>> {
     const all = this.#members;
-    const { doubted } = this.#shares;
+    const { doubted } = this.#costs;
     const asked =
       this.#complete === undefined || this.#complete.disk === doubted ? [...all.values()] : [this.#complete];
     const ask = async (member: ConfigurationMember): Promise<[number, T, ConfigurationMember]> => {

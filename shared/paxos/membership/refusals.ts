@@ -187,6 +187,15 @@ function list(ids: readonly number[]): string {
   return ids.join(', ');
 }
 
+/** "acceptor 2 answers" or "acceptors 2, 3 answer". */
+function acceptorsWho(ids: readonly number[], singular: string, plural: string): string {
+  return ids.length === 1 ? `acceptor ${list(ids)} ${singular}` : `acceptors ${list(ids)} ${plural}`;
+}
+
+function notAnswering(ids: readonly number[]): string {
+  return acceptorsWho(ids, 'does not answer on its disk', 'do not answer on their disks');
+}
+
 function lower(sentence: string): string {
   return sentence.charAt(0).toLowerCase() + sentence.slice(1);
 }
@@ -203,7 +212,7 @@ export function withoutQuorum(
 ): string {
   return (
     `configuration ${String(newest.number)} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ` +
-    `acceptors ${list(silent)} do not answer on their disks. ${WAY_OUT}`
+    `${notAnswering(silent)}. ${WAY_OUT}`
   );
 }
 
@@ -214,7 +223,7 @@ export function notBelieved(
   { teller, named, isRemoved }: { readonly teller: number; readonly named: number; readonly isRemoved: boolean },
 ): string {
   return (
-    `configuration ${String(own)} has no quorum: acceptors ${list(silent)} do not answer on their disks. ` +
+    `configuration ${String(own)} has no quorum: ${notAnswering(silent)}. ` +
     `Acceptor ${String(teller)}${isRemoved ? ', which was removed,' : ''} names configuration ${String(named)}, and is not believed on its word alone. ` +
     'Start the acceptors of both configurations, and all learners. If that does not help, see "A change that few have heard of" in docs/operations.md before you restore.'
   );
@@ -226,7 +235,7 @@ export function contradicted(
 ): string {
   const each = claims.map(
     ({ teller, named, posing }) =>
-      `acceptor ${String(teller)} names configuration ${String(named)}, and is not believed while acceptors ${list(posing)} answer as members, which it would have removed`,
+      `acceptor ${String(teller)} names configuration ${String(named)}, and is not believed while ${acceptorsWho(posing, 'answers as a member', 'answer as members')}, which it would have removed`,
   );
   return `${each.join('; ')}. If you removed them, start another member, or stop what answers for them. If not, stop what names that configuration`;
 }

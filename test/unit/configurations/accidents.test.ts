@@ -479,7 +479,7 @@ describe('an acceptor that was removed', () => {
     await cluster.run(10_000);
     expect([cluster.newest(2).number, contacts.unbelieved]).toEqual([
       1,
-      expect.stringMatching(/^acceptor 4 names configuration 2, and is not believed while acceptors 3 answer .*\. If /),
+      expect.stringMatching(/^acceptor 4 names configuration 2, and is not believed while acceptor 3 answers .*\. If /),
     ]);
     await cluster.start(1, other);
     await cluster.until(() => cluster.newest(2).number === 2);

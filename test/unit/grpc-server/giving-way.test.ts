@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { Budget } from '../../../shared/grpc-server/budget.ts';
 import { FRAME } from '../../../shared/grpc-server/frames.ts';
-import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
+import { inOrderOfGivingWay, whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
 import type { Load } from '../../../shared/grpc-server/giving-way.ts';
 import { bytesOf, relieveHeap, relieveMemory, Room } from '../../../shared/grpc-server/relief.ts';
 import { heapAlarm, heapLimit } from '../../../shared/platform/heap.ts';
@@ -101,6 +101,23 @@ test('callers without a certificate free the memory first, until they hold only 
   const loads = [of('ann', 'a', 700), of(undefined, 'b', 120), of(undefined, 'c', 100), of(undefined, 'd', 80)];
   relieveMemory(loads, 500, 'full');
   expect(ended).toEqual(['b', 'c', 'a']);
+});
+
+test.each([100, 3_000, 100_000])('with a limit of %i, loads go in the order in which their callers give way', (max) => {
+  // No two sums of these sizes are equal, so no tie decides.
+  const loads: Load[] = [5, 0, 9, 3, 7, 1, 8, 2, 6, 4, 10].map((power, at) => ({
+    name: at % 3 === 0 ? undefined : `client ${at % 4}`,
+    address: String(at % 2),
+    bytes: 2 ** power,
+    end: () => undefined,
+  }));
+  const left = new Set(loads);
+  for (const { load, held } of inOrderOfGivingWay(loads, max)) {
+    const own = whoGivesWay(left, ({ bytes }) => bytes, max);
+    expect([load.bytes, held]).toEqual([Math.max(...own.map(({ bytes }) => bytes)), bytesOf(own)]);
+    left.delete(load);
+  }
+  expect(left.size).toBe(0);
 });
 
 test('freeing the memory does not look at all callers anew for each one that gives way', () => {

@@ -16,7 +16,7 @@ export interface Asked {
   readonly window: Window | undefined;
 }
 
-export class Shares {
+export class SourceCosts {
   /** By disk: the bytes of values that were taken on its word alone, and the rounds that it has cut short. */
   readonly #alone = new Map<string, number>();
   readonly #short = new Map<string, number>();
