@@ -3,20 +3,31 @@
  * that buffer until the connection closes. No limit sees it, so a large write is made in pieces, one after the other.
  */
 import type { Writable } from 'node:stream';
+import { Shares } from '../base/shares.ts';
 
 const PIECE_BYTES = 64 * 1024;
 /** Each piece takes a turn of the event loop, so small ones are slow in a busy process. */
 const LARGE_PIECE_BYTES = 1024 * 1024;
-/** So many connections of the process may have large pieces, besides those of members. The first that need them get them. */
+/**
+ * So many connections of the process may have large pieces, besides those of members. The first that need them get them: up to half for
+ * one certificate, and up to half for all callers without one.
+ */
 export const LARGE_WRITERS_MAX = 32;
 
-const largeWriters = new Set<Writable>();
+const largeWriters = new Shares(LARGE_WRITERS_MAX);
 
 type Chunks = { chunk: Buffer | string; encoding: BufferEncoding }[];
 type Done = (error?: Error | null) => void;
 
-/** `isMember`: it always has large pieces, so that clients cannot slow it. */
-export function boundWrites(socket: Writable, isMember = false): void {
+interface Reader {
+  /** What its certificate says; undefined without a valid one. */
+  readonly name: string | undefined;
+  /** A member always has large pieces, so that clients cannot slow it. */
+  readonly isMember?: boolean | undefined;
+}
+
+export function boundWrites(socket: Writable, { name = '', isMember = false }: Reader): void {
+  let isLarge = isMember;
   const write = socket._write.bind(socket);
   const writev = socket._writev?.bind(socket) as (chunks: Chunks, done: Done) => void;
   const inPieces = (chunks: Chunks, done: Done): void => {
@@ -24,8 +35,12 @@ export function boundWrites(socket: Writable, isMember = false): void {
       .map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk))
       .reverse();
     const next: Done = (error) => {
-      if (error instanceof Error || rest.length === 0) done(error);
-      else writev(takePiece(rest, isMember || mayWriteLarge(socket) ? LARGE_PIECE_BYTES : PIECE_BYTES), next);
+      if (error instanceof Error || rest.length === 0) {
+        done(error);
+        return;
+      }
+      isLarge ||= takePlace(socket, name);
+      writev(takePiece(rest, isLarge ? LARGE_PIECE_BYTES : PIECE_BYTES), next);
     };
     next();
   };
@@ -39,11 +54,12 @@ export function boundWrites(socket: Writable, isMember = false): void {
   };
 }
 
-function mayWriteLarge(socket: Writable): boolean {
-  if (largeWriters.has(socket)) return true;
-  if (largeWriters.size >= LARGE_WRITERS_MAX || socket.destroyed) return false;
-  largeWriters.add(socket);
-  socket.once('close', () => largeWriters.delete(socket));
+/** The connection keeps its place until it closes, as Node keeps the buffer. */
+function takePlace(socket: Writable, name: string): boolean {
+  if (socket.destroyed || !largeWriters.take(name)) return false;
+  socket.once('close', () => {
+    largeWriters.giveBack(name);
+  });
   return true;
 }
 

@@ -34,7 +34,7 @@ export function membershipOf(
 export function exposeExpiry(metrics: Metrics, expiresAt: () => number): void {
   metrics.gaugeOf(
     `synod_${metrics.role}_certificate_expiry_timestamp_seconds`,
-    'When the certificate of this process expires, in seconds since 1970; 0 without TLS',
+    'When the certificate of this process, or an authority above it, expires, in seconds since 1970; 0 without TLS',
     () => expiresAt() / 1_000,
   );
 }

@@ -65,8 +65,26 @@ describeWith(goTools(), 'the example client in Go, over TLS', () => {
   });
 });
 
+const { blocks } = parsePage(readFileSync(join(ROOT, 'README.md'), 'utf8'));
+
+test('the program of the README in TypeScript runs over TLS, and not without the certificates', async () => {
+  const { lines } = blocks.find(({ language }) => language === 'ts')!;
+  const program = lines.join('\n').replace('synod/client', `${ROOT}dist/shared/client/index.js`);
+  const endpoints = (['proposer', 'learner'] as const).flatMap((role) =>
+    harness.cluster.addresses(role).map((address) => `${role}=${address}`),
+  );
+  const [args, env] = [['--input-type=module', '--eval', program], { SYNOD_ENDPOINTS: endpoints.join() }];
+  const { code, out, err } = await run(process.execPath, args, { ...env, ...certificates });
+  expect({ code, err }).toEqual({ code: 0, err: '' });
+  expect(out).toMatch(/two apples.*primary is node-3 \(ours\).*1000 answered/s);
+  expect(await run(process.execPath, args, env)).toMatchObject({
+    code: 1,
+    out: '',
+    err: expect.stringContaining('TLS'),
+  });
+});
+
 test('the command of the README with buf proposes a value over TLS', async () => {
-  const { blocks } = parsePage(readFileSync(join(ROOT, 'README.md'), 'utf8'));
   const lines = blocks.flatMap((block) => block.lines);
   const first = lines.findIndex((line) => line.startsWith('npx buf curl') && line.includes('--cacert'));
   const command = lines

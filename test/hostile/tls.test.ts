@@ -2,8 +2,11 @@
  * Goal: with TLS, nobody calls who has not the right certificate, and members speak only in their own names. Method: real roles in this
  * process, and callers with every certificate that is wrong, at every port. Each way is also gone with the right certificate.
  */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { Agent, get } from 'node:https';
-import { TLSSocket } from 'node:tls';
+import type { AddressInfo } from 'node:net';
+import { createServer, TLSSocket } from 'node:tls';
 import type { PeerCertificate, TlsOptions } from 'node:tls';
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -22,7 +25,7 @@ import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
-import { WRONG } from './certificates.ts';
+import { authorityOf, rightPair, WRONG } from './certificates.ts';
 import { requestOf, servedBy } from './claims.ts';
 import { CLUSTER, headerOf, Roles } from './roles.ts';
 import { getsConnection, sessionOf, shakesHands, Visitor } from './visitor.ts';
@@ -71,10 +74,11 @@ async function connectionTo(name: string, own: string): Promise<Connection> {
 }
 
 /** What acceptor 2 holds of TLS: its own certificate, and how it looks at others. */
-async function membershipOf(name: string): Promise<TlsMembership> {
+async function membershipOf(name: string, settings: object = {}): Promise<TlsMembership> {
   const config = acceptorSettings.parse({
     ...{ cluster: CLUSTER, id: '1', listen: '127.0.0.1:0', acceptors: '1=127.0.0.1:1', data: 'unused' },
     ...(await roles.files(name)),
+    ...settings,
   });
   if (!usesTls(config)) throw new Error('TLS is off');
   return new TlsMembership(config, { self: headerOf(name), log: silentLog, onRenewed: () => undefined });
@@ -168,6 +172,34 @@ describe('callers that are known, but not there', () => {
     );
     expect(await codesOf('/metrics', shown.pair)).toEqual(all(403));
   });
+});
+
+test('an authority for clients makes no members, and the one for members then makes no clients', async () => {
+  const other = await authorityOf(CLUSTER);
+  const file = `${(await roles.files('acceptor/1'))['tls.ca']}-of-clients`;
+  writeFileSync(file, other.certificate);
+  const membership = await membershipOf('acceptor/1', { 'tls.clients.ca': file });
+  const callers: unknown[] = [];
+  const [forClients, forMembers] = membership.ports({ host: '127.0.0.1', port: 0 });
+  const clients = createServer(forClients!.secured!.tls(), (socket) => {
+    callers.push(membership.pages.callerOf(socket));
+    socket.end();
+  });
+  const members = await serve({ address: '', facing: 'roles', ...forMembers, services: [], log: silentLog });
+  try {
+    await once(clients.listen(0, '127.0.0.1'), 'listening');
+    const heard = [];
+    for (const authority of [other, roles.authority]) {
+      heard.push(await getsConnection(members.address, { ca, pair: await rightPair(authority, CLUSTER, 'learner/2') }));
+      const pair = await rightPair(authority, CLUSTER, 'operator/ann');
+      await getsConnection(`127.0.0.1:${(clients.address() as AddressInfo).port}`, { ca, pair });
+    }
+    expect({ heard, callers }).toEqual({ heard: [false, true], callers: ['operator ann', undefined] });
+  } finally {
+    clients.close();
+    await members.close(0);
+    membership.close();
+  }
 });
 
 describe('without a certificate', () => {

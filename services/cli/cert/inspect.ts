@@ -3,6 +3,7 @@ import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/base/errors.ts';
+import { isSignedBy, SOON_DAYS } from '../../../shared/platform/tls/chain.ts';
 import { isRevoked, shownOf } from '../../../shared/platform/tls/revoked.ts';
 import { revokedBy } from './folder.ts';
 import { certificatesIn, dayText, factsOf, subjectText, textIn } from './read.ts';
@@ -22,8 +23,6 @@ export interface Report extends Facts {
 }
 
 const DAY_MS = 86_400_000;
-/** Days before the end from which on a warning is due. */
-const SOON_DAYS = 14;
 
 /** Reports on each certificate of a file. Throws where there is none. */
 export function inspect(file: string, now = new Date()): Report[] {
@@ -51,11 +50,6 @@ export function inspect(file: string, now = new Date()): Report[] {
       ],
     };
   });
-}
-
-/** By its name, and by its key. */
-export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
-  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
 function timeWarnings({ from, until }: Facts, now: Date): string[] {

@@ -2,6 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { isSignedBy } from '../../../shared/platform/tls/chain.ts';
 import { idLine, serialLine } from '../../../shared/platform/tls/revoked.ts';
 import { endpoints, parseHostPort } from '../../../shared/platform/config/values.ts';
 import {
@@ -17,7 +18,7 @@ import {
   revokedBy,
   writeNew,
 } from '../cert/folder.ts';
-import { inspect, isSignedBy } from '../cert/inspect.ts';
+import { inspect } from '../cert/inspect.ts';
 import type { Report } from '../cert/inspect.ts';
 import { domainOf, hostsOf, isMemberName } from '../cert/names.ts';
 import { certificatesIn, dayText, factsOf } from '../cert/read.ts';

@@ -498,8 +498,11 @@ export class Applier {
   async #untilOrShort(log: string, condition: () => boolean): Promise<void> {
     const isShort = (): boolean =>
       this.#store.shortageOf(log) === 'space' || this.#putBack.why(log) === NO_SPACE_FOR_COMMAND;
-    await this.#until(() => condition() || isShort());
-    if (!condition() && isShort()) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
+    // Space can come between the end of a wait and the next look.
+    while (!condition()) {
+      if (isShort()) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
+      await this.#until(() => condition() || isShort());
+    }
   }
 
   /** Resolves after a turn when the condition holds. */

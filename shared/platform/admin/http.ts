@@ -150,7 +150,6 @@ interface Visit extends Holder {
 /** Bounds the connections of a server for HTTP/1 to `max`, and what it parses of them in one turn. */
 export function boundCallers(server: Server, secured: SecuredPages | undefined, max = CONNECTIONS_MAX): void {
   boundParsing(server);
-  server.on('secureConnection', boundWrites);
   makeRoom(server, secured, max);
 }
 
@@ -178,6 +177,7 @@ function makeRoom(server: Server, secured: SecuredPages | undefined, max: number
   server.on('secureConnection', (socket: TLSSocket) => {
     const visit = open.get(peerOf(socket));
     if (visit !== undefined) visit.name = secured?.callerOf(socket);
+    boundWrites(socket, { name: visit?.name });
   });
   server.on('request', ({ socket }: IncomingMessage) => {
     const visit = open.get(peerOf(socket));

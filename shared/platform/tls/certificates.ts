@@ -12,7 +12,15 @@ import { CHAIN_MAX } from '../../grpc-server/flight.ts';
 import { USUAL } from '../../grpc-server/usual.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
-import { canSignInTls13, countDamaged, hasHugeUsages, hasUnusual, isValidNow, leadsToRoot } from './chain.ts';
+import {
+  canSignInTls13,
+  countDamaged,
+  endOfChain,
+  hasHugeUsages,
+  hasUnusual,
+  isValidNow,
+  leadsToRoot,
+} from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
 import { callerContext, shakeHands } from './handshake.ts';
 import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
@@ -62,6 +70,7 @@ export class Certificates {
   #loaded: Loaded;
   /** Of `#loaded`, from the first connection on. */
   #context: SecureContext | undefined;
+  #expiresAt: number | undefined;
   /** The list that holds now. It may have more than `#loaded`, from files that cannot be used otherwise. */
   #revoked: ReadonlySet<string>;
   /** Why the files could not be used when they were last read, and what was said of it. */
@@ -96,9 +105,9 @@ export class Certificates {
     return this.#loaded.own;
   }
 
-  /** When the certificate of this process expires: milliseconds since 1970. */
+  /** When the certificate of this process, or an authority above it, expires: milliseconds since 1970. NaN without a certificate. */
   get expiresAt(): number {
-    return Date.parse(this.own?.x509.validTo ?? '');
+    return (this.#expiresAt ??= this.own === undefined ? NaN : endOfChain(this.own.cert, this.ca));
   }
 
   /** How many ids and serial numbers are revoked. */
@@ -161,6 +170,7 @@ export class Certificates {
       if (!isNew || this.#isClosed) return false;
       this.#loaded = loaded;
       this.#context = undefined;
+      this.#expiresAt = undefined;
       return true;
     } catch (error) {
       this.#addRevoked(readFile);

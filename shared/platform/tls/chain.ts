@@ -3,6 +3,9 @@ import { X509Certificate } from 'node:crypto';
 import { CHAIN_MAX } from '../../grpc-server/flight.ts';
 import { isUsual } from '../../grpc-server/usual.ts';
 
+/** So long before a certificate expires, warnings begin. The alert `SynodCertificateExpiresSoon` has the same number. */
+export const SOON_DAYS = 14;
+
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
 const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
 /** In DER: the id of the extended key usages, perhaps `critical`, and a value of 512 bytes or more. */
@@ -49,6 +52,26 @@ export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
   return Date.parse(validFrom) <= now && now <= Date.parse(validTo);
 }
 
+/**
+ * When the first certificate in `cert` expires, or an authority above it if that comes sooner: milliseconds since 1970. Of several
+ * certificates of one authority, the one that lasts longest counts.
+ */
+export function endOfChain(cert: Buffer, ca: Buffer): number {
+  const [own, ...intermediates] = certificatesInPem(cert);
+  const endOf = (from: X509Certificate, others: readonly X509Certificate[]): number => {
+    const signers = from.subject === from.issuer ? [] : others.filter((by) => isSignedBy(from, by));
+    const rest = others.filter((each) => !signers.includes(each));
+    const ends = signers.map((by) => endOf(by, rest));
+    return Math.min(Date.parse(from.validTo), ends.length === 0 ? Infinity : Math.max(...ends));
+  };
+  return own === undefined ? NaN : endOf(own, [...certificatesInPem(ca), ...intermediates]);
+}
+
+/** By its name, and by its key. */
+export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
+  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+}
+
 /** Whether signatures lead from the first certificate in `cert` to a root in `ca`, over authorities in either file, valid or not. */
 export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
   const [own, ...intermediates] = certificatesInPem(cert);
@@ -56,6 +79,6 @@ export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
   const untried = new Set([...trusted, ...intermediates]);
   const leads = (from: X509Certificate): boolean =>
     (trusted.includes(from) && from.subject === from.issuer) ||
-    [...untried].some((by) => from.checkIssued(by) && from.verify(by.publicKey) && untried.delete(by) && leads(by));
+    [...untried].some((by) => isSignedBy(from, by) && untried.delete(by) && leads(by));
   return own !== undefined && leads(own);
 }

@@ -18,6 +18,7 @@ import type { ConnectOptions } from '../grpc/connection.ts';
 import { NO_CERTIFICATE } from '../grpc/context.ts';
 import type { Membership, MemberRole, ServedPort } from '../membership.ts';
 import { Certificates } from './certificates.ts';
+import { SOON_DAYS } from './chain.ts';
 import { Identities, isMember } from './identity.ts';
 
 /** The port for members is this much above the one for clients. */
@@ -36,6 +37,7 @@ export interface TlsConfig {
 /** The caller at the other end of a connection, or why it is not known. */
 type Known = { readonly caller: Caller } | { readonly unknown: string };
 
+const DAY_MS = 86_400_000;
 const OPEN = /^\/grpc\.(health|reflection)\./;
 
 /** Whether a role is to use TLS. Throws INVALID_ARGUMENT where only some of its files are named. */
@@ -54,6 +56,7 @@ export class TlsMembership implements Membership {
   readonly #identities: Identities;
   readonly #self: Header;
   readonly #mayBeAnybody: boolean;
+  readonly #daily: NodeJS.Timeout;
 
   /** `onRenewed`: there are new certificates for new connections. Throws FAILED_PRECONDITION if the files cannot be used. */
   constructor(config: TlsConfig, { self, log, onRenewed }: { self: Header; log: Log; onRenewed: () => void }) {
@@ -80,6 +83,10 @@ export class TlsMembership implements Membership {
       },
     });
     this.#sayIfRevoked(log);
+    this.#sayIfExpiring(log);
+    this.#daily = setInterval(() => {
+      this.#sayIfExpiring(log);
+    }, DAY_MS).unref();
     void this.certificates.faultAtStart().then((error) => {
       if (error !== undefined) log.warn({ error }, "others will probably refuse this member's certificate");
     });
@@ -91,6 +98,17 @@ export class TlsMembership implements Membership {
         {},
         "this member's certificate is revoked in the file of tls.ca: the others refuse it until it has another one",
       );
+  }
+
+  #sayIfExpiring(log: Log): void {
+    const { expiresAt } = this.certificates;
+    const leftMs = expiresAt - Date.now();
+    if (leftMs >= SOON_DAYS * DAY_MS) return;
+    const when = leftMs > 0 ? `expires within ${String(SOON_DAYS)} days` : 'has expired';
+    log.warn(
+      { expires: new Date(expiresAt) },
+      `this member's certificate (tls.cert), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
+    );
   }
 
   towards(role: MemberRole, id: number | undefined): Pick<ConnectOptions, 'secured'> {
@@ -187,6 +205,7 @@ export class TlsMembership implements Membership {
   }
 
   close(): void {
+    clearInterval(this.#daily);
     this.certificates.close();
   }
 

@@ -1,6 +1,8 @@
 /** Goal: over TLS, calls are as they are without. Method: a certificate made here, the client of grpc-js, and plain connections. */
 import { once } from 'node:events';
+import { createServer as createHttpsServer } from 'node:https';
 import { connect as connectPlain } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { Writable } from 'node:stream';
 import { connect, TLSSocket } from 'node:tls';
 import type { ConnectionOptions } from 'node:tls';
@@ -13,6 +15,7 @@ import type { ServerLimits } from '../../../shared/grpc-server/limits.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import type { GrpcServerOptions } from '../../../shared/grpc-server/server.ts';
 import { boundWrites, LARGE_WRITERS_MAX } from '../../../shared/grpc-server/tls-writes.ts';
+import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from './certificate.ts';
@@ -260,11 +263,11 @@ test.each(['GET / HTTP/1.1\r\n\r\n', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'])(
   },
 );
 
-/** Connections that have taken all places for large pieces. */
-function takeLargePlaces(): Writable[] {
+/** As many connections as there are places for large pieces, of these callers in turn. Each has made a large write. */
+function takeLargePlaces(names: readonly (string | undefined)[]): Writable[] {
   const sockets = Array.from({ length: LARGE_WRITERS_MAX }, () => new Writable({ writev: () => undefined }));
-  for (const socket of sockets) {
-    boundWrites(socket);
+  for (const [at, socket] of sockets.entries()) {
+    boundWrites(socket, { name: names[at % names.length] });
     socket.write(Buffer.alloc(100_000));
     cleanups.push(async () => {
       if (!socket.closed) await once(socket.destroy(), 'close');
@@ -274,11 +277,14 @@ function takeLargePlaces(): Writable[] {
 }
 
 test.each([
-  ['a large answer is encrypted in small pieces while others have the places for large ones', 'client', 64],
-  ['control: a place that is given back lets the pieces be large', 'next client', 1_024],
-  ['control: a member needs no place', 'member', 1_024],
-])('%s', async (_, caller, kib) => {
-  const [first] = takeLargePlaces();
+  ['a large answer is encrypted in small pieces while others have the places for large ones', 'client', ['a', 'b'], 64],
+  ['so it is while its own certificate has half of them', 'client', ['client'], 64],
+  ['strangers cannot take all places for large pieces', 'client', [undefined], 1_024],
+  ['nor can one other certificate', 'client', ['a'], 1_024],
+  ['control: a place that is given back lets the pieces be large', 'next client', ['a', 'b'], 1_024],
+  ['control: a member needs no place', 'member', ['a', 'b'], 1_024],
+])('%s', async (_, caller, others, kib) => {
+  const [first] = takeLargePlaces(others);
   if (caller === 'next client') await once((first as Writable).destroy(), 'close');
   const answer = Buffer.alloc(3_000_000, 'some text');
   const writev = jest.spyOn(TLSSocket.prototype as Required<Writable>, '_writev');
@@ -290,7 +296,7 @@ test.each([
     socket.uncork();
     socket.end(answer);
   };
-  const { open } = await serve({}, { onHttp1, hasPlace: () => caller === 'member' });
+  const { open } = await serve({}, { onHttp1, callerOf: () => caller, hasPlace: () => caller === 'member' });
   const received = Buffer.concat(await open({ ALPNProtocols: ['http/1.1'] }).toArray());
   expect(received.equals(Buffer.concat([Uint8Array.of(0xe4), answer, answer]))).toBe(true);
   const pieces = writev.mock.calls.map(([chunks]) => Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)).length);
@@ -298,9 +304,32 @@ test.each([
 });
 
 test.each([
-  ['very many small writes that waited together are put into pieces in little time', 100_000],
-  ['control: so are few', 10_000],
-])('%s', async (_, count) => {
+  ['an HTTPS port writes a large page in pieces, too', true, 1_024 * 1_024],
+  ['control: Node by itself writes it at once', false, 3_000_000],
+])('%s', async (_, isBounded, largest) => {
+  const server = createHttpsServer(certificate, ({ socket }) => socket.end(Buffer.alloc(3_000_000)));
+  if (isBounded) boundCallers(server, undefined);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const [write, writev] = (['_write', '_writev'] as const).map((name) =>
+    jest.spyOn(TLSSocket.prototype as Required<Writable>, name),
+  );
+  cleanups.push(
+    () => void server.close(),
+    () => void jest.restoreAllMocks(),
+  );
+  const { port } = server.address() as AddressInfo;
+  const socket = connect({ port, host: '127.0.0.1', servername: 'localhost', ca: certificate.cert });
+  socket.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n');
+  expect(Buffer.concat(await socket.toArray())).toHaveLength(3_000_000);
+  const whole = write!.mock.calls.map(([chunk]) => (chunk as Buffer).length);
+  const pieces = writev!.mock.calls.flatMap(([chunks]) =>
+    (chunks as { chunk: Buffer }[]).map(({ chunk }) => chunk.length),
+  );
+  expect(Math.max(...whole, ...pieces)).toBe(largest);
+});
+
+test('very many small writes that waited together are put into pieces in little time', async () => {
+  const count = 100_000;
   const written: Buffer[] = [];
   const socket = new Writable({
     writev(chunks, done) {
@@ -308,7 +337,7 @@ test.each([
       done();
     },
   });
-  boundWrites(socket, true);
+  boundWrites(socket, { name: 'acceptor/1', isMember: true });
   const bytes = Buffer.alloc(8 * count, 'some text');
   socket.cork();
   for (let at = 0; at < bytes.length; at += 8) socket.write(bytes.subarray(at, at + 8));

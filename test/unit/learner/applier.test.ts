@@ -160,6 +160,18 @@ test.each([
   expect(outcome).toContain(shortage === 'space' ? 'too little space' : 'waits');
 });
 
+test('a copy does not begin under a waiting command because space has just come', async () => {
+  const { applier, store, run } = await rigOf(0.001);
+  store.shortageOf = () => 'space';
+  applier.post(chosen('a', [{ add: 'x' }]));
+  run();
+  const seen: unknown[] = [];
+  const copy = applier.exclusively('a', () => Promise.resolve(void seen.push(store.progress('a')?.next)));
+  store.shortageOf = () => undefined;
+  await expect(copy).rejects.toThrow('too little space');
+  expect(seen).toEqual([]);
+});
+
 /** Each command writes 10,000 bytes for each of its own, and then pauses. */
 const PAUSING: StateMachine = {
   ...counters(1),

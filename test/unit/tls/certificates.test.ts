@@ -19,6 +19,7 @@ import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
 import { TlsMembership } from '../../../shared/platform/tls/membership.ts';
 import type { Use } from '../../../shared/platform/tls/trial.ts';
+import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { certificateWith, makeCertificate, ODD_USAGE, padding } from '../grpc-server/certificate.ts';
@@ -26,7 +27,7 @@ import { certificateWith, makeCertificate, ODD_USAGE, padding } from '../grpc-se
 let authority: Pair;
 let [first, second]: Pair[] = [];
 let folder: string;
-const opened: Certificates[] = [];
+const opened: { close(): void }[] = [];
 
 beforeAll(async () => {
   authority = await makeAuthority({ cluster: 'shop' });
@@ -232,6 +233,46 @@ test('the process knows when its certificate expires', () => {
   expect(Math.round(days)).toBe(365);
 });
 
+test.each([
+  ['a certificate expires with its authority, if that comes sooner', [10], 10],
+  ['control: unless the authority was renewed, and both of its certificates are trusted', [10, 3_650], 365],
+])('%s', async (_, days, expected) => {
+  const { certificates } = open();
+  expect(Math.round((certificates.expiresAt - Date.now()) / 86_400_000)).toBe(365);
+  write('ca', days.map((each) => changed(authority, authority, [], 'sha256', inDays(each)).certificate).join(''));
+  await certificates.reread();
+  expect(Math.round((certificates.expiresAt - Date.now()) / 86_400_000)).toBe(expected);
+});
+
+test.each([
+  ['a member warns at its start that its certificate expires within 14 days', 13, 0, ['expires within 14 days']],
+  ['so does one that runs, once a day', 15, 2, ['expires within 14 days']],
+  ['it goes on to warn when the certificate has expired', 15, 16, ['has expired']],
+  ['control: it does not warn earlier', 17, 2, []],
+])('%s', async (_, days, daysLater, expected) => {
+  writePair(await issue(authority, { ...MEMBER, days }));
+  const said: unknown[] = [];
+  const member = membership({
+    ...silentLog,
+    warn: (_, text) => said.push(/expires within 14 days|has expired/.exec(text)?.[0]),
+  });
+  const [daily] = jest.mocked(setInterval).mock.calls.find(([, ms]) => ms === 86_400_000)!;
+  jest.spyOn(Date, 'now').mockReturnValue(inDays(daysLater).getTime());
+  if (daysLater > 0) daily();
+  member.close();
+  expect(said).toEqual(expected);
+});
+
+function membership(log: Log): TlsMembership {
+  return new TlsMembership(
+    {
+      ...{ 'tls.ca': file('ca'), 'tls.cert': file('cert'), 'tls.key': file('key'), 'tls.clients.ca': undefined },
+      ...{ 'tls.clients': 'certificate', 'tls.id': 'spiffe://{cluster}/{role}/{id}' },
+    },
+    { self: { cluster: 'shop', role: 'acceptor', id: 1 } as Header, log, onRenewed: () => undefined },
+  );
+}
+
 const MEMBER = { cluster: 'shop', name: 'acceptor/1', hosts: ['localhost'] };
 const inDays = (days: number): Date => new Date(Date.now() + days * 86_400_000);
 
@@ -251,10 +292,11 @@ const ONLY_SERVERS = critical('2.5.29.37', '300a06082b06010505070301');
 const ONLY_CLIENTS = critical('2.5.29.37', '300a06082b06010505070302');
 
 /** The pair with these extensions in the place of its own of the same kinds, signed again. */
-function changed(pair: Pair, by: Pair, extensions: readonly Extension[], hash = 'sha256'): Pair {
+function changed(pair: Pair, by: Pair, extensions: readonly Extension[], hash = 'sha256', until?: Date): Pair {
   const made = Certificate.fromBER(new X509Certificate(pair.certificate).raw);
   const kept = made.extensions!.filter((own) => extensions.every(({ extnID }) => extnID !== own.extnID));
   made.extensions = [...kept, ...extensions];
+  if (until !== undefined) made.notAfter.value = new Date(until.setMilliseconds(0));
   if (hash === 'sha1') made.signature = new AlgorithmIdentifier({ algorithmId: '1.2.840.10045.4.1' });
   made.signatureAlgorithm = made.signature;
   made.signatureValue = new BitString({ valueHex: sign(hash, new Uint8Array(made.encodeTBS().toBER()), by.key) });
@@ -469,18 +511,7 @@ test('a start that holds up the trial is not taken for a fault of the certificat
 test('a member warns at its start of a certificate that fails the trial', async () => {
   writePair(changed(second!, authority, [UNKNOWN]));
   const warning = await new Promise((warn) => {
-    const { certificates } = new TlsMembership(
-      {
-        ...{ 'tls.ca': file('ca'), 'tls.cert': file('cert'), 'tls.key': file('key'), 'tls.clients.ca': undefined },
-        ...{ 'tls.clients': 'certificate', 'tls.id': 'spiffe://{cluster}/{role}/{id}' },
-      },
-      {
-        self: { cluster: 'shop', role: 'acceptor', id: 1 } as Header,
-        log: { ...silentLog, warn },
-        onRenewed: () => undefined,
-      },
-    );
-    opened.push(certificates);
+    opened.push(membership({ ...silentLog, warn }));
   });
   expect(warning).toEqual({ error: expect.stringContaining('unhandled critical extension') });
 });

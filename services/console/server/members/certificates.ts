@@ -6,6 +6,7 @@ import type { PeerCertificate } from 'node:tls';
 import { shortened } from '../../../../shared/base/errors.ts';
 import type { TlsFiles } from '../../../../shared/client/index.ts';
 import { parseHostPort } from '../../../../shared/platform/config/values.ts';
+import { SOON_DAYS } from '../../../../shared/platform/tls/chain.ts';
 import { shakeHands } from '../../../../shared/platform/tls/handshake.ts';
 import { namesIn } from '../../../../shared/platform/tls/identity.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
@@ -14,7 +15,6 @@ import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 
 const DAY_MS = 86_400_000;
-const SOON_DAYS = 14;
 /** A member is asked no more often, once it has shown a certificate. */
 const KEPT_MS = 60_000;
 
