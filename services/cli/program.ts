@@ -374,7 +374,7 @@ function clusterCommands(program: Command, add: Add, cluster: Cluster): void {
       'one proposal, CLIENT:SESSION:SEQUENCE, or CLIENT for a decree; learners and acceptors are asked as well',
     )
     .option('--slot <slot>', 'only proposals that were chosen or sent in this slot; needs --log')
-    .option('--limit <n>', 'maximum number of proposals, newest first (default 20)')
+    .option('--limit <n>', 'show only so many of the newest proposals (default 20)')
     .option('--all', 'include session openings that succeeded')
     .action(cluster((_args, options, context) => history(options, context)));
 

@@ -152,9 +152,15 @@ export function boundHandshakeWithServer(socket: TLSSocket): void {
   socket.on('keylog', onKey).once('secure', () => socket.off('keylog', onKey));
 }
 
-function begin(socket: TLSSocket, bounds: Bounds): Handshake | undefined {
+/** Undefined if the socket has no descriptor from which to read. */
+export function handleOf(socket: TLSSocket): Handle | undefined {
   const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
-  return handle !== null && handle.fd >= 0 ? new Handshake(socket, handle, bounds).begin() : undefined;
+  return handle !== null && handle.fd >= 0 ? handle : undefined;
+}
+
+function begin(socket: TLSSocket, bounds: Bounds): Handshake | undefined {
+  const handle = handleOf(socket);
+  return handle && new Handshake(socket, handle, bounds).begin();
 }
 
 /** The addresses whose handshakes do not go on for now. */

@@ -6,8 +6,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { Budget } from '../../shared/grpc-server/budget.ts';
 import { relieveMemory, Room } from '../../shared/grpc-server/relief.ts';
-import { Http1 } from '../../shared/platform/grpc/http1.ts';
-import type { Unread } from '../../shared/platform/grpc/http1.ts';
+import { Http1, Unread } from '../../shared/platform/grpc/http1.ts';
 import { until } from '../support/until.ts';
 
 /** More than the system takes for a caller. */
@@ -79,6 +78,21 @@ test('a caller that takes nothing of its answer is cut off after a time', async 
 
 test('while there is no room for the answers of others, who has let most of them wait for long makes some', async () => {
   await ask();
+  expect(unread.hold(60)).toBeUndefined();
+  await ask();
+  const now = performance.now();
+  http1.look(now);
+  expect(unread.hold(60)).toBeUndefined();
+  http1.look(now + 11_000);
+  expect(areOpen()).toEqual([true, true]);
+  expect(new Unread(100, common, 'a third').hold(1)).toMatch(/^120 bytes of answers wait here to be taken/);
+  http1.look(now + 11_000);
+  expect(areOpen()).toEqual([false, true]);
+});
+
+test('a caller that is refused for its own half loses its own connection, and not a larger one of another caller', async () => {
+  await ask();
+  expect(unread.hold(40)).toBeUndefined();
   await ask();
   const now = performance.now();
   http1.look(now);
@@ -89,7 +103,7 @@ test('while there is no room for the answers of others, who has let most of them
     /^90 bytes of answers wait here for this caller.* is 100, of which one caller gets half$/,
   );
   http1.look(now + 11_000);
-  expect(areOpen()).toEqual([false, true]);
+  expect(areOpen()).toEqual([true, false]);
   unread.release(90);
   expect(unread.hold(20)).toBeUndefined();
 });

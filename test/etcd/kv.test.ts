@@ -230,7 +230,7 @@ test('a store that is full says so, and goes on when it is told to', async () =>
     err: [expect.stringContaining('synodctl kv alarm --off')],
   });
   expect(await kv('alarm')).toEqual({ code: 1, out: ['NOSPACE, raised by member a'], err: [] });
-  expect(await kv('alarm', '--off')).toEqual({ code: 0, out: ['there is no alarm'], err: [] });
+  expect(await kv('alarm', '--off')).toEqual({ code: 0, out: ['no alarm is on any more'], err: [] });
   expect(await kv('put', 'a', '1')).toMatchObject({ code: 0 });
 });
 

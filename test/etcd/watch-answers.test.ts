@@ -98,6 +98,22 @@ test.each([
   },
 );
 
+test.each([
+  ['a watch that catches up gets earlier values that together are larger than an answer may be', 10n],
+  ['so does one that is up to date, if they are replaced at once', 0n],
+])('%s', async (_, startRevision) => {
+  client.close();
+  await store.stop();
+  store = await LocalStore.start({ answerBytesMax: 2_500_000 });
+  client = grpcClient(store.address);
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
+  for (const key of keys) await put(key, 1_000_000);
+  const early = startRevision === 0n ? await watch({ prevKv: true }) : undefined;
+  await Promise.all(keys.map((key) => put(key, 1)));
+  const answers = early ?? (await watch({ prevKv: true, startRevision }));
+  expect(await answers(8)).toEqual(keys.map((_, at) => whole(10 + at, 10 + at)));
+});
+
 test('many requests for progress do not each look at all of many watches', async () => {
   const looksFor = async (watches: number): Promise<number> => {
     const { path, requestSerialize, responseDeserialize } = WatchService.watch;

@@ -140,7 +140,7 @@ export async function alarms({ off = false }: AlarmOptions, { io, json, place }:
   });
   const names = on.map(({ memberID, alarm }) => ({ member: memberID.toString(16), alarm: alarmTypeToJSON(alarm) }));
   if (json) io.out(JSON.stringify({ alarms: names }));
-  else if (on.length === 0) io.out('there is no alarm');
+  else if (on.length === 0) io.out(off ? 'no alarm is on any more' : 'there is no alarm');
   for (const { member, alarm } of json ? [] : names) io.out(`${alarm}, raised by member ${member}`);
   return on.length === 0 ? OK : EXIT.refused;
 }

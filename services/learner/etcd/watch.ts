@@ -233,6 +233,7 @@ class WatchStream {
     return {
       caller: this.#source,
       bounds: { from: kept(from), below: below === undefined ? undefined : kept(below) },
+      readsPrevious: prevKv,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
       take: (events, revision, rows) => {
         const open = this.#open.get(key);

@@ -100,7 +100,7 @@ async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Pro
     const why = messageOf(error);
     const advice = why.includes(' is revoked')
       ? 'If its id is revoked, give the new acceptor another number; otherwise issue it a new certificate'
-      : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl)';
+      : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl); if it runs there, try again';
     throw new SynodError(
       'FAILED_PRECONDITION',
       `acceptor ${String(place.acceptor)} does not answer (${why}). ${advice}`,

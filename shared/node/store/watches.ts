@@ -4,17 +4,14 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
-import { isBelow, textOfKey, withText } from '../../base/key-text.ts';
-import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import { Damage, StoreDamage } from '../../replica/damage.ts';
 import { readHead } from '../../store/head.ts';
-import { isWithin } from '../../store/reading.ts';
-import type { Bounds } from '../../store/reading.ts';
-import { KIND, placeIn, readEvent, rowKeys } from '../../store/rows.ts';
 import type { Event } from '../../store/rows.ts';
 import { ByWishes } from './by-wishes.ts';
 import type { Wishes } from './by-wishes.ts';
+import { COMPARED_MAX, countWithPrevious, eventsFrom, LOOK } from './events.ts';
+import type { Read } from './events.ts';
 
 export interface WatchPorts {
   /** Runs the callback once, after what is being handled. */
@@ -29,6 +26,8 @@ export interface WatchPorts {
 export interface Watcher extends Wishes {
   /** Callers whose watches are behind take turns, however many each has. */
   readonly caller?: string;
+  /** It reads the values that its events have replaced, so it gets fewer revisions at a time. */
+  readonly readsPrevious?: boolean;
   /** Whether it can take more. If not, `resume` is called once it can. */
   readonly hasRoom: () => boolean;
   /** Takes all events up to `revision` that it has not had; never a part of a revision. */
@@ -49,33 +48,18 @@ interface Watch {
   isFull: boolean;
 }
 
-/** All events of the revisions from `from` up to `upTo`. */
-interface Read {
-  readonly from: number;
-  readonly upTo: number;
-  readonly count: number;
-  readonly events: readonly Event[];
-  readonly eventsIn: (bounds: Bounds) => Found;
-}
-
-/** What is read at a time, for one watch and for all together. A revision is always read to its end. */
+/** What is read at a time for one watch. A revision is always read to its end. */
 const EVENTS_MAX = 1_000;
-const COMPARED_MAX = 100_000;
 /** So many new events are searched at once for the watches that they do not concern. */
 const SEARCHED_MAX = 10_000;
 /** More watches than this that are behind do not make the steps of each one smaller: they may all be at other revisions. */
 const CROWD = 1_000;
 /** Looking for events is work too, whether or not any is wanted: so many comparisons count like one event that is handed out. */
 const COMPARED_PART = 200;
-/** What it takes to look at a watch at all, in comparisons. */
-const LOOK = 10;
-/** A comparison with long bounds counts once more for each so many bytes. */
-const BOUND_BYTES = 64;
 /** Events that are handed out in one turn; whoever is left out falls behind, and is the first in a later turn. */
 const GIVEN_MAX = 2_000;
 /** A large event counts once more for each so many bytes: those who watch need time to take it, or the memory holds it for all of them at once. */
 const EVENT_BYTES = 4 * 1024;
-const BYTES_MAX = 4 * 1024 * 1024;
 
 /** Stores that keep a large revision from one turn to the next. It may take 15 MB. */
 const KEEPERS_MAX = 3;
@@ -391,7 +375,10 @@ export class Watches {
       },
     };
     try {
-      watcher.take(wanted, upTo, metered);
+      const left = watcher.readsPrevious === true ? wanted.splice(countWithPrevious(rows, wanted)) : [];
+      const last = left.length === 0 ? upTo : (wanted.at(-1) as Event).revision;
+      watch.next = last + 1;
+      watcher.take(wanted, last, metered);
     } catch (error) {
       // Damage goes to the view, which stops the log, so that a copy mends it (R16).
       if (error instanceof Damage || error instanceof StoreDamage) throw error;
@@ -416,67 +403,4 @@ function callerOf({ watcher }: Watch): string {
 /** How many events are read at a time for so many watches. */
 function stepFor(watches: number): number {
   return Math.min(EVENTS_MAX, COMPARED_MAX / Math.max(1, watches));
-}
-
-/** The events of these revisions, or of the first of them if there are many, to be searched for so many watches. */
-function eventsFrom(rows: ReadableRows, from: number, to: number, eventsMax: number, watches: number): Read {
-  const events: Event[] = [];
-  const endingAt = (upTo: number): Read => ({
-    from,
-    upTo,
-    count: events.length,
-    events,
-    eventsIn: finder(events, watches),
-  });
-  let bytes = 0;
-  let last = from;
-  for (const { key, value } of rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.all(KIND.event)[1])) {
-    const { revision } = placeIn(key);
-    if (revision > to) break;
-    if ((events.length >= eventsMax || bytes >= BYTES_MAX) && revision > last) return endingAt(last);
-    last = revision;
-    events.push(readEvent(value));
-    bytes += value.length;
-  }
-  return endingAt(to);
-}
-
-interface Found {
-  readonly count: number;
-  /** Takes time for each event, unlike the search. */
-  readonly list: () => readonly Event[];
-  /** What the search took. */
-  readonly comparisons: number;
-}
-
-function weightOf({ from, below }: Bounds): number {
-  return 1 + Math.floor((from.length + (below?.length ?? 0)) / BOUND_BYTES);
-}
-
-/**
- * Finds the events within some bounds, in any order. One deletion may have tens of thousands, and there may be as many watches: then the events
- * are looked up by their keys, not compared with each watch.
- */
-function finder(events: readonly Event[], watches: number): (bounds: Bounds) => Found {
-  if (events.length * watches <= COMPARED_MAX)
-    return (bounds) => {
-      const found = events.filter(({ key }) => isWithin(bounds, key));
-      return { count: found.length, list: () => found, comparisons: LOOK + events.length * weightOf(bounds) };
-    };
-  const sorted = events.map((event) => ({ key: event.key, text: textOfKey(event.key), event }));
-  sorted.sort((a, b) => (a.text === b.text ? 0 : isBelow(a, b) ? -1 : 1));
-  /** How many have keys below this one. */
-  const countBelow = (key: Uint8Array): number => {
-    const bound = withText(key);
-    return partitionPoint(sorted, (each) => isBelow(each, bound));
-  };
-  return (bounds) => {
-    const { from, below } = bounds;
-    const first = countBelow(from);
-    const end = below === undefined ? sorted.length : countBelow(below);
-    const count = Math.max(0, end - first);
-    const list = (): readonly Event[] =>
-      count === sorted.length ? events : sorted.slice(first, end).map(({ event }) => event);
-    return { count, list, comparisons: 2 * LOOK * weightOf(bounds) };
-  };
 }

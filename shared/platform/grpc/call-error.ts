@@ -185,7 +185,7 @@ function notSent(address: string, details: string, tlsSetting: string): string {
     return `no TLS connection to ${address}: ${shortened(last.replace(/^Error: /, ''), 200)}`;
   // There is no error where the other end closed the connection.
   if (last === 'null') return `nobody answers at ${address}: the connection ended`;
-  return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})? If TLS is set, see that member's warnings` : shortened(last, 200)}`;
+  return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})? If TLS is set, see that server's warnings` : shortened(last, 200)}`;
 }
 
 function a(noun: string): string {

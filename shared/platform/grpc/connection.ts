@@ -29,6 +29,8 @@ export interface Secured {
   readonly credentials: (host: string) => ChannelCredentials;
   /** The connection goes to this many ports above that of the address. Default 0. */
   readonly portOffset?: number;
+  /** For members: see `ReadAhead`. Default false. */
+  readonly readsAhead?: boolean;
 }
 
 export interface ConnectOptions extends ChannelTuning {
@@ -164,7 +166,7 @@ export class Connection {
     if (secured === undefined) return new Client(targetOf(this.address), WITHOUT_TLS, { ...options, interceptors });
     const host = hostOf(this.address);
     const target = targetOf(portAbove(this.address, secured.portOffset ?? 0));
-    return new Client(target, new GuardedCredentials(secured.credentials(host)), {
+    return new Client(target, new GuardedCredentials(secured.credentials(host), secured.readsAhead), {
       ...options,
       interceptors,
       // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.

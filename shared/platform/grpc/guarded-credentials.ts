@@ -9,14 +9,16 @@
 import http2 from 'node:http2';
 import type { ClientSessionOptions } from 'node:http2';
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
 import { guardSession } from './guarded-session.ts';
+import { ReadAhead } from './read-ahead.ts';
 
 /** How long a socket may stay open after its channel is closed. Milliseconds. */
 export const GRACE_MS = 5_000;
 
-const guardedSockets = new WeakSet<object>();
+const guardedSockets = new WeakMap<object, ReadAhead | undefined>();
 
 // grpc-js has no option against pushes and does not show its sessions, so the setting is added on its way to Node. It holds before the peer
 // has acknowledged it. Sessions on other sockets, such as those of an application that uses our client, stay as they are.
@@ -24,24 +26,28 @@ const { connect } = http2;
 http2.connect = ((authority: string | URL, options?: ClientSessionOptions, listener?: () => void) => {
   const { createConnection: create, settings } = options ?? {};
   if (create === undefined || settings === undefined) return connect(authority, options, listener);
-  const dialled = { isGuarded: false };
+  const dialled: { isGuarded: boolean; readAhead?: ReadAhead | undefined } = { isGuarded: false };
   const createConnection: typeof create = (...args) => {
     const socket = create(...args);
     dialled.isGuarded = guardedSockets.has(socket);
+    dialled.readAhead = guardedSockets.get(socket);
     // Node reads the settings after this. They are not copied, because a second copy of this module may wrap this function again.
     if (dialled.isGuarded) settings.enablePush = false;
     return socket;
   };
   const session = connect(authority, { ...options, createConnection }, listener);
-  if (dialled.isGuarded) guardSession(session);
+  if (dialled.isGuarded) guardSession(session, dialled.readAhead);
   return session;
 }) as typeof connect;
 
 export class GuardedCredentials extends ChannelCredentials {
   readonly #inner: ChannelCredentials;
+  readonly #readsAhead: boolean;
 
-  constructor(inner: ChannelCredentials) {
+  /** `readsAhead`: see `ReadAhead`; only for credentials with TLS. */
+  constructor(inner: ChannelCredentials, readsAhead = false) {
     super();
+    this.#readsAhead = readsAhead;
     this.#inner = inner;
   }
 
@@ -56,12 +62,12 @@ export class GuardedCredentials extends ChannelCredentials {
   override _createSecureConnector(
     ...args: Parameters<ChannelCredentials['_createSecureConnector']>
   ): experimental.SecureConnector {
-    return guarded(this.#inner._createSecureConnector(...args));
+    return guarded(this.#inner._createSecureConnector(...args), this.#readsAhead);
   }
 }
 
 /** grpc-js destroys a connector when its channel is closed, or has dropped the address. */
-function guarded(connector: experimental.SecureConnector): experimental.SecureConnector {
+function guarded(connector: experimental.SecureConnector, readsAhead: boolean): experimental.SecureConnector {
   const sockets = new Set<Socket>();
   let isDestroyed = false;
   return {
@@ -73,7 +79,7 @@ function guarded(connector: experimental.SecureConnector): experimental.SecureCo
       sockets.add(socket.once('close', () => sockets.delete(socket)));
       const connected = await connector.connect(socket);
       connected.socket.once('finish', () => connected.socket.destroy());
-      guardedSockets.add(connected.socket);
+      guardedSockets.set(connected.socket, readsAhead ? new ReadAhead(connected.socket as TLSSocket) : undefined);
       return connected;
     },
     destroy() {

@@ -1,5 +1,6 @@
 /** Limits what the answers on an HTTP/2 session may cost this process, where grpc-js has no option for it. */
 import type { ClientHttp2Session, ClientHttp2Stream, Http2Session, IncomingHttpHeaders } from 'node:http2';
+import type { ReadAhead } from './read-ahead.ts';
 
 /** A flag, and the length of the message. */
 const PREFIX_BYTES = 5;
@@ -12,7 +13,7 @@ const OUTLIVE_MS = 1_000;
  * Calls on this session take no compressed answers, and say so: a few kilobytes would become megabytes, which flow control does not see.
  * A call fails if its answer is compressed all the same, or comes in very small pieces.
  */
-export function guardSession(session: ClientHttp2Session): void {
+export function guardSession(session: ClientHttp2Session, readAhead: ReadAhead | undefined): void {
   let isKept = false;
   const request = session.request.bind(session);
   session.request = (headers, options) => {
@@ -25,6 +26,7 @@ export function guardSession(session: ClientHttp2Session): void {
       if ('grpc-encoding' in answer) answer['grpc-encoding'] = 'identity';
     });
     limitPieces(stream);
+    readAhead?.follow(stream);
     return stream;
   };
 }

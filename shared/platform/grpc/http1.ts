@@ -166,10 +166,15 @@ export class Http1 {
       const isLate = now - (reader.pausedSince ?? now) > this.#limits.requestMsMax;
       if (isLate || reader.pulse.look(now) === 'stalled') socket.destroy();
       else if (now - (reader.since ?? now) > PATIENCE_MS && writableLength > (heaviest?.writableLength ?? 0))
-        heaviest = socket;
+        heaviest = this.#isInTheWay(socket) ? socket : heaviest;
     }
     if (this.#room.http1Refusals > this.#refusals) heaviest?.destroy();
     this.#refusals = this.#room.http1Refusals;
+  }
+
+  /** A caller that is refused for its own half must not cost another one its connection. */
+  #isInTheWay(socket: Socket): boolean {
+    return this.#room.http1Answers.isInTheWay(this.#callers.get(socket)?.name ?? '', this.#limits.answerBytesMax);
   }
 
   /** Ends connections without a request. */

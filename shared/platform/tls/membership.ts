@@ -6,6 +6,7 @@ import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { CHEAP_HELLOS, distrust } from '../../grpc-server/handshakes.ts';
+import { peerOf } from '../../grpc-server/peer.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
 import { RIGHTS } from '../../wire/rights.ts';
@@ -37,6 +38,9 @@ export interface TlsConfig {
 /** The caller at the other end of a connection, or why it is not known. */
 type Known = { readonly caller: Caller } | { readonly unknown: string };
 
+const SHOWED_NONE = 'it showed no certificate';
+/** What OpenSSL says of a certificate from an authority that it does not know. */
+const FOREIGN = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)$/;
 const DAY_MS = 86_400_000;
 const OPEN = /^\/grpc\.(health|reflection)\./;
 
@@ -56,11 +60,13 @@ export class TlsMembership implements Membership {
   readonly #identities: Identities;
   readonly #self: Header;
   readonly #mayBeAnybody: boolean;
+  readonly #log: Log;
   readonly #daily: NodeJS.Timeout;
 
   /** `onRenewed`: there are new certificates for new connections. Throws FAILED_PRECONDITION if the files cannot be used. */
   constructor(config: TlsConfig, { self, log, onRenewed }: { self: Header; log: Log; onRenewed: () => void }) {
     this.#self = self;
+    this.#log = log;
     this.#identities = new Identities(self.cluster, config['tls.id']);
     this.#mayBeAnybody = config['tls.clients'] === 'anybody';
     this.certificates = new Certificates({
@@ -75,37 +81,37 @@ export class TlsMembership implements Membership {
       onRenewed: () => {
         const { expiresAt, revokedCount: revoked } = this.certificates;
         log.info({ expires: new Date(expiresAt), revoked }, 'new certificates are in use');
-        this.#sayIfRevoked(log);
+        this.#sayIfRevoked();
         onRenewed();
       },
       onTrouble: (error) => {
         log.error({ error }, 'new certificates cannot be used, and the old ones stay in use');
       },
     });
-    this.#sayIfRevoked(log);
-    this.#sayIfExpiring(log);
+    this.#sayIfRevoked();
+    this.#sayIfExpiring();
     this.#daily = setInterval(() => {
-      this.#sayIfExpiring(log);
+      this.#sayIfExpiring();
     }, DAY_MS).unref();
     void this.certificates.faultAtStart().then((error) => {
       if (error !== undefined) log.warn({ error }, "others will probably refuse this member's certificate");
     });
   }
 
-  #sayIfRevoked(log: Log): void {
+  #sayIfRevoked(): void {
     if (this.certificates.isOwnRevoked)
-      log.error(
+      this.#log.error(
         {},
         "this member's certificate is revoked in the file of tls.ca: the others refuse it until it has another one",
       );
   }
 
-  #sayIfExpiring(log: Log): void {
+  #sayIfExpiring(): void {
     const { expiresAt } = this.certificates;
     const leftMs = expiresAt - Date.now();
     if (leftMs >= SOON_DAYS * DAY_MS) return;
     const when = leftMs > 0 ? `expires within ${String(SOON_DAYS)} days` : 'has expired';
-    log.warn(
+    this.#log.warn(
       { expires: new Date(expiresAt) },
       `this member's certificate (tls.cert), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
     );
@@ -113,7 +119,7 @@ export class TlsMembership implements Membership {
 
   towards(role: MemberRole, id: number | undefined): Pick<ConnectOptions, 'secured'> {
     const credentials = this.certificates.credentials((certificate) => this.#checkMember(certificate, role, id));
-    return { secured: { credentials: () => credentials, portOffset: MEMBERS_PORT } };
+    return { secured: { credentials: () => credentials, portOffset: MEMBERS_PORT, readsAhead: true } };
   }
 
   ports(listen: HostPort): readonly ServedPort[] {
@@ -179,6 +185,9 @@ export class TlsMembership implements Membership {
   #client(socket: TLSSocket): Known {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
     const known = this.#known(socket);
+    // Probes show none. A revoked one may have been stolen.
+    if ('unknown' in known && known.unknown !== SHOWED_NONE)
+      this.#log.warn({ peer: peerOf(socket), why: known.unknown }, "a client's certificate was refused");
     if ('unknown' in known || !isMember(known.caller.role)) return known;
     distrust(socket);
     return {
@@ -234,8 +243,12 @@ export class TlsMembership implements Membership {
 
 /** The owner of the certificate that the other side has shown. */
 export function knownAt(socket: TLSSocket, identities: Identities): Known {
-  if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
-  if (!socket.authorized) return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
+  if (!hasCertificate(socket)) return { unknown: SHOWED_NONE };
+  if (!socket.authorized) {
+    const code = String(socket.authorizationError);
+    const advice = FOREIGN.test(code) ? ' (its authority is not trusted here: get one from the authority in use)' : '';
+    return { unknown: `its certificate is not valid here: ${code}${advice}` };
+  }
   const certificate = socket.getPeerCertificate();
   // An HTTP connection is checked at each request, and may outlive the certificate.
   if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };

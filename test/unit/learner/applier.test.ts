@@ -162,14 +162,20 @@ test.each([
 
 test('a copy does not begin under a waiting command because space has just come', async () => {
   const { applier, store, run } = await rigOf(0.001);
-  store.shortageOf = () => 'space';
+  store.shortageOf = () => 'save';
   applier.post(chosen('a', [{ add: 'x' }]));
   run();
   const seen: unknown[] = [];
   const copy = applier.exclusively('a', () => Promise.resolve(void seen.push(store.progress('a')?.next)));
+  store.shortageOf = () => 'space';
+  applier.tick();
+  run();
   store.shortageOf = () => undefined;
-  await expect(copy).rejects.toThrow('too little space');
-  expect(seen).toEqual([]);
+  await new Promise(setImmediate);
+  applier.tick();
+  run();
+  await copy;
+  expect(seen).toEqual([2]);
 });
 
 /** Each command writes 10,000 bytes for each of its own, and then pauses. */

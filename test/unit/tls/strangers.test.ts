@@ -23,6 +23,7 @@ import { makeCertificate, ODD_USAGE } from '../grpc-server/certificate.ts';
 const cluster = 'shop';
 let authority: Pair;
 let folder: string;
+const warnings: object[] = [];
 const file = (name: string): string => join(folder, name);
 
 beforeAll(async () => {
@@ -44,7 +45,11 @@ async function visit(callers: readonly ConnectionOptions[], settings: Partial<Tl
       ...{ 'tls.ca': file('ca'), 'tls.cert': file('cert'), 'tls.key': file('key'), 'tls.clients.ca': undefined },
       ...{ 'tls.clients': 'certificate', 'tls.id': 'spiffe://{cluster}/{role}/{id}', ...settings },
     },
-    { self: { cluster, role: 'acceptor', id: 1 } as Header, log: silentLog, onRenewed: () => undefined },
+    {
+      self: { cluster, role: 'acceptor', id: 1 } as Header,
+      log: { ...silentLog, warn: (fields) => void warnings.push(fields) },
+      onRenewed: () => undefined,
+    },
   );
   const { pages } = membership;
   const server = createServer(pages.tls()).listen(0, '127.0.0.1').unref();
@@ -90,6 +95,14 @@ test('a caller without a certificate is known as such, also if it offers a sessi
   expect(await visit([{}, {}])).toMatchObject([none, none]);
   const anybody = { verdict: 'anybody' };
   expect(await visit([{}, {}], { 'tls.clients': 'anybody' })).toMatchObject([anybody, anybody]);
+});
+
+test('a member logs a certificate that it refuses, but not a caller without one', async () => {
+  const { certificate: cert, key } = await issue(await makeAuthority({ cluster }), { cluster, name: 'client/app' });
+  warnings.length = 0;
+  await visit([{}, { cert, key }]);
+  const why = expect.stringContaining('its authority is not trusted here');
+  expect(warnings).toEqual([{ peer: expect.stringMatching(/^127\.0\.0\.1:/), why }]);
 });
 
 test('a certificate of an authority whose root is missing is not taken for none', async () => {
