@@ -65,6 +65,7 @@ export const LONG = {
   'test/examples/recipes.test.ts': 60,
   'test/examples/small-paxos.test.ts': 15,
   'test/examples/tls.test.ts': 45,
+  'test/hostile/answers.test.ts': 45,
   'test/hostile/cluster.test.ts': 70,
   'test/hostile/flood.test.ts': 20,
   'test/hostile/rights.test.ts': 15,

@@ -4,7 +4,6 @@
  *
  * `SYNOD_HOSTILE_FROM=7000 SYNOD_HOSTILE_CALLS=100` makes the calls from number 7000 on, and `SYNOD_HOSTILE_SECONDS=600` as many as fit.
  */
-import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
@@ -13,14 +12,12 @@ import { built, eventually, Harness } from '../e2e/cluster.ts';
 import { faultsOf } from '../e2e/history.ts';
 import { Load, readAll } from '../e2e/load.ts';
 import { attackAll, deafMethods } from './campaign.ts';
+import { harmed, isWhole } from './harm.ts';
 import { learn } from './known.ts';
 
 const FROM = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
 const CALLS = Number(process.env['SYNOD_HOSTILE_CALLS'] ?? 1_500);
 const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);
-
-/** Memory of one process that is not a file's. An idle one has 50 MB. */
-const MEGABYTES_MAX = 600;
 
 let harness: Harness;
 beforeAll(async () => {
@@ -45,26 +42,6 @@ async function changeOnce(harness: Harness): Promise<void> {
     return [standing, ...others].filter((each) => each?.number === 2 && each.complete).length === 3;
   });
   await harness.cluster.ready();
-}
-
-const isWhole = ({ cluster }: Harness): boolean =>
-  cluster.members.every(({ role, id }) => cluster.pid(role, id) !== undefined);
-
-/** What happened to members that must not, in sentences. */
-function harmed(harness: Harness): string[] {
-  const { cluster } = harness;
-  return cluster.members.flatMap(({ role, id }) => {
-    const name = `${role} ${id}`;
-    const pid = cluster.pid(role, id);
-    if (pid === undefined) return [`${name} ended: ${cluster.lastEnd(role, id)}`];
-    const [, kilobytes] = /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
-    const megabytes = Math.round(Number(kilobytes) / 1024);
-    const unforeseen = harness
-      .logLines(role, id, 0)
-      .filter((line) => line.level === 'fatal' || 'stack' in line)
-      .map((line) => `${name} logged ${JSON.stringify(line)}`);
-    return [...(megabytes > MEGABYTES_MAX ? [`${name} takes ${megabytes} MB`] : []), ...new Set(unforeseen)];
-  });
 }
 
 test(`hostile members and clients harm only their own logs, from call ${FROM} on`, async () => {

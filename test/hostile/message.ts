@@ -38,6 +38,9 @@ export interface Method {
 /** Fields that hold an encoded message although their type is bytes. */
 const NESTED: Readonly<Record<string, string>> = {
   'synod.v1.Accept.values': 'synod.v1.Values',
+  'synod.v1.Votes.values': 'synod.v1.Values',
+  'synod.v1.VoteRange.values': 'synod.v1.Values',
+  'synod.v1.CatchUpBatch.values': 'synod.v1.Values',
   'synod.v1.Values.value': 'synod.v1.Entry',
   'synod.v1.Forward.entry': 'synod.v1.Entry',
   'synod.v1.Chosen.entry': 'synod.v1.Entry',
