@@ -11,6 +11,7 @@ import { proposerSettings } from '../../services/proposer/config.ts';
 import type { Meta } from '../../shared/platform/config/values.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import type { CallerRole } from '../../shared/wire/rights.ts';
+import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
 import { table } from '../monitoring/pages.ts';
 
 const SCHEMAS: Readonly<Record<string, z.ZodObject>> = {
@@ -62,6 +63,20 @@ export function rightsTable(): string {
   return table(['service', 'method', 'callers'], rows);
 }
 
+/** The same for stores, which have many methods and few kinds of callers: a row for each service and kind. */
+export function storeRightsTable(): string {
+  const rows: { service: string; methods: string[]; callers: string }[] = [];
+  for (const [path, roles] of STORE_RIGHTS) {
+    const [, service = '', method = ''] = /\.(\w+)\/(\w+)$/.exec(path) ?? [];
+    const callers = callersText(roles);
+    const same = rows.find((row) => row.service === service && row.callers === callers);
+    if (same === undefined) rows.push({ service, methods: [method], callers });
+    else same.methods.push(method);
+  }
+  const cells = rows.map(({ service, methods, callers }) => [code(service), callers, methods.map(code).join(', ')]);
+  return table(['service of a store', 'callers', 'methods'], cells);
+}
+
 /** `operators, learners`; all three roles together are members. */
 function callersText(roles: readonly CallerRole[]): string {
   const text = roles.map((role) => `${role}s`).join(', ');
@@ -70,7 +85,7 @@ function callersText(roles: readonly CallerRole[]): string {
 
 const PAGES: Readonly<Record<string, () => string>> = {
   'docs/operations.md': settingsTable,
-  'docs/security.md': rightsTable,
+  'docs/security.md': () => `${rightsTable()}\n${storeRightsTable()}`,
 };
 
 function isSame(a: Row, b: Row): boolean {

@@ -18,11 +18,9 @@ import { Forger, KINDS } from './answers.ts';
 import { changeAcceptors, errandsIn, FAULTY, LOGS, SOUND, SPARE } from './errands.ts';
 import type { Errand } from './errands.ts';
 import { Front } from './front.ts';
-import { harmed, isWhole } from './harm.ts';
+import { FROM as SEED, harmed, isWhole, SECONDS } from './harm.ts';
 import { learn } from './known.ts';
 
-const SEED = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
-const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);
 /** Between two upheavals, at least. */
 const ANSWERS_PER_TURN = 100;
 /** Only ends a run in which some kind never comes. */

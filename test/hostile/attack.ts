@@ -8,11 +8,13 @@ import { damaged, randomBytes } from '../unit/grpc-server/traffic.ts';
 import { Builder, HOSTILE, identityFor } from './builder.ts';
 import type { Identity } from './builder.ts';
 import type { Answer, Caller, Step } from './caller.ts';
+import { jsonOf } from './json.ts';
 import type { Known, KnownMember } from './known.ts';
 import { isLie } from './lies.ts';
 import { encode, METHODS, show } from './message.ts';
 import type { Method, Tree } from './message.ts';
 import { mutate } from './mutation.ts';
+import { StoreBuilder } from './store-builder.ts';
 
 export interface Attack {
   readonly number: number;
@@ -23,6 +25,8 @@ export interface Attack {
   readonly messages: readonly (Tree | Buffer)[];
   readonly steps: (messages: readonly Buffer[]) => Step[];
   readonly deadlineMs: number;
+  /** Of a user of a store. */
+  readonly token?: string | undefined;
 }
 
 /** Calls that share their logs, so that some find them as others left them. */
@@ -36,6 +40,12 @@ const SERVED_BY: Readonly<Record<string, string>> = {
   PeerService: 'proposer',
   LearnerService: 'learner',
 };
+
+/** These wait for as long as another caller has the lock or leads. */
+const WAITS = /\/(?:Lock|Campaign)$/;
+
+/** So long is a call given that may rightly get no answer. */
+const SILENT_MS = 1_000;
 
 /** The members that serve a method; what no role has for itself, all have. */
 export function serversOf({ service }: Method, { members }: Known): KnownMember[] {
@@ -55,26 +65,34 @@ export function attackOf(
   const me = identityFor(prng, method, target, known);
   const era = Math.floor(number / CALLS_PER_LOG);
   const logs = Array.from({ length: LOGS }, (_, i) => `${HOSTILE}${era}-${i}`);
-  const builder = new Builder(prng, known, me, logs);
+  const builder = known.store === undefined ? new Builder(prng, known, me, logs) : new StoreBuilder(prng, known.store);
   const first = builder.request(method.request, true);
   if (isCorrect)
     return {
       ...{ number, method, target, me, messages: [first], deadlineMs: Infinity },
       steps: (frames) => [...frames.map((send) => ({ send })), 'half-close'],
     };
-  const messages = wrongMessages(prng, method, builder, first);
+  // At a store, wrong requests need keys, leases and users to work on, which only correct ones make.
+  const isPlain = known.store !== undefined && prng.chance(0.5);
+  const messages = isPlain ? [first] : wrongMessages(prng, method, builder, first);
   const ending = prng.pick<Step[]>([['half-close'], ['pause', 'half-close'], ['pause', 'cancel'], ['cancel']]);
   const isSlow = prng.chance(0.3);
   const last: Step[] = method.requestStream ? prng.pick([ending, []]) : prng.chance(0.95) ? ['half-close'] : ending;
   return {
     ...{ number, method, target, me, messages },
     steps: (frames) => [...frames.flatMap((send): Step[] => (isSlow ? [{ send }, 'pause'] : [{ send }])), ...last],
-    deadlineMs: prng.chance(0.5) ? 300 : Infinity,
+    deadlineMs: prng.chance(0.5) ? 300 : mayBeSilent(method) ? SILENT_MS : Infinity,
+    token: builder instanceof StoreBuilder ? builder.token() : undefined,
   };
 }
 
+/** As JSON, a stream has no headers before its first message. */
+function mayBeSilent({ path, json, responseStream }: Method): boolean {
+  return WAITS.test(path) || (json !== undefined && responseStream);
+}
+
 /** One message, or those of a stream: most with mistakes, some too few, too many or in a wrong order, and some mere bytes. */
-function wrongMessages(prng: Prng, method: Method, builder: Builder, first: Tree): (Tree | Buffer)[] {
+function wrongMessages(prng: Prng, method: Method, builder: Pick<Builder, 'request'>, first: Tree): (Tree | Buffer)[] {
   const counts = method.requestStream ? [1, 2, 3, 5, prng.chance(0.1) ? 200 : 2] : [...Array<number>(30).fill(1), 0, 2];
   const count = prng.pick(counts);
   const trees = Array.from({ length: count }, (_, i) => (i === 0 ? first : builder.request(method.request, false)));
@@ -89,28 +107,40 @@ function wrongMessages(prng: Prng, method: Method, builder: Builder, first: Tree
 }
 
 export async function perform(attack: Attack, caller: Caller, known: Known): Promise<Answer | undefined> {
-  const { method, target, messages, steps, deadlineMs } = attack;
-  const frames = messages.map((message) => (Buffer.isBuffer(message) ? message : encode(message)));
+  const { method, target, steps } = attack;
+  const frames = framesOf(attack);
   const said = frames.filter((frame) => !isLie(method.path, frame, known));
-  return caller.call(target.address, method, steps(said), deadlineMs);
+  return caller.call(target.address, method, steps(said), attack);
+}
+
+function framesOf({ number, method, messages }: Attack): Buffer[] {
+  const prng = new Prng(number);
+  const write = method.json === undefined ? encode : (tree: Tree): Buffer => jsonOf(prng, tree);
+  return messages.map((message) => (Buffer.isBuffer(message) ? message : write(message)));
 }
 
 const INTERNAL: number = STATUS.INTERNAL;
 const FAULTS: readonly number[] = [INTERNAL, STATUS.UNKNOWN, STATUS.DATA_LOSS];
 
+/** What etcd, too, says with the status UNKNOWN. */
+const AS_ETCD = /^(?:election: not? leader|mutex: session is expired|"leader" field must be provided)$/;
+
 /** Why no server should answer so; undefined if it may. */
 export function faultIn({ method }: Attack, answer: Answer | undefined): string | undefined {
   if (answer === undefined) return 'was never answered';
   const { code, details, requests } = answer;
+  if (AS_ETCD.test(details)) return undefined;
   // gRPC itself says so of a method that takes one request and got another number.
-  if (code === INTERNAL && !method.requestStream && requests !== 1) return undefined;
+  if (code === INTERNAL && method.json === undefined && !method.requestStream && requests !== 1) return undefined;
   return FAULTS.includes(code) ? `ended with ${STATUS[code] ?? String(code)}: ${details}` : undefined;
 }
+
+export const nameOf = ({ path, json }: Method): string => json ?? path;
 
 export function describe({ number, method, target, me, messages }: Attack): string {
   const said = messages
     .slice(0, 5)
     .map((message) => show(Buffer.isBuffer(message) ? { kind: 'bytes', bytes: message } : message));
   const rest = messages.length > 5 ? [`and ${messages.length - 5} more`] : [];
-  return `call ${number}: ${method.path} of ${target.role} ${target.id} as ${me.role} ${me.id}: ${[...said, ...rest].join(' ')}`;
+  return `call ${number}: ${nameOf(method)} of ${target.role} ${target.id} as ${me.role} ${me.id}: ${[...said, ...rest].join(' ')}`;
 }

@@ -322,7 +322,7 @@ function ballotZero(): Tree {
   return tree('synod.v1.Ballot', { incarnation: bytes(Buffer.alloc(8)), kind: number(1) });
 }
 
-function tree(type: string, values: Readonly<Record<string, Value>>): Tree {
+export function tree(type: string, values: Readonly<Record<string, Value>>): Tree {
   const parts = fieldsOf(type).flatMap(({ name, number: at }) => {
     const value = values[name];
     return value === undefined ? [] : [{ name, number: at, value }];
@@ -330,7 +330,7 @@ function tree(type: string, values: Readonly<Record<string, Value>>): Tree {
   return { kind: 'message', type, parts };
 }
 
-const number = (value: number): Value => ({ kind: 'number', number: BigInt(value) });
+export const number = (value: number | bigint): Value => ({ kind: 'number', number: BigInt(value) });
 const bytes = (value: Buffer): Value => ({ kind: 'bytes', bytes: value });
-const text = (value: string): Value => bytes(Buffer.from(value));
+export const text = (value: string): Value => bytes(Buffer.from(value));
 const json = (value: object): Buffer => Buffer.from(JSON.stringify(value));

@@ -1,4 +1,5 @@
 /** Sends any bytes to any method, in any order, and says how the call ended. */
+import { Agent, request } from 'node:http';
 import { Metadata, status as STATUS, type Client } from '@grpc/grpc-js';
 import { SECRET_HEADER } from '../../shared/platform/membership-secret.ts';
 import { grpcClient } from '../support/grpc-client.ts';
@@ -14,6 +15,11 @@ export interface Answer {
   readonly requests: number;
 }
 
+export interface CallOptions {
+  readonly deadlineMs: number;
+  readonly token?: string | undefined;
+}
+
 /** Nothing may take as long: without a deadline of the caller, the server's own is 5 s. */
 const SILENT_MS = 60_000;
 /** A stream that has nothing more to say is left after this. */
@@ -22,9 +28,34 @@ const PAUSE_MS = 10;
 
 const same = (bytes: Buffer): Buffer => bytes;
 
+async function take(
+  steps: readonly Step[],
+  call: { write(bytes: Buffer): void; end(): void; cancel(): void },
+): Promise<void> {
+  for (const step of steps) {
+    if (step === 'pause') await new Promise((done) => setTimeout(done, PAUSE_MS));
+    else if (step === 'cancel') call.cancel();
+    else if (step === 'half-close') call.end();
+    else call.write(step.send);
+  }
+}
+
+/** The status of gRPC in an answer of the gateway. A stream may end without a message. */
+function statusIn(text: string): Omit<Answer, 'requests'> {
+  type Said = { code?: number; message?: string };
+  try {
+    const answer = JSON.parse(text || '{}') as Said & { error?: Said | string };
+    const { code = STATUS.OK, message = '' } = typeof answer.error === 'object' ? answer.error : answer;
+    return { code, details: message };
+  } catch {
+    return { code: STATUS.UNKNOWN, details: `the answer is no JSON: ${text.slice(0, 100)}` };
+  }
+}
+
 export class Caller {
   readonly #clients = new Map<string, Client>();
   readonly #metadata = new Metadata();
+  readonly #agent = new Agent({ keepAlive: true });
 
   constructor(secret: string) {
     this.#metadata.set(SECRET_HEADER, secret);
@@ -32,13 +63,70 @@ export class Caller {
 
   close(): void {
     for (const client of this.#clients.values()) client.close();
+    this.#agent.destroy();
   }
 
   /** Undefined if the server let the call hang. */
-  call(address: string, method: Method, steps: readonly Step[], deadlineMs = Infinity): Promise<Answer | undefined> {
+  call(address: string, method: Method, steps: readonly Step[], options: CallOptions): Promise<Answer | undefined> {
+    return method.json === undefined
+      ? this.#byGrpc(address, method, steps, options)
+      : this.#asJson(`http://${address}${method.json}`, method, steps, options);
+  }
+
+  #asJson(
+    url: string,
+    method: Method,
+    steps: readonly Step[],
+    { deadlineMs, token }: CallOptions,
+  ): Promise<Answer | undefined> {
+    const headers = token === undefined ? {} : { authorization: token };
+    const call = request(url, { method: 'POST', agent: this.#agent, headers });
+    return new Promise((resolve) => {
+      const requests = steps.filter((step) => typeof step === 'object').length;
+      const end = (status?: Omit<Answer, 'requests'>): void => {
+        clearTimeout(timer);
+        resolve(status && { ...status, requests });
+        call.destroy();
+      };
+      const timer = setTimeout(
+        () => {
+          end(deadlineMs === Infinity ? undefined : { code: STATUS.DEADLINE_EXCEEDED, details: 'the caller has left' });
+        },
+        Math.min(deadlineMs, SILENT_MS),
+      );
+      // A server may cut the connection of a body that it does not read to its end.
+      const cut = ({ message }: Error): void => {
+        end({ code: STATUS.CANCELLED, details: message });
+      };
+      call.on('error', cut).on('response', (response) => {
+        let body = '';
+        response.setEncoding('utf8').on('error', cut);
+        response.on('data', (part: string) => {
+          body += part;
+          if (method.responseStream && part.includes('\n')) end(statusIn(body.slice(0, body.indexOf('\n'))));
+        });
+        response.on('end', () => {
+          end(statusIn(body));
+        });
+      });
+      // The gateway reads the whole body before it begins.
+      const ended: readonly Step[] =
+        steps.includes('half-close') || steps.includes('cancel') ? steps : [...steps, 'half-close'];
+      void take(ended, { write: (bytes) => call.write(bytes), end: () => call.end(), cancel: () => call.destroy() });
+    });
+  }
+
+  #byGrpc(
+    address: string,
+    method: Method,
+    steps: readonly Step[],
+    { deadlineMs, token }: CallOptions,
+  ): Promise<Answer | undefined> {
+    const metadata = this.#metadata.clone();
+    if (token !== undefined) metadata.set('token', token);
     const client = this.#clientOf(address);
     const options = deadlineMs === Infinity ? {} : { deadline: Date.now() + deadlineMs };
-    const call = client.makeBidiStreamRequest(method.path, same, same, this.#metadata, options);
+    const call = client.makeBidiStreamRequest(method.path, same, same, metadata, options);
     return new Promise((resolve) => {
       const requests = steps.filter((step) => typeof step === 'object').length;
       let [isHeard, isSent] = [false, false];
@@ -68,16 +156,10 @@ export class Caller {
         end({ code, details, requests });
       });
       call.on('error', () => undefined);
-      void (async () => {
-        for (const step of steps) {
-          if (step === 'pause') await new Promise((done) => setTimeout(done, PAUSE_MS));
-          else if (step === 'cancel') call.cancel();
-          else if (step === 'half-close') call.end();
-          else call.write(step.send);
-        }
+      void take(steps, call).then(() => {
         isSent = true;
         rest();
-      })();
+      });
     });
   }
 

@@ -1,6 +1,6 @@
 /** Many calls at a time, what servers answered to them, and the smallest message that brings out each fault. */
 import { status as STATUS } from '@grpc/grpc-js';
-import { attackOf, describe, faultIn, perform } from './attack.ts';
+import { attackOf, describe, faultIn, nameOf, perform } from './attack.ts';
 import type { Attack } from './attack.ts';
 import { Caller } from './caller.ts';
 import type { Known } from './known.ts';
@@ -11,8 +11,8 @@ export interface CampaignOptions {
   readonly known: Known;
   /** The number of the first call. */
   readonly from: number;
-  /** Asked before each call. */
-  readonly goesOn: (calls: number) => boolean;
+  /** Asked before each call. `deaf`: as in the outcome. */
+  readonly goesOn: (calls: number, deaf: ReadonlySet<string>) => boolean;
   readonly methods?: readonly Method[];
 }
 
@@ -20,6 +20,8 @@ export interface Outcome {
   readonly calls: number;
   /** One for each method and status that no server should give. */
   readonly faults: readonly string[];
+  /** The methods that took none of their requests. */
+  readonly deaf: readonly string[];
 }
 
 const LANES = 10;
@@ -27,14 +29,16 @@ const LANES = 10;
 export async function attackAll({ known, from, goesOn, methods = METHODS }: CampaignOptions): Promise<Outcome> {
   const caller = new Caller(known.secret);
   const faults = new Map<string, string>();
+  const deaf = new Set(methods.map(nameOf));
   let calls = 0;
   const lane = async (): Promise<void> => {
-    while (goesOn(calls)) {
+    while (goesOn(calls, deaf)) {
       const attack = attackOf(from + calls++, known, { methods });
       const answer = await perform(attack, caller, known);
+      if (answer?.code === STATUS.OK) deaf.delete(nameOf(attack.method));
       const status = answer === undefined ? 'none' : (STATUS[answer.code] ?? String(answer.code));
       const fault = faultIn(attack, answer);
-      const kind = `${attack.method.path} ${status}`;
+      const kind = `${nameOf(attack.method)} ${status}`;
       if (fault === undefined || faults.has(kind)) continue;
       faults.set(kind, `${describe(attack)} ${fault}`);
       if (answer !== undefined) faults.set(kind, `${describe(await smallest(attack, caller, known))} ${fault}`);
@@ -45,7 +49,7 @@ export async function attackAll({ known, from, goesOn, methods = METHODS }: Camp
   } finally {
     caller.close();
   }
-  return { calls, faults: [...faults.values()] };
+  return { calls, faults: [...faults.values()], deaf: [...deaf] };
 }
 
 /** How many correct requests are made, at most: some need what others have made. */

@@ -1,8 +1,7 @@
 /**
  * Goal: no message harms a cluster, whoever sends it. Method: the worst caller there can be, which knows the secret, calls every method of
  * every member with wrong messages. Meanwhile, others use other logs. Left out is only what members rightly believe (lies.ts).
- *
- * `SYNOD_HOSTILE_FROM=7000 SYNOD_HOSTILE_CALLS=100` makes the calls from number 7000 on, and `SYNOD_HOSTILE_SECONDS=600` as many as fit.
+ * harm.ts says how to make other calls, or more.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { clientHeader } from '../../shared/client/client.ts';
@@ -12,12 +11,8 @@ import { built, eventually, Harness } from '../e2e/cluster.ts';
 import { faultsOf } from '../e2e/history.ts';
 import { Load, readAll } from '../e2e/load.ts';
 import { attackAll, deafMethods } from './campaign.ts';
-import { harmed, isWhole } from './harm.ts';
+import { budget, FROM, harmed, isWhole, TEST_MS } from './harm.ts';
 import { learn } from './known.ts';
-
-const FROM = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
-const CALLS = Number(process.env['SYNOD_HOSTILE_CALLS'] ?? 1_500);
-const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);
 
 let harness: Harness;
 beforeAll(async () => {
@@ -44,24 +39,33 @@ async function changeOnce(harness: Harness): Promise<void> {
   await harness.cluster.ready();
 }
 
-test(`hostile members and clients harm only their own logs, from call ${FROM} on`, async () => {
-  const known = await learn(harness);
-  const bystander = new Load(harness, 'bystander');
-  await bystander.grows(10);
-  const end = performance.now() + SECONDS * 1_000;
-  const { calls, faults } = await attackAll({
-    known,
-    from: FROM,
-    goesOn: (sofar) => isWhole(harness) && (SECONDS > 0 ? performance.now() < end : sofar < CALLS),
-  });
-  expect({ from: FROM, calls, faults, harmed: harmed(harness) }).toEqual({ from: FROM, calls, faults: [], harmed: [] });
+test(
+  `hostile members and clients harm only their own logs, from call ${FROM} on`,
+  async () => {
+    const known = await learn(harness);
+    const bystander = new Load(harness, 'bystander');
+    await bystander.grows(10);
+    const hasMore = budget(1_500);
+    const { calls, faults } = await attackAll({
+      known,
+      from: FROM,
+      goesOn: (sofar) => isWhole(harness) && hasMore(sofar),
+    });
+    expect({ from: FROM, calls, faults, harmed: harmed(harness) }).toEqual({
+      from: FROM,
+      calls,
+      faults: [],
+      harmed: [],
+    });
 
-  await bystander.grows(10);
-  await bystander.stop();
-  const logs = await readAll(harness.cluster, bystander.log);
-  const failed = bystander.operations.filter(({ told }) => told.kind === 'failed');
-  expect([...faultsOf({ operations: bystander.operations, logs }), ...bystander.staleReads, ...failed]).toEqual([]);
-});
+    await bystander.grows(10);
+    await bystander.stop();
+    const logs = await readAll(harness.cluster, bystander.log);
+    const failed = bystander.operations.filter(({ told }) => told.kind === 'failed');
+    expect([...faultsOf({ operations: bystander.operations, logs }), ...bystander.staleReads, ...failed]).toEqual([]);
+  },
+  TEST_MS,
+);
 
 test('every method takes requests without mistakes (control)', async () => {
   expect(await deafMethods(await learn(harness), 1)).toEqual([]);

@@ -1,9 +1,25 @@
-/** What no fuzzer may do to a process. */
+/**
+ * How long an attack on real processes lasts, and what it must not do to them.
+ *
+ * `SYNOD_HOSTILE_FROM=7000 SYNOD_HOSTILE_CALLS=100` makes the calls from number 7000 on, and `SYNOD_HOSTILE_SECONDS=600` as many as fit.
+ */
 import { readFileSync } from 'node:fs';
 import type { Harness } from '../e2e/cluster.ts';
 
+export const FROM = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
+export const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);
+/** Only ends a test that hangs. */
+export const TEST_MS = (SECONDS + 600) * 1_000;
+
 /** Memory of one process that is not a file's. An idle one has 50 MB. */
 const MEGABYTES_MAX = 600;
+
+/** Whether an attack that begins now has more calls to make. `usual`: how many, unless the environment says it. */
+export function budget(usual: number): (calls: number) => boolean {
+  const most = Number(process.env['SYNOD_HOSTILE_CALLS'] ?? usual);
+  const end = performance.now() + SECONDS * 1_000;
+  return (calls) => (SECONDS > 0 ? performance.now() < end : calls < most);
+}
 
 export const isWhole = ({ cluster }: Harness): boolean =>
   cluster.members.every(({ role, id }) => cluster.pid(role, id) !== undefined);

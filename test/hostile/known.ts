@@ -22,6 +22,14 @@ export interface KnownMember {
   readonly introduction?: Buffer;
 }
 
+/** What a client of a store has found out about it. It changes while the store is attacked. */
+export interface KnownStore {
+  revision: number;
+  members: readonly bigint[];
+  /** Empty while nobody has logged in. */
+  tokens: { root: string; user: string };
+}
+
 export interface Known {
   readonly cluster: string;
   /** The id of the first configuration, which proposers and learners expect of their callers. */
@@ -30,6 +38,8 @@ export interface Known {
   readonly history: readonly Configuration[];
   readonly secret: string;
   readonly members: readonly KnownMember[];
+  /** Where a store is attacked. Then `members` are the learners, with the addresses of that store. */
+  readonly store?: KnownStore;
 }
 
 export async function learn(harness: Harness): Promise<Known> {

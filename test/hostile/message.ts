@@ -2,7 +2,12 @@
  * Messages as trees of fields. They are encoded here and not by generated code, so that they may also be wrong: numbers of any size, fields
  * that come twice, or that nobody knows. What a message consists of is read from `proto/`.
  */
+import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
+import type { DescField } from '@bufbuild/protobuf';
+import { FieldDescriptorProto_Type, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { loadSync } from '@grpc/proto-loader';
+import { METHODS as GATEWAY } from '../../services/learner/etcd/json-methods.ts';
+import { DESCRIPTORS } from '../../shared/wire/gen-store/etcd/descriptors.ts';
 import { camel, FILES, loadMessages, PROTO } from '../wire/reflect.ts';
 import type { Field } from '../wire/reflect.ts';
 
@@ -33,6 +38,8 @@ export interface Method {
   readonly request: string;
   readonly requestStream: boolean;
   readonly responseStream: boolean;
+  /** Where the JSON gateway of a store has it, if it is to be called there. */
+  readonly json?: string;
 }
 
 /** Fields that hold an encoded message although their type is bytes. */
@@ -49,7 +56,7 @@ const NESTED: Readonly<Record<string, string>> = {
 const MESSAGES = loadMessages();
 const DEFINITIONS = loadSync([...FILES], { includeDirs: [PROTO] });
 
-/** All methods of all services. */
+/** All methods of all services of the roles. */
 export const METHODS: readonly Method[] = Object.entries(DEFINITIONS).flatMap(([service, definition]) =>
   'format' in definition
     ? []
@@ -60,6 +67,34 @@ export const METHODS: readonly Method[] = Object.entries(DEFINITIONS).flatMap(([
       }),
 );
 
+/** What `proto/etcd` has. Its types lie in several packages and within one another, which only these descriptors resolve. */
+const STORE = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')));
+
+export const STORE_METHODS: readonly Method[] = [...STORE.files]
+  .flatMap(({ services }) => services.flatMap(({ methods }) => methods))
+  .map(({ parent, name, input, proto }) => ({
+    path: `/${parent.typeName}/${name}`,
+    service: parent.typeName,
+    request: input.typeName,
+    requestStream: proto.clientStreaming,
+    responseStream: proto.serverStreaming,
+  }));
+
+/** One for each path of the gateway. */
+export const JSON_METHODS: readonly Method[] = [...GATEWAY].map(([json, { path }]) => ({
+  ...STORE_METHODS.find((each) => each.path === path)!,
+  json,
+}));
+
+export function isOfStore(type: string): boolean {
+  return STORE.getMessage(type) !== undefined;
+}
+
+function storeField({ name, number, fieldKind, proto, oneof }: DescField): Field {
+  const type = `TYPE_${FieldDescriptorProto_Type[proto.type]}`;
+  return { name, number, repeated: fieldKind === 'list', type, typeName: proto.typeName.slice(1), oneof: oneof?.name };
+}
+
 const ENUMS = new Map(
   Object.entries(DEFINITIONS).flatMap(([name, definition]) => {
     const { value } = ('type' in definition ? definition.type : {}) as { value?: { number: number }[] };
@@ -69,15 +104,15 @@ const ENUMS = new Map(
 
 /** The numbers that an enum has names for. */
 export function numbersOf(type: string): readonly number[] {
-  const found = ENUMS.get(type);
+  const found = ENUMS.get(type) ?? STORE.getEnum(type)?.values.map(({ number }) => number);
   if (found === undefined) throw new Error(`proto/ has no enum ${type}`);
   return found;
 }
 
 export function fieldsOf(type: string): readonly Field[] {
-  const found = MESSAGES.get(type);
+  const found = MESSAGES.get(type)?.fields ?? STORE.getMessage(type)?.fields.map(storeField);
   if (found === undefined) throw new Error(`proto/ has no message ${type}`);
-  return found.fields;
+  return found;
 }
 
 /** The type of the message in a field, also where it is held as bytes; undefined for all others. */

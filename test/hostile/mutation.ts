@@ -70,7 +70,15 @@ export function mutate(prng: Prng, message: Tree): void {
 function repeated(prng: Prng, part: Part): Part[] {
   const size = encode({ kind: 'message', type: '', parts: [part] }).length;
   const most = Math.ceil(LIMITS.messageBytesMax / size) + 1;
-  return Array.from({ length: Math.min(most, prng.chance(0.9) ? 1 : prng.pick([100, 1_000, 20_000])) }, () => part);
+  return Array.from({ length: Math.min(most, prng.chance(0.9) ? 1 : prng.pick([100, 1_000, 20_000])) }, () =>
+    cloned(part),
+  );
+}
+
+/** Shared, a part that a later mistake makes large would be so thousands of times, and fill the memory of the test. */
+function cloned(part: Part): Part {
+  const { value } = part;
+  return { ...part, value: value.kind === 'message' ? { ...value, parts: value.parts.map(cloned) } : value };
 }
 
 /** As bytes: a message must not come to lie within itself. */

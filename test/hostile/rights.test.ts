@@ -1,6 +1,6 @@
 /**
- * Goal: each method hears the callers that the table of rights names, and no others. Method: every method of every role is called by every
- * kind of caller, with its certificate, at the port that is for it; and without TLS, by callers with and without the secret.
+ * Goal: each method hears the callers that the table of rights names, and no others. Method: every method of every role and of a store is
+ * called by every kind of caller, with its certificate, at the port that is for it; and without TLS, by callers with and without the secret.
  */
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -8,11 +8,14 @@ import { Services } from '../../shared/grpc-server/grpc-js.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { needsSecret, RIGHTS } from '../../shared/wire/rights.ts';
+import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
+import { eventually } from '../e2e/cluster.ts';
 import { WRONG } from './certificates.ts';
 import { requestOf, servedBy } from './claims.ts';
-import { METHODS } from './message.ts';
+import { JSON_METHODS, METHODS, STORE_METHODS } from './message.ts';
+import type { Method } from './message.ts';
 import { CLUSTER, headerOf, Roles, SECRET } from './roles.ts';
-import { Visitor } from './visitor.ts';
+import { getsConnection, post, Visitor } from './visitor.ts';
 import type { Answer, Shown } from './visitor.ts';
 
 const PATHS = [...RIGHTS.keys()];
@@ -22,6 +25,13 @@ const FOR_ALL = [
   ...['v1', 'v1alpha'].map((version) => `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`),
 ];
 const AT = ['acceptor/1', 'proposer/1', 'learner/1'] as const;
+
+/** Written out, so that no method becomes open to readers by a slip in the table. */
+const READING = [
+  ...['KV/Range', 'KV/RangeStream', 'Watch/Watch', 'Lease/LeaseTimeToLive', 'Lease/LeaseLeases', 'Cluster/MemberList'],
+  ...['Maintenance/Status', 'Maintenance/Hash', 'Maintenance/HashKV'],
+  ...['Auth/AuthStatus', 'Auth/Authenticate', 'Auth/UserGet', 'Auth/RoleGet', 'Election/Leader', 'Election/Observe'],
+];
 
 const addService = Services.prototype.addService;
 
@@ -58,18 +68,61 @@ class Visit {
   }
 }
 
+/** A caller at the port of a store. Its requests cannot be read: so they change nothing, and none waits for a lock. */
+class StoreVisit {
+  readonly #address: string;
+  readonly #shown: Shown;
+  readonly #visitor: Visitor;
+
+  constructor(address: string, shown: Shown) {
+    this.#address = address;
+    this.#shown = shown;
+    this.#visitor = new Visitor(address, shown);
+  }
+
+  /** `heard`, `refused`, or what else came of it. */
+  async tries({ path, json }: Pick<Method, 'path' | 'json'>): Promise<string> {
+    if (json !== undefined) {
+      const code = await post(this.#address, json, '{', this.#shown);
+      return { 400: 'heard', 403: 'refused' }[code] ?? `HTTP ${code}`;
+    }
+    const { code, details } = await this.#visitor.call(path, Buffer.of(0xff));
+    return code === STATUS.INVALID_ARGUMENT ? 'heard' : code === STATUS.PERMISSION_DENIED ? 'refused' : details;
+  }
+
+  close(): void {
+    this.#visitor.close();
+  }
+}
+
+test('at a store, readers may call the methods that are listed here, and clients and operators all', () => {
+  const nameOf = (path: string): string => path.replace(/^.*\./, '');
+  const found = [...STORE_RIGHTS].map(([path, callers]) => [nameOf(path), callers]);
+  expect(Object.fromEntries(found)).toEqual({
+    ...Object.fromEntries(STORE_METHODS.map(({ path }) => [nameOf(path), ['client', 'operator']])),
+    ...Object.fromEntries(READING.map((name) => [name, ['reader', 'client', 'operator']])),
+  });
+});
+
 describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients is %s', (clients) => {
   const served = new Set<string>();
   const visits = new Map<string, Visit>();
+  const storeVisits = new Map<string, StoreVisit>();
   let roles: Roles;
+  let store: string;
   beforeAll(async () => {
     const add = jest.spyOn(Services.prototype, 'addService').mockImplementation(function (this: Services, ...given) {
       for (const { path } of Object.values(given[0])) served.add(path);
       addService.apply(this, given);
     });
-    roles = await Roles.start({ settings: { 'tls.clients': clients }, reflection: true });
-    add.mockRestore();
+    roles = await Roles.start({ settings: { 'tls.clients': clients }, reflection: true, store: true });
     const ca = roles.authority.certificate;
+    store = roles.member('learner/1').etcd!;
+    await eventually('the store is served', () => getsConnection(store, { ca }));
+    add.mockRestore();
+    for (const [role, name] of CALLERS)
+      storeVisits.set(role, new StoreVisit(store, { ca, pair: await roles.pair(name) }));
+    storeVisits.set('nobody', new StoreVisit(store, { ca }));
     for (const [role, name, port] of CALLERS)
       visits.set(role, new Visit(roles, port, { ca, pair: await roles.pair(name) }));
     visits.set('nobody', new Visit(roles, 'grpc', { ca }));
@@ -79,7 +132,7 @@ describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients 
     );
   });
   afterAll(async () => {
-    for (const visit of visits.values()) visit.close();
+    for (const visit of [...visits.values(), ...storeVisits.values()]) visit.close();
     await roles.stop();
     expect(roles.fatals).toEqual([]);
   });
@@ -90,6 +143,29 @@ describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients 
     const callers: readonly string[] = RIGHTS.get(path) ?? [];
     const isOpen = clients === 'anybody' && callers.includes('client');
     expect(heard.sort()).toEqual([...callers, ...(isOpen ? ['nobody'] : [])].sort());
+  });
+
+  test.each([...STORE_RIGHTS])(
+    '%s hears those that the table of stores names, by gRPC and as JSON',
+    async (path, callers) => {
+      const allowed: readonly string[] = [...callers, ...(clients === 'anybody' ? ['nobody'] : [])];
+      for (const method of [{ path }, ...JSON_METHODS.filter((each) => each.path === path)])
+        for (const [who, visit] of storeVisits) {
+          const answer = allowed.includes(who) ? 'heard' : 'refused';
+          expect({ method, who, answer: await visit.tries(method) }).toEqual({ method, who, answer });
+        }
+    },
+  );
+
+  test('a certificate that is wrong is refused at a store, by gRPC and as JSON', async () => {
+    const range = JSON_METHODS.find(({ json }) => json === '/v3/kv/range')!;
+    for (const [what, { make }] of Object.entries(WRONG)) {
+      const pair = await make(roles.authority, CLUSTER, 'operator/admin');
+      const visit = new StoreVisit(store, { ca: roles.authority.certificate, pair });
+      const answers = [await visit.tries({ path: range.path }), await visit.tries(range)];
+      visit.close();
+      expect({ what, answers }).toEqual({ what, answers: ['refused', 'refused'] });
+    }
   });
 
   test('a certificate that is wrong makes nobody, not even a client', async () => {
@@ -113,10 +189,10 @@ describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients 
     expect(answers).toEqual({ operator: INVALID_ARGUMENT, client: PERMISSION_DENIED, learner: PERMISSION_DENIED });
   });
 
-  test('the roles serve what the table names, and beyond it only health and reflection', () => {
-    const others = [...served].filter((path) => !RIGHTS.has(path));
+  test('the roles serve what the tables name, and beyond them only health and reflection', () => {
+    const others = [...served].filter((path) => !RIGHTS.has(path) && !STORE_RIGHTS.has(path));
     expect(others.sort()).toEqual(FOR_ALL);
-    expect(PATHS.filter((path) => !served.has(path))).toEqual([]);
+    expect([...PATHS, ...STORE_RIGHTS.keys()].filter((path) => !served.has(path))).toEqual([]);
     expect(METHODS.map(({ path }) => path).sort()).toEqual([...PATHS].sort());
   });
 });

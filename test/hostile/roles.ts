@@ -38,6 +38,8 @@ export interface RolesOptions {
   readonly settings?: Readonly<Record<string, string>>;
   /** Whether acceptor 1 serves reflection. Default false. */
   readonly reflection?: boolean;
+  /** Whether the learner serves the default store. Default false. */
+  readonly store?: boolean;
 }
 
 export class Roles {
@@ -101,7 +103,7 @@ export class Roles {
   }
 
   async run(name: string): Promise<void> {
-    const { role, id, grpc, http, data = '' } = this.member(name);
+    const { role, id, grpc, http, etcd, data = '' } = this.member(name);
     const list = (of: Role): string =>
       this.members.flatMap((each) => (each.role === of ? [`${each.id}=${each.grpc}`] : [])).join(',');
     const given = {
@@ -114,6 +116,7 @@ export class Roles {
       learners: list('learner'),
       'log.level': 'silent',
       ...(this.#tls ? await this.files(name) : { secret: SECRET }),
+      ...(this.#options.store === true && etcd !== undefined ? { 'etcd.listen': etcd } : {}),
       ...this.#options.settings,
     };
     const ports: RolePorts = {

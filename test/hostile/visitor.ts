@@ -1,4 +1,5 @@
 /** Connections and calls of anybody, with any certificate, with a secret, or with nothing. */
+import { request } from 'node:https';
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import type { ConnectionOptions, SecureVersion } from 'node:tls';
@@ -103,6 +104,20 @@ export class Visitor {
   close(): void {
     this.#client.close();
   }
+}
+
+/** Calls the JSON gateway of a store over TLS. Resolves to the status of HTTP; 0 if the connection was cut. */
+export function post(address: string, path: string, body: string, { ca, pair }: Shown): Promise<number> {
+  return new Promise((resolve) => {
+    const options = { method: 'POST', agent: false, ca, cert: pair?.certificate, key: pair?.key };
+    request(`https://${address}${path}`, options, (response) => {
+      resolve(response.resume().statusCode ?? 0);
+    })
+      .on('error', () => {
+        resolve(0);
+      })
+      .end(body);
+  });
 }
 
 /** Whether a server agrees to a version of TLS. */

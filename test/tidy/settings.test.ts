@@ -33,4 +33,5 @@ test('the table of rights is what the guard reads; npm run settings writes it', 
   const page = textOf(ROOT, path);
   expect(withTable(path, page)).toBe(page);
   expect(rightsTable()).toMatch(/^\| `AcceptorService` +\| `Accept` +\| proposers /m);
+  expect(page).toMatch(/^\| `KV` +\| clients, operators +\| `Put`, `DeleteRange`, /m);
 });
