@@ -19,14 +19,16 @@ import { writeTo } from './streaming.ts';
 const PAGE = { slots: 1_000, bytes: 256 * 1024 };
 /** Bytes of entries on their way to all subscribers. One caller gets half of them: it may not read. */
 const SENDING_BYTES_MAX = 128 * 1024 * 1024;
+/** So much more is kept for callers that have nothing on their way, one message each: two that do not read can take all the rest. */
+const RESERVED_PART = 1 / 4;
 /** How long acceptors may take to say whether a log was ended. Milliseconds. */
 const ASK_MS = 1_000;
 
-/** A message that there was no room for. `go`: there is room now, and it is taken; or the subscriber is gone. */
+/** A message that there was no room for. `go`: there is room now, and it is taken from `room`; or the subscriber is gone. */
 interface Held {
   readonly caller: string;
   readonly bytes: number;
-  readonly go: (hasRoom: boolean) => void;
+  readonly go: (room: Shares | undefined) => void;
 }
 
 export class Subscriptions {
@@ -35,6 +37,7 @@ export class Subscriptions {
   #refused = 0;
   readonly #slices = new Slices();
   readonly #sending: Shares;
+  readonly #reserved: Shares;
   readonly #held = new Set<Held>();
   /** Ends the wait of each subscriber that wants a learner with a quorum. */
   readonly #dismissible = new Set<(error: SynodError) => void>();
@@ -50,6 +53,7 @@ export class Subscriptions {
     this.#node = node;
     this.#open = new Shares(limit);
     this.#sending = new Shares(sendingBytesMax);
+    this.#reserved = new Shares(sendingBytesMax * RESERVED_PART);
   }
 
   get length(): number {
@@ -165,11 +169,13 @@ export class Subscriptions {
       });
     let page = await readInTurn();
     const bytes = bytesOf(page);
-    const mustWait = !this.#sending.take(caller, bytes);
-    if (mustWait) {
+    let room = this.#take(caller, bytes);
+    const mustWait = room === undefined;
+    if (room === undefined) {
       // It is read again when there is room, and takes none until then.
       page.length = 0;
-      if (!(await this.#hasRoom(caller, bytes, stream))) return from;
+      room = await this.#waitForRoom(caller, bytes, stream);
+      if (room === undefined) return from;
     }
     try {
       if (mustWait) page = await readInTurn();
@@ -183,25 +189,39 @@ export class Subscriptions {
       await sent;
       return next;
     } finally {
-      this.#sending.giveBack(caller, bytes);
-      for (const held of this.#held) if (this.#sending.take(held.caller, held.bytes)) held.go(true);
+      room.giveBack(caller, bytes);
+      for (const held of this.#held) {
+        const taken = this.#take(held.caller, held.bytes);
+        if (taken !== undefined) held.go(taken);
+      }
     }
   }
 
-  /** Resolves with true once there is room, which is then taken, and with false if the subscriber goes before. */
-  #hasRoom(caller: string, bytes: number, stream: ServerWritableStream<unknown, unknown>): Promise<boolean> {
-    if (!isOpen(stream)) return Promise.resolve(false);
+  /** Takes room for a message, and returns where. Undefined if there is none. */
+  #take(caller: string, bytes: number): Shares | undefined {
+    if (this.#sending.take(caller, bytes)) return this.#sending;
+    const isFirst = this.#sending.takenBy(caller) + this.#reserved.takenBy(caller) === 0;
+    return isFirst && this.#reserved.take(caller, bytes) ? this.#reserved : undefined;
+  }
+
+  /** The same, once there is room. Undefined if the subscriber goes before. */
+  #waitForRoom(
+    caller: string,
+    bytes: number,
+    stream: ServerWritableStream<unknown, unknown>,
+  ): Promise<Shares | undefined> {
+    if (!isOpen(stream)) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const gone = (): void => {
-        held.go(false);
+        held.go(undefined);
       };
       const held: Held = {
         caller,
         bytes,
-        go: (hasRoom) => {
+        go: (room) => {
           this.#held.delete(held);
           stream.off('cancelled', gone).off('close', gone).off('finish', gone);
-          resolve(hasRoom);
+          resolve(room);
         },
       };
       this.#held.add(held);

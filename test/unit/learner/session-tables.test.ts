@@ -142,21 +142,35 @@ test.each([
   expect(written.at(-1)?.sum).toEqual(createHash('sha256').update(bytes).digest());
 });
 
-test('a caller that reads none of its subscriptions has half of the room for what is sent, until they end', async () => {
+/** Subscribes for a caller that reads nothing, at a learner with so much room. Each subscriber gets one entry of 60 bytes. */
+function muteSubscribers(sendingBytesMax: number): (name: string) => ReturnType<typeof caller> {
   const entry = { slot: 0, ballot: BALLOT_ZERO, bytes: new Uint8Array(60), entry: { kind: 'no-op' }, applied: {} };
   const node = {
     waiting: { listen: () => () => undefined },
     stopped: { of: () => undefined, require: () => undefined },
     store: { progress: () => ({ first: 0, next: 1 }), read: () => [entry] },
   } as unknown as LearnerNode;
-  const subscriptions = new Subscriptions(node, 10, 200);
-  const subscribe = (name: string) => {
+  const subscriptions = new Subscriptions(node, 100, sendingBytesMax);
+  return (name) => {
     const { stream, written } = caller(false);
     const wire = stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
     void subscriptions.serve({ header: undefined, log: 'x', from: 0, all: true }, wire, name);
     return { stream, written };
   };
-  const [first, second, other] = ['a', 'a', 'b'].map(subscribe);
+}
+
+test('two callers that read nothing leave each other caller room for one message', async () => {
+  const subscribe = muteSubscribers(720);
+  const greedy = [...'aaaaaaabbbbbbb'].map(subscribe);
+  const sent = (all: typeof greedy): number => all.filter(({ written }) => written.length > 0).length;
+  await until(() => sent(greedy) === 12);
+  const [own, other] = [[...'cc'].map(subscribe), [subscribe('d')]];
+  await until(() => sent(other) === 1);
+  expect([sent(greedy), sent(own)]).toEqual([12, 1]);
+});
+
+test('a caller that reads none of its subscriptions has half of the room for what is sent, until they end', async () => {
+  const [first, second, other] = ['a', 'a', 'b'].map(muteSubscribers(200));
   await until(() => other?.written.length === 1);
   expect([first?.written.length, second?.written.length]).toEqual([1, 0]);
   Object.assign(first?.stream ?? {}, { destroyed: true });
