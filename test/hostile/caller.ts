@@ -42,7 +42,10 @@ async function take(
 
 /** The status of gRPC in an answer of the gateway. A stream may end without a message. */
 function statusIn(text: string): Omit<Answer, 'requests'> {
-  type Said = { code?: number; message?: string };
+  interface Said {
+    code?: number;
+    message?: string;
+  }
   try {
     const answer = JSON.parse(text || '{}') as Said & { error?: Said | string };
     const { code = STATUS.OK, message = '' } = typeof answer.error === 'object' ? answer.error : answer;

@@ -88,7 +88,7 @@ export class StoreBuilder {
 
   #number(type: string, name: string): number | bigint {
     const { revision, members } = this.#store;
-    if (/rev/.test(name)) return Math.max(0, revision + 2 - this.#prng.below(20));
+    if (name.includes('rev')) return Math.max(0, revision + 2 - this.#prng.below(20));
     if (name === 'memberID' || type.includes('Member')) return this.#prng.pick([0n, ...members]);
     return this.#prng.below(4);
   }

@@ -9,7 +9,7 @@
 import http2 from 'node:http2';
 import type { ClientSessionOptions } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
+import { TLSSocket } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
 import { guardSession } from './guarded-session.ts';
@@ -79,7 +79,8 @@ function guarded(connector: experimental.SecureConnector, readsAhead: boolean): 
       sockets.add(socket.once('close', () => sockets.delete(socket)));
       const connected = await connector.connect(socket);
       connected.socket.once('finish', () => connected.socket.destroy());
-      guardedSockets.set(connected.socket, readsAhead ? new ReadAhead(connected.socket as TLSSocket) : undefined);
+      const { socket: secured } = connected;
+      guardedSockets.set(secured, readsAhead && secured instanceof TLSSocket ? new ReadAhead(secured) : undefined);
       return connected;
     },
     destroy() {

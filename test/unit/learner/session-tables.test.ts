@@ -161,10 +161,10 @@ function muteSubscribers(sendingBytesMax: number): (name: string) => ReturnType<
 
 test('two callers that read nothing leave each other caller room for one message', async () => {
   const subscribe = muteSubscribers(720);
-  const greedy = [...'aaaaaaabbbbbbb'].map(subscribe);
+  const greedy = ['a', 'b'].flatMap((name) => Array.from({ length: 7 }, () => subscribe(name)));
   const sent = (all: typeof greedy): number => all.filter(({ written }) => written.length > 0).length;
   await until(() => sent(greedy) === 12);
-  const [own, other] = [[...'cc'].map(subscribe), [subscribe('d')]];
+  const [own, other] = [['c', 'c'].map(subscribe), [subscribe('d')]];
   await until(() => sent(other) === 1);
   expect([sent(greedy), sent(own)]).toEqual([12, 1]);
 });
