@@ -10,6 +10,8 @@ import { lineOf } from '../../services/learner/etcd/line.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
 import { watchPlaces } from '../../services/learner/etcd/served-store.ts';
 import { sendSnapshot } from '../../services/learner/etcd/snapshot.ts';
+import { messageOf } from '../../shared/base/errors.ts';
+import type { Caller } from '../../shared/wire/codec/header.ts';
 import { StorePlaces } from '../../services/learner/etcd/store-places.ts';
 import { Shares } from '../../shared/base/shares.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
@@ -159,10 +161,29 @@ test.each([
   expect(stream.write).toHaveBeenCalledTimes(messages);
 });
 
-const callOf = (source: string): CallContext =>
+test.each([
+  ["an operator's snapshot needs none of the places that clients can keep", 'operator', 'sent'],
+  ["control: a client's does", 'client', 'etcdserver: too many requests'],
+] as const)('%s', async (_, role, outcome) => {
+  const { snapshots } = store.served;
+  for (const other of ['a', 'b']) snapshots.take(other, snapshots.max / 2);
+  const stream = Object.assign(new EventEmitter(), {
+    write: jest.fn(() => setImmediate(() => stream.emit('cancelled'))),
+  });
+  const sending = sendSnapshot(
+    store.served,
+    stream as never,
+    callOf('somebody', { role, id: undefined, name: `${role} ann` }),
+  );
+  expect(await sending.then(() => 'sent', messageOf)).toBe(outcome);
+  for (const other of ['a', 'b']) snapshots.giveBack(other, snapshots.max / 2);
+});
+
+const callOf = (source: string, caller?: Caller): CallContext =>
   new CallContext(
     { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined, off: () => undefined },
     Infinity,
+    caller,
   );
 
 test('reads that waited for a quorum together have their turns with everything else', async () => {

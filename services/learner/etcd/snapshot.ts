@@ -34,7 +34,9 @@ export async function sendSnapshot(
 ): Promise<void> {
   // Only root may take a place.
   await store.requireRoot(call);
-  const { source } = call;
+  const { source, caller } = call;
+  // Two clients that do not read can keep all places, and must not prevent backups.
+  if (caller?.role === 'operator') return sendParts(store, stream, call);
   if (!store.snapshots.take(source)) throw new Refusal('too many requests');
   try {
     await sendParts(store, stream, call);
