@@ -7,7 +7,7 @@
  * `SYNOD_HOSTILE_FROM=7000` is the seed of the mistakes, and `SYNOD_HOSTILE_SECONDS=600` goes on for so long. Which answer gets which
  * mistake also depends on the order in which processes call.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { ROLES } from '../../deploy/local/layout.ts';
 import type { Role } from '../../deploy/local/layout.ts';
 import { connect } from '../../shared/client/index.ts';
@@ -27,6 +27,7 @@ const ANSWERS_PER_TURN = 100;
 const HANGS_SECONDS = 300;
 
 let harness: Harness;
+let stops: (() => Promise<unknown>)[] = [];
 const fronts = new Map<Role, Front>();
 
 beforeAll(async () => {
@@ -46,6 +47,7 @@ beforeAll(async () => {
     },
   });
 });
+afterEach(() => Promise.all(stops.splice(0).map((stop) => stop())));
 afterAll(async () => {
   for (const front of fronts.values()) front.close();
   await harness.stop();
@@ -98,7 +100,7 @@ test(`no wrong answer of any kind ends a member or fills its memory, with seed $
   const { cluster } = harness;
   const sent = await spoil();
   await cluster.addAcceptor(SPARE);
-  const stops = errandsIn(harness).map(repeat);
+  stops = errandsIn(harness).map(repeat);
   const upheavals = upheavalsIn(harness);
   const total = (): number => [...sent.values()].reduce((sum, count) => sum + count, 0);
   const missing = (): string[] => KINDS.filter((kind) => !sent.has(kind));
@@ -113,7 +115,6 @@ test(`no wrong answer of any kind ends a member or fills its memory, with seed $
     await eventually('more wrong answers are sent', () => total() >= goal || !isWhole(harness));
     harm = harmed(harness);
   }
-  await Promise.all(stops.map((stop) => stop()));
   expect({ harm, missing: missing() }).toEqual({ harm: [], missing: [] });
   // A method that members have begun to call needs an errand, and its place in the list.
   expect([...sent.keys()].filter((kind) => !KINDS.includes(kind))).toEqual([]);

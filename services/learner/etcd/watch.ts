@@ -233,7 +233,8 @@ class WatchStream {
     return {
       caller: this.#source,
       bounds: { from: kept(from), below: below === undefined ? undefined : kept(below) },
-      readsPrevious: prevKv,
+      // `answerable` counts more than the values.
+      previousBytesMax: prevKv ? this.#store.settings.answerBytesMax / 2 : undefined,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
       take: (events, revision, rows) => {
         const open = this.#open.get(key);

@@ -24,8 +24,6 @@ export const LOOK = 10;
 const BOUND_BYTES = 64;
 /** Of the events of one step. */
 const BYTES_MAX = 4 * 1024 * 1024;
-/** Of replaced values, for one watch at a time, unless they are of one revision. */
-const PREVIOUS_BYTES_MAX = 1024 * 1024;
 
 /** The events of these revisions, or of the first of them if there are many, to be searched for so many watches. */
 export function eventsFrom(rows: ReadableRows, from: number, to: number, eventsMax: number, watches: number): Read {
@@ -90,12 +88,12 @@ function finder(events: readonly Event[], watches: number): (bounds: Bounds) => 
   };
 }
 
-/** How many of these events, which are in order, fit into `PREVIOUS_BYTES_MAX`: whole revisions, and at least one. */
-export function countWithPrevious(rows: ReadableRows, events: readonly Event[]): number {
+/** How many of these events, which are in order, have replaced at most `bytesMax` together: whole revisions, and at least one. */
+export function countWithPrevious(rows: ReadableRows, events: readonly Event[], bytesMax: number): number {
   const first = events[0]?.revision;
   if (first === events.at(-1)?.revision) return events.length;
   let bytes = 0;
-  const over = events.find(({ before }) => (bytes += eventAt(rows, before)?.value.length ?? 0) > PREVIOUS_BYTES_MAX);
+  const over = events.find(({ before }) => (bytes += eventAt(rows, before)?.value.length ?? 0) > bytesMax);
   if (over === undefined) return events.length;
   return partitionPoint(events, ({ revision }) => revision === first || revision < over.revision);
 }

@@ -26,8 +26,8 @@ export interface WatchPorts {
 export interface Watcher extends Wishes {
   /** Callers whose watches are behind take turns, however many each has. */
   readonly caller?: string;
-  /** It reads the values that its events have replaced, so it gets fewer revisions at a time. */
-  readonly readsPrevious?: boolean;
+  /** If it reads the values that its events have replaced: how many bytes of them it can take at once, unless they are of one revision. */
+  readonly previousBytesMax?: number | undefined;
   /** Whether it can take more. If not, `resume` is called once it can. */
   readonly hasRoom: () => boolean;
   /** Takes all events up to `revision` that it has not had; never a part of a revision. */
@@ -60,6 +60,8 @@ const COMPARED_PART = 200;
 const GIVEN_MAX = 2_000;
 /** A large event counts once more for each so many bytes: those who watch need time to take it, or the memory holds it for all of them at once. */
 const EVENT_BYTES = 4 * 1024;
+/** Of replaced values, at a time for one watch that is behind. */
+const PREVIOUS_BYTES_MAX = 1024 * 1024;
 
 /** Stores that keep a large revision from one turn to the next. It may take 15 MB. */
 const KEEPERS_MAX = 3;
@@ -353,6 +355,13 @@ export class Watches {
     }
   }
 
+  /** How many of these events it gets now. One that is up to date gets all that it can take, because a compaction may come next. */
+  #countFor(watch: Watch, events: readonly Event[], rows: ReadableRows): number {
+    const { previousBytesMax: max } = watch.watcher;
+    if (max === undefined) return events.length;
+    return countWithPrevious(rows, events, this.#synced.has(watch) ? max : Math.min(max, PREVIOUS_BYTES_MAX));
+  }
+
   /** Returns the work, in events: those that it took, large ones counted several times, or the search for them if that was more. */
   #give(watch: Watch, { eventsIn, upTo }: Read, rows: ReadableRows): number {
     const { watcher, next } = watch;
@@ -375,8 +384,8 @@ export class Watches {
       },
     };
     try {
-      const left = watcher.readsPrevious === true ? wanted.splice(countWithPrevious(rows, wanted)) : [];
-      const last = left.length === 0 ? upTo : (wanted.at(-1) as Event).revision;
+      const [left] = wanted.splice(this.#countFor(watch, wanted, metered));
+      const last = left === undefined ? upTo : left.revision - 1;
       watch.next = last + 1;
       watcher.take(wanted, last, metered);
     } catch (error) {

@@ -61,6 +61,8 @@ export class TlsMembership implements Membership {
   readonly #self: Header;
   readonly #mayBeAnybody: boolean;
   readonly #log: Log;
+  /** Connections whose refusal is in the log. Those by HTTP are checked at each request. */
+  readonly #logged = new WeakSet<TLSSocket>();
   readonly #daily: NodeJS.Timeout;
 
   /** `onRenewed`: there are new certificates for new connections. Throws FAILED_PRECONDITION if the files cannot be used. */
@@ -183,11 +185,19 @@ export class TlsMembership implements Membership {
 
   /** At the port of clients. */
   #client(socket: TLSSocket): Known {
+    const known = this.#knownAsClient(socket);
+    // Probes show none.
+    if ('caller' in known || known.unknown === SHOWED_NONE || this.#logged.has(socket)) return known;
+    this.#logged.add(socket);
+    // Lines are limited by their message, and strangers must not hide the use of a stolen key.
+    const whose = socket.authorized ? 'a certificate of a trusted authority' : 'a certificate that is not valid';
+    this.#log.warn({ peer: peerOf(socket), why: known.unknown }, `${whose} was refused at a port for clients`);
+    return known;
+  }
+
+  #knownAsClient(socket: TLSSocket): Known {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
     const known = this.#known(socket);
-    // Probes show none. A revoked one may have been stolen.
-    if ('unknown' in known && known.unknown !== SHOWED_NONE)
-      this.#log.warn({ peer: peerOf(socket), why: known.unknown }, "a client's certificate was refused");
     if ('unknown' in known || !isMember(known.caller.role)) return known;
     distrust(socket);
     return {

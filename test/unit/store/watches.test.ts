@@ -1,5 +1,5 @@
 /** Goal: a watch has every event once, in order, or hears that it cannot. Method: watches over a store in memory, whose turns the test gives. */
-import { expect, jest, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ByBounds } from '../../../shared/node/store/by-bounds.ts';
 import { ByWishes } from '../../../shared/node/store/by-wishes.ts';
@@ -45,6 +45,42 @@ class World {
     return { heard, watcher };
   }
 }
+
+describe('a watch that reads replaced values', () => {
+  const [LARGE, wishes] = ['x'.repeat(600_000), { previousBytesMax: 10_000_000 }];
+
+  test('gets all that it can take at once while it is up to date, and 1 MiB at a time while it is behind', () => {
+    const world = new World();
+    world.put(LARGE);
+    const live = world.watch(0, wishes);
+    for (let i = 0; i < 3; i++) world.store.put('a', LARGE);
+    world.watches.advance();
+    const late = world.watch(3, wishes);
+    world.settle(1);
+    expect([live.heard, late.heard]).toEqual([[3, 4, 5], [3]]);
+    world.settle();
+    expect(late.heard).toEqual([3, 4, 5]);
+  });
+
+  test('moves on to just before the first event that is left, so that a compaction below that does not end it', () => {
+    const world = new World();
+    for (const key of ['a', 'a', 'b', 'b', 'a']) world.store.put(key, LARGE);
+    const covered: number[] = [];
+    world.watch(3, { ...wishes, take: (_, revision) => covered.push(revision) });
+    world.settle();
+    expect(covered).toEqual([5, 6]);
+  });
+
+  test('is charged for a value that is looked at and left for later', () => {
+    const world = new World();
+    for (const value of ['small', LARGE + LARGE, 'small']) world.put(value);
+    const all = Array.from({ length: 100 }, () =>
+      world.watch(2, { ...wishes, wants: ({ revision }) => revision !== 3 }),
+    );
+    world.settle(1);
+    expect(all.filter(({ heard }) => heard.length > 0)).toHaveLength(7);
+  });
+});
 
 test('a watch whose caller reads too slowly falls behind, and has everything later', () => {
   const world = new World();

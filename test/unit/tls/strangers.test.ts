@@ -47,7 +47,7 @@ async function visit(callers: readonly ConnectionOptions[], settings: Partial<Tl
     },
     {
       self: { cluster, role: 'acceptor', id: 1 } as Header,
-      log: { ...silentLog, warn: (fields) => void warnings.push(fields) },
+      log: { ...silentLog, warn: (fields, text) => void warnings.push({ ...fields, text }) },
       onRenewed: () => undefined,
     },
   );
@@ -100,9 +100,13 @@ test('a caller without a certificate is known as such, also if it offers a sessi
 test('a member logs a certificate that it refuses, but not a caller without one', async () => {
   const { certificate: cert, key } = await issue(await makeAuthority({ cluster }), { cluster, name: 'client/app' });
   warnings.length = 0;
-  await visit([{}, { cert, key }]);
-  const why = expect.stringContaining('its authority is not trusted here');
-  expect(warnings).toEqual([{ peer: expect.stringMatching(/^127\.0\.0\.1:/), why }]);
+  const member = await issue(authority, { cluster, name: 'learner/1' });
+  await visit([{}, { cert, key }, { cert: member.certificate, key: member.key }]);
+  const [peer, has] = [expect.stringMatching(/^127\.0\.0\.1:/), (text: string) => expect.stringContaining(text)];
+  expect(warnings).toEqual([
+    { peer, why: has('its authority is not trusted here'), text: has('that is not valid') },
+    { peer, why: has('is of learner 1'), text: has('of a trusted authority') },
+  ]);
 });
 
 test('a certificate of an authority whose root is missing is not taken for none', async () => {
