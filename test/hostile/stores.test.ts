@@ -17,8 +17,8 @@ import { learn } from './known.ts';
 import { JSON_METHODS, STORE_METHODS } from './message.ts';
 
 const METHODS = [...STORE_METHODS, ...JSON_METHODS];
-/** Synod has no such thing, or the member would have to be a learner that has started. */
-const NEVER_TAKEN = [
+/** Synod has no such thing, or takes the request only by luck: the member must be marked as a learner, and have started. */
+const EXCUSED = [
   ...['Cluster/MemberPromote', 'Maintenance/MoveLeader', 'Maintenance/Downgrade'].map(
     (name) => `/etcdserverpb.${name}`,
   ),
@@ -28,6 +28,8 @@ const NEVER_TAKEN = [
 ];
 /** The attack goes on until every other method has taken a request, or for so many calls: mere refusals would show little. */
 const CALLS_MAX = 50_000;
+
+const unexcused = (deaf: Iterable<string>): string[] => [...deaf].filter((name) => !EXCUSED.includes(name));
 
 let harness: Harness;
 let addresses: string[];
@@ -82,14 +84,14 @@ test(
       from: FROM,
       methods: METHODS,
       goesOn: (calls, deaf) =>
-        isWhole(harness) && (hasMore(calls) || (deaf.size > NEVER_TAKEN.length && calls < CALLS_MAX)),
+        isWhole(harness) && (hasMore(calls) || (unexcused(deaf).length > 0 && calls < CALLS_MAX)),
     });
     isOver = true;
     await kept;
-    expect({ ...outcome, harmed: harmed(harness), others: await others }).toEqual({
+    expect({ ...outcome, deaf: unexcused(outcome.deaf), harmed: harmed(harness), others: await others }).toEqual({
       calls: outcome.calls,
       faults: [],
-      deaf: NEVER_TAKEN,
+      deaf: [],
       harmed: [],
       others: [],
     });
