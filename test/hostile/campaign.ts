@@ -14,6 +14,8 @@ export interface CampaignOptions {
   /** Asked before each call. `deaf`: as in the outcome. */
   readonly goesOn: (calls: number, deaf: ReadonlySet<string>) => boolean;
   readonly methods?: readonly Method[];
+  /** Asked before each call: the names of methods that now get half of all calls. Default: none. */
+  readonly favours?: (calls: number, deaf: ReadonlySet<string>) => readonly string[];
 }
 
 export interface Outcome {
@@ -26,14 +28,23 @@ export interface Outcome {
 
 const LANES = 10;
 
-export async function attackAll({ known, from, goesOn, methods = METHODS }: CampaignOptions): Promise<Outcome> {
+export async function attackAll({
+  known,
+  from,
+  goesOn,
+  favours,
+  methods = METHODS,
+}: CampaignOptions): Promise<Outcome> {
   const caller = new Caller(known.secret);
   const faults = new Map<string, string>();
   const deaf = new Set(methods.map(nameOf));
   let calls = 0;
   const lane = async (): Promise<void> => {
     while (goesOn(calls, deaf)) {
-      const attack = attackOf(from + calls++, known, { methods });
+      const names = favours?.(calls, deaf) ?? [];
+      const favoured = methods.filter((method) => names.includes(nameOf(method)));
+      const more = favoured.length === 0 ? [] : methods.map((_, at) => favoured[at % favoured.length]!);
+      const attack = attackOf(from + calls++, known, { methods: [...methods, ...more] });
       const answer = await perform(attack, caller, known);
       if (answer?.code === STATUS.OK) deaf.delete(nameOf(attack.method));
       const status = answer === undefined ? 'none' : (STATUS[answer.code] ?? String(answer.code));

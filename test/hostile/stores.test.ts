@@ -83,6 +83,7 @@ test(
       known,
       from: FROM,
       methods: METHODS,
+      favours: (calls, deaf) => (hasMore(calls) ? [] : unexcused(deaf)),
       goesOn: (calls, deaf) =>
         isWhole(harness) && (hasMore(calls) || (unexcused(deaf).length > 0 && calls < CALLS_MAX)),
     });

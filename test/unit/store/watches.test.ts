@@ -74,9 +74,7 @@ describe('a watch that reads replaced values', () => {
   test('is charged for a value that is looked at and left for later', () => {
     const world = new World();
     for (const value of ['small', LARGE + LARGE, 'small']) world.put(value);
-    const all = Array.from({ length: 100 }, () =>
-      world.watch(2, { ...wishes, wants: ({ revision }) => revision !== 3 }),
-    );
+    const all = Array.from({ length: 100 }, () => world.watch(2, { ...wishes, wants: ({ version }) => version !== 2 }));
     world.settle(1);
     expect(all.filter(({ heard }) => heard.length > 0)).toHaveLength(7);
   });
