@@ -26,10 +26,14 @@ interface Peer {
   readonly forwarding: PeerStream;
   /** The start that answered last at its address. */
   incarnation: string | undefined;
+  /** Since when its heartbeats come although nothing can be forwarded to it. */
+  uncallableSince: number | undefined;
 }
 
 /** A proposer whose last message is this recent is alive: heartbeats are ten times as frequent. Milliseconds. */
 const HEARD_MS = 1_000;
+/** Longer than a connection waits until it tries again. Milliseconds. */
+const UNCALLABLE_MS = 2_000;
 /** Streams of one peer: its two, and two whose end has not arrived here yet (R14). */
 const INBOUND_MAX = 4;
 
@@ -176,6 +180,9 @@ export class PeerLinks {
           'two processes have the same --id',
       );
     this.#starts.set(id, { incarnation, heardAt: now });
+    const peer = this.#peers.get(id);
+    // The last heartbeats of an earlier start may have come after its port was closed.
+    if (peer !== undefined && other?.incarnation !== incarnation) peer.uncallableSince = undefined;
     return id;
   }
 
@@ -194,7 +201,17 @@ export class PeerLinks {
         'INVALID_ARGUMENT',
         `proposer ${String(from)} sent a heartbeat of proposer ${String(message.proposer)}`,
       );
+    if (message.kind === 'heartbeat' && this.#isUncallable(from)) return;
     this.#ports.post({ kind: 'peer', from, message });
+  }
+
+  /** Such a peer must count as silent. Otherwise proposals would wait for it to lead, and it would never hear of them. */
+  #isUncallable(id: number): boolean {
+    const peer = this.#peers.get(id);
+    if (peer === undefined || peer.forwarding.up) return false;
+    const now = this.#ports.clock.now();
+    peer.uncallableSince ??= now;
+    return now - peer.uncallableSince >= UNCALLABLE_MS;
   }
 
   /** The proposal was not sent. It is refused at once, because no answer can come. */
@@ -227,6 +244,7 @@ export class PeerLinks {
         welcome: (frame) => frame.hello,
         onUp: ({ hello }) => {
           peer.incarnation = hello?.incarnation;
+          if (method === 'forwarding') peer.uncallableSince = undefined;
         },
         onDown: (_reason, refused) => {
           // If the peer has a stream open here, it runs, and the refusal is an old one that a connection repeats until it tries again.
@@ -239,6 +257,7 @@ export class PeerLinks {
       heartbeats: open('heartbeats'),
       forwarding: open('forwarding', member.connect()),
       incarnation: undefined,
+      uncallableSince: undefined,
     };
     return peer;
   }

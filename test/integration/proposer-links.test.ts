@@ -5,6 +5,7 @@
  */
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { SynodError } from '../../shared/base/errors.ts';
+import { firstLeader } from '../../shared/paxos/hash.ts';
 import { ConfigError, loadConfig } from '../../shared/platform/config/load.ts';
 import { Member } from '../../shared/platform/member.ts';
 import { proposerSettings, silenceMsMax } from '../../services/proposer/config.ts';
@@ -123,6 +124,23 @@ describe('peers', () => {
         .map(({ id }) => id)
         .join();
     await until(() => connected() === '2');
+  });
+
+  test.each([
+    ['one that is heard, but cannot be called, does not keep new logs from getting a leader', true, 2],
+    ['control: one that can be called leads the logs for which it is first in line', false, 1],
+  ])('%s', async (_, isCut, leader) => {
+    const [one, two] = [cluster.addressOf(1), cluster.addressOf(2)];
+    const patient = { 'peer.silence.min': '3000ms', 'peer.silence.max': '3000ms' };
+    await cluster.startProposer(1, patient);
+    const second = await cluster.startProposer(2, {
+      ...patient,
+      proposers: `1=${isCut ? '127.0.0.1:9' : one},2=${two}`,
+    });
+    await until(() => second.node.machine.peers().some(({ alive }) => alive));
+    const log = ['a', 'b', 'c', 'd', 'e'].find((each) => firstLeader(each, [1, 2]) === 1)!;
+    await cluster.openSession(2, log);
+    await until(() => second.node.machine.leaderOf(log) === leader);
   });
 
   const hello = (of: Header, change: Partial<Header>): Buffer => encodePeerHello({ ...of, ...change });
