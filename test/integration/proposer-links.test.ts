@@ -131,7 +131,7 @@ describe('peers', () => {
     ['control: one that can be called leads the logs for which it is first in line', false, 1],
   ])('%s', async (_, isCut, leader) => {
     const [one, two] = [cluster.addressOf(1), cluster.addressOf(2)];
-    const patient = { 'peer.silence.min': '3000ms', 'peer.silence.max': '3000ms' };
+    const patient = { 'peer.silence.min': '3000ms', 'peer.silence.max': '3000ms', 'round.timeout': '30s' };
     await cluster.startProposer(1, patient);
     const second = await cluster.startProposer(2, {
       ...patient,
