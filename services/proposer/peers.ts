@@ -32,8 +32,8 @@ interface Peer {
 
 /** A proposer whose last message is this recent is alive: heartbeats are ten times as frequent. Milliseconds. */
 const HEARD_MS = 1_000;
-/** Longer than a connection waits until it tries again. Milliseconds. */
-const UNCALLABLE_MS = 2_000;
+/** Longer than an attempt to connect that hangs (2.5 s) and the pause before the next one. Milliseconds. */
+const UNCALLABLE_MS = 4_000;
 /** Streams of one peer: its two, and two whose end has not arrived here yet (R14). */
 const INBOUND_MAX = 4;
 
@@ -201,7 +201,8 @@ export class PeerLinks {
         'INVALID_ARGUMENT',
         `proposer ${String(from)} sent a heartbeat of proposer ${String(message.proposer)}`,
       );
-    if (message.kind === 'heartbeat' && this.#isUncallable(from)) return;
+    // Its list of logs is asked for again once a heartbeat counts.
+    if ((message.kind === 'heartbeat' || message.kind === 'led-change') && this.#isUncallable(from)) return;
     this.#ports.post({ kind: 'peer', from, message });
   }
 

@@ -29,7 +29,7 @@ const STATE: Row = {
     }),
     stat({
       title: 'Peers connected',
-      help: 'Other proposers that it receives heartbeats from. Without any, it works alone, and no other proposer takes over from it.',
+      help: 'Other proposers that it receives heartbeats from and can call. Without any, it works alone, and no other proposer takes over from it.',
       queries: [[`synod_proposer_peers_alive{${MEMBER}}`, '{{id}}']],
       steps: PLAIN,
     }),
@@ -173,7 +173,7 @@ const LEADS: Row = {
     }),
     lines({
       title: 'Other proposers',
-      help: 'Changes of other proposers: up again (up), dead after missing heartbeats (silent), or dead at once because their port refused connections (refused).',
+      help: 'Changes of other proposers: up again (up), dead after missing heartbeats or because they cannot be called (silent), or dead at once because their port refused connections (refused).',
       queries: [[rate('synod_proposer_peer_changes_total', 'id, change'), '{{id}} {{change}}']],
     }),
     lines({
