@@ -8,10 +8,8 @@ import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { built, eventually, Harness } from '../e2e/cluster.ts';
-import { faultsOf } from '../e2e/history.ts';
-import { Load, readAll } from '../e2e/load.ts';
 import { attackAll, deafMethods } from './campaign.ts';
-import { budget, FROM, harmed, isWhole, TEST_MS } from './harm.ts';
+import { budget, FROM, harmed, isWhole, startBystander, TEST_MS } from './harm.ts';
 import { learn } from './known.ts';
 
 let harness: Harness;
@@ -43,8 +41,7 @@ test(
   `hostile members and clients harm only their own logs, from call ${FROM} on`,
   async () => {
     const known = await learn(harness);
-    const bystander = new Load(harness, 'bystander');
-    await bystander.grows(10);
+    const bystanderFaults = await startBystander(harness);
     const hasMore = budget(1_500);
     const { calls, faults } = await attackAll({
       known,
@@ -58,11 +55,7 @@ test(
       harmed: [],
     });
 
-    await bystander.grows(10);
-    await bystander.stop();
-    const logs = await readAll(harness.cluster, bystander.log);
-    const failed = bystander.operations.filter(({ told }) => told.kind === 'failed');
-    expect([...faultsOf({ operations: bystander.operations, logs }), ...bystander.staleReads, ...failed]).toEqual([]);
+    expect(await bystanderFaults()).toEqual([]);
   },
   TEST_MS,
 );

@@ -5,6 +5,8 @@
  */
 import { readFileSync } from 'node:fs';
 import type { Harness } from '../e2e/cluster.ts';
+import { faultsOf } from '../e2e/history.ts';
+import { Load, readAll } from '../e2e/load.ts';
 
 export const FROM = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
 export const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);
@@ -19,6 +21,19 @@ export function budget(usual: number): (calls: number) => boolean {
   const most = Number(process.env['SYNOD_HOSTILE_CALLS'] ?? usual);
   const end = performance.now() + SECONDS * 1_000;
   return (calls) => (SECONDS > 0 ? performance.now() < end : calls < most);
+}
+
+/** Starts clients of a log that nobody attacks. The function that is returned stops them, and lists what went wrong for them. */
+export async function startBystander(harness: Harness): Promise<() => Promise<unknown[]>> {
+  const load = new Load(harness, 'bystander');
+  await load.grows(10);
+  return async () => {
+    await load.grows(10);
+    await load.stop();
+    const logs = await readAll(harness.cluster, load.log);
+    const failed = load.operations.filter(({ told }) => told.kind === 'failed');
+    return [...faultsOf({ operations: load.operations, logs }), ...load.staleReads, ...failed];
+  };
 }
 
 export const isWhole = ({ cluster }: Harness): boolean =>

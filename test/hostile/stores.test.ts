@@ -6,12 +6,10 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { built, eventually, Harness, synodctl } from '../e2e/cluster.ts';
-import { faultsOf } from '../e2e/history.ts';
-import { Load, readAll } from '../e2e/load.ts';
 import { Peer } from '../etcd/peer.ts';
 import { utf8 } from '../support/store.ts';
 import { attackAll } from './campaign.ts';
-import { budget, FROM, harmed, isWhole, TEST_MS } from './harm.ts';
+import { budget, FROM, harmed, isWhole, startBystander, TEST_MS } from './harm.ts';
 import { Keeper } from './keeper.ts';
 import { learn } from './known.ts';
 import { JSON_METHODS, STORE_METHODS } from './message.ts';
@@ -73,8 +71,7 @@ test(
   async () => {
     const members = addresses.map((address, at) => ({ role: 'learner', id: at + 1, address }) as const);
     const known = { ...(await learn(harness)), members, store: keeper.store };
-    const bystander = new Load(harness, 'bystander');
-    await bystander.grows(10);
+    const bystanderFaults = await startBystander(harness);
     let isOver = false;
     const others = useOtherStore(() => !isOver);
     const kept = eventually('the attack ends', () => keeper.mend().then(() => isOver), TEST_MS);
@@ -97,11 +94,7 @@ test(
       others: [],
     });
 
-    await bystander.grows(10);
-    await bystander.stop();
-    const logs = await readAll(harness.cluster, bystander.log);
-    const failed = bystander.operations.filter(({ told }) => told.kind === 'failed');
-    expect([...faultsOf({ operations: bystander.operations, logs }), ...bystander.staleReads, ...failed]).toEqual([]);
+    expect(await bystanderFaults()).toEqual([]);
   },
   TEST_MS,
 );

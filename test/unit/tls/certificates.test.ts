@@ -263,6 +263,12 @@ test.each([
   expect(said).toEqual(expected);
 });
 
+test("a member's connections to other members read ahead", () => {
+  const member = membership(silentLog);
+  opened.push(member);
+  expect(member.towards('acceptor', 2).secured?.readsAhead).toBe(true);
+});
+
 function membership(log: Log): TlsMembership {
   return new TlsMembership(
     {
