@@ -2,9 +2,14 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
+import { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { messageOf } from '../../shared/base/errors.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
+import { Certificates } from '../../shared/platform/tls/certificates.ts';
+import type { CertificateFiles } from '../../shared/platform/tls/certificates.ts';
+import { shakeHands } from '../../shared/platform/tls/handshake.ts';
+import type { Identities } from '../../shared/platform/tls/identity.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 
 /** How long questions may fail in a row. Long enough for the scaler's pod to move to another node. Milliseconds. */
@@ -22,6 +27,31 @@ export interface Asking {
   readonly port: string;
   /** Of the acceptor. */
   readonly id: string;
+  /** Default: no TLS. */
+  readonly secure?: ((socket: Socket) => Promise<Socket>) | undefined;
+}
+
+/**
+ * For `Asking.secure`: shows the acceptor's certificate, and believes only an operator. Operators can change the acceptors anyway, so any
+ * one will do, whatever its host. Throws a SynodError if the files cannot be used.
+ */
+export function towardsOperator(files: CertificateFiles, identities: Identities): (socket: Socket) => Promise<Socket> {
+  const certificates = new Certificates({ files, use: 'member' });
+  return async (socket) => {
+    const secured = await shakeHands(socket, {
+      cert: certificates.own?.cert,
+      key: certificates.own?.key,
+      ca: certificates.clientsCa,
+      ALPNProtocols: ['http/1.1'],
+      checkServerIdentity: (_, { subjectaltname }) => {
+        const owner = identities.read(subjectaltname);
+        if (typeof owner === 'string') return new Error(`its certificate names nobody: ${owner}`);
+        return owner.role === 'operator' ? undefined : new Error(`its certificate is of ${owner.name}, no operator`);
+      },
+    });
+    if (certificates.admits(secured)) return secured;
+    throw new Error('its certificate is revoked');
+  };
 }
 
 /** Resolves once the scaler lets the acceptor go, or with the reason why the wait was given up. */
@@ -40,19 +70,29 @@ export async function waitToStop(asking: Asking, clock: Clock): Promise<string |
  * The answer has no time limit: all pods that wait for a slow scaler would give up together. One that hangs is ended by its liveness probe,
  * which closes the connection.
  */
-async function ask({ host, port, id }: Asking, clock: Clock): Promise<{ status: number | undefined; why: string }> {
+async function ask(asking: Asking, clock: Clock): Promise<{ status: number | undefined; why: string }> {
+  const { host, port, id, secure } = asking;
   let cancel = (): void => undefined;
+  const socket = new Socket();
   try {
-    const sent = request({ host, port, path: `/may-stop/${id}`, method: 'POST', agent: false });
-    cancel = clock.after(CONNECT_MS, () => sent.destroy(new Error(`no connection within ${String(CONNECT_MS)} ms`)));
+    const connected = new Promise<Socket>((resolve, reject) => {
+      cancel = clock.after(CONNECT_MS, () => reject(new Error(`no connection within ${String(CONNECT_MS)} ms`)));
+      socket.on('error', reject).connect({ host, port: Number(port) }, () => {
+        socket.setKeepAlive(true, KEEPALIVE_MS);
+        if (secure === undefined) resolve(socket);
+        else secure(socket).then(resolve, reject);
+      });
+    });
+    const connection = await connected;
+    const sent = request({ host, port, path: `/may-stop/${id}`, method: 'POST', createConnection: () => connection });
     // A reset during the answer also fails `text`.
     sent.on('error', () => undefined);
-    sent.once('socket', (socket) => socket.setKeepAlive(true, KEEPALIVE_MS).once('connect', cancel));
     const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
     return { status: response.statusCode, why: (await text(response)).trim() };
   } catch (error) {
     return { status: undefined, why: `the scaler does not answer: ${messageOf(error)}` };
   } finally {
     cancel();
+    socket.destroy();
   }
 }

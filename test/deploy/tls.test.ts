@@ -167,12 +167,15 @@ rendering.each([
     const [scaler] = objects.filter((each) => nameOf(each) === `Deployment/${prefix}synod-scaler${suffix}`);
     const { spec } = (scaler as unknown as IStatefulSet).spec!.template;
     expect(named(secretOf(spec!)).spec.uris).toEqual([`spiffe://${cluster}/operator/scaler`]);
+    expect(named(secretOf(spec!)).spec.usages).toEqual(expect.arrayContaining(['server auth', 'client auth']));
   });
 
   test('makes those of operators, a client, the console and Prometheus, which are no servers', () => {
-    const others = certificates.filter(({ spec }) => spec.isCA !== true && spec.dnsNames === undefined);
+    const others = certificates.filter(
+      ({ spec }) => spec.isCA !== true && spec.dnsNames === undefined && !spec.secretName.includes('scaler'),
+    );
     expect(others.map(({ spec }) => spec.uris).sort()).toEqual(
-      ['client/example', 'operator/ctl', 'operator/scaler', 'reader/console', 'reader/prometheus'].map((id) => [
+      ['client/example', 'operator/ctl', 'reader/console', 'reader/prometheus'].map((id) => [
         `spiffe://${cluster}/${id}`,
       ]),
     );

@@ -52,7 +52,8 @@ export async function issue(
       subject: [domain, name],
       uri: `spiffe://${domain}/${name}`,
       hosts,
-      use: isMember ? 'server and client' : 'client',
+      // The scaler answers the pods of acceptors.
+      use: isMember || name === 'operator/scaler' ? 'server and client' : 'client',
       ...validityOf(signer.certificate, from, days),
     },
     signer,

@@ -140,6 +140,8 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
 const CONNECTIONS_MAX = 64;
 const SOCKETS_MAX = 1_000;
 
+type Naming = Pick<SecuredPages, 'callerOf'>;
+
 interface Visit extends Holder {
   readonly socket: Socket;
   readonly peer: string;
@@ -148,7 +150,7 @@ interface Visit extends Holder {
 }
 
 /** Bounds the connections of a server for HTTP/1 to `max`, and what it parses of them in one turn. */
-export function boundCallers(server: Server, secured: SecuredPages | undefined, max = CONNECTIONS_MAX): void {
+export function boundCallers(server: Server, secured: Naming | undefined, max = CONNECTIONS_MAX): void {
   boundParsing(server);
   makeRoom(server, secured, max);
 }
@@ -157,7 +159,7 @@ export function boundCallers(server: Server, secured: SecuredPages | undefined, 
  * A new connection always finds a place, at the cost of the caller that gives way: its oldest connection that has not asked for anything yet,
  * and if there is none, its oldest. Otherwise connections that say nothing would keep out those who ask whether the process is alive.
  */
-function makeRoom(server: Server, secured: SecuredPages | undefined, max: number): void {
+function makeRoom(server: Server, secured: Naming | undefined, max: number): void {
   server.maxConnections = SOCKETS_MAX;
   // By their peers: over TLS, a request comes from another socket than the one that was accepted.
   const open = new Map<string, Visit>();

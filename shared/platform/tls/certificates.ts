@@ -387,7 +387,7 @@ function requireMemberUsages(x509: X509Certificate, file: string): void {
   for (const [name, oid] of Object.entries(MEMBER_USAGES))
     if (usages?.includes(oid) === false)
       throw refusal(
-        `the certificate in ${file} (tls.cert) lacks the extended key usage ${name}: other members would refuse it; issue one with both serverAuth and clientAuth`,
+        `the certificate in ${file} (tls.cert) lacks the extended key usage ${name}: members would refuse it; issue one with both serverAuth and clientAuth`,
       );
 }
 

@@ -11,7 +11,7 @@ export function callerContext(options: SecureContextOptions): SecureContext {
 }
 
 /**
- * TLS 1.3 for HTTP/2 over an open connection. Rejects unless the server's certificate is valid. Destroy `socket` to give up.
+ * TLS 1.3 over an open connection, by default for HTTP/2. Rejects unless the server's certificate is valid. Destroy `socket` to give up.
  * A `secureContext` among the options must come from `callerContext`.
  */
 export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
@@ -22,9 +22,9 @@ export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<
       throw new Error('the other side does not speak TLS');
     }
     const secured = connect({
+      ALPNProtocols: ['h2'],
       ...options,
       socket,
-      ALPNProtocols: ['h2'],
       secureContext: options.secureContext ?? callerContext(options),
       rejectUnauthorized: true,
     });

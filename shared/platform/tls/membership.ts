@@ -36,11 +36,11 @@ export interface TlsConfig {
 }
 
 /** The caller at the other end of a connection, or why it is not known. */
-type Known = { readonly caller: Caller } | { readonly unknown: string };
+export type Known = { readonly caller: Caller } | { readonly unknown: string };
 
 const SHOWED_NONE = 'it showed no certificate';
 /** What OpenSSL says of a certificate from an authority that it does not know. */
-const FOREIGN = /^UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)$/;
+const FOREIGN = /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)|SELF_SIGNED_CERT_IN_CHAIN)$/;
 const DAY_MS = 86_400_000;
 const OPEN = /^\/grpc\.(health|reflection)\./;
 

@@ -29,7 +29,8 @@ metadata:
 spec:
   secretName: synod-scaler-tls
   uris: ['spiffe://synod/operator/scaler']
-  usages: [digital signature, client auth]
+  # It also answers the pods of acceptors, which know it by its id.
+  usages: [digital signature, server auth, client auth]
   duration: 2160h # 90 days
   renewBefore: 720h
   privateKey:

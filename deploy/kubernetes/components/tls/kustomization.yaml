@@ -29,6 +29,9 @@ patches:
       - op: add
         path: /spec/template/spec/volumes/-
         value: { name: tls, secret: { secretName: synod-scaler-tls, defaultMode: 288 } }
+      - { op: add, path: /spec/template/spec/containers/0/startupProbe/httpGet/scheme, value: HTTPS }
+      - { op: add, path: /spec/template/spec/containers/0/livenessProbe/httpGet/scheme, value: HTTPS }
+      - { op: add, path: /spec/template/spec/containers/0/readinessProbe/httpGet/scheme, value: HTTPS }
   - target:
       kind: Deployment
       name: synod-console

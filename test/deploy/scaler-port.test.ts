@@ -1,0 +1,151 @@
+/** Goal: with TLS, only an acceptor asks whether it may stop, and it believes only an operator. Method: port and hook, on loopback. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage, Server } from 'node:http';
+import { request } from 'node:https';
+import { connect } from 'node:net';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { connect as connectTls } from 'node:tls';
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import type { Pair } from '../../services/cli/cert/authority.ts';
+import { PAUSE_MS, towardsOperator, waitToStop } from '../../services/scaler/hook.ts';
+import { serverOf } from '../../services/scaler/port.ts';
+import type { ScalerTls } from '../../services/scaler/port.ts';
+import { Identities } from '../../shared/platform/tls/identity.ts';
+import { authorityOf, rightPair, WRONG } from '../hostile/certificates.ts';
+import { ManualClock } from '../support/manual-clock.ts';
+import { silentLog } from '../support/silent-log.ts';
+import { until } from '../support/until.ts';
+
+const CLUSTER = 'test';
+const identities = new Identities(CLUSTER);
+const dir = mkdtempSync(join(tmpdir(), 'synod-scaler-'));
+let authority: Pair;
+let server: Server | undefined;
+let files = 0;
+
+beforeAll(async () => {
+  authority = await authorityOf(CLUSTER);
+});
+afterEach(() => server?.close().closeAllConnections());
+afterAll(() => rmSync(dir, { recursive: true }));
+
+const right = (name: string): Promise<Pair> => rightPair(authority, CLUSTER, name);
+
+function fileOf(content: string): string {
+  const file = join(dir, String(files++));
+  writeFileSync(file, content);
+  return file;
+}
+
+/** `revoked`: the path of an id. */
+function filesOf({ certificate, key }: Pair, revoked = 'client/old'): ScalerTls['files'] {
+  const ca = `${authority.certificate}\nRevoked: spiffe://${CLUSTER}/${revoked}\n`;
+  return { cert: fileOf(certificate), key: fileOf(key), ca: fileOf(ca) };
+}
+
+/** A scaler that lets everybody go, once `decided` resolves. */
+async function scalerWith(own: ScalerTls['files'] | undefined, decided?: Promise<unknown>) {
+  const asked: number[] = [];
+  const mayStop = async (id: number) => {
+    asked.push(id);
+    await decided;
+    return { kind: 'go' } as const;
+  };
+  server = serverOf({ trouble: undefined, mayStop }, own && { files: own, identities }, silentLog);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return { asked, port: (server.address() as AddressInfo).port };
+}
+
+/** The hook of acceptor 1, whose pauses pass at once. */
+function hook(port: number, own: ScalerTls['files']): Promise<string | undefined> {
+  class HastyClock extends ManualClock {
+    override after(ms: number, callback: () => void): () => void {
+      if (ms === PAUSE_MS) setImmediate(() => this.advance(ms));
+      return super.after(ms, callback);
+    }
+  }
+  const secure = towardsOperator(own, identities);
+  return waitToStop({ host: '127.0.0.1', port: String(port), id: '1', secure }, new HastyClock());
+}
+
+async function ask(port: number, path: string, pair?: Pair, more = {}): Promise<string> {
+  const tls = { cert: pair?.certificate, key: pair?.key, rejectUnauthorized: false, ...more };
+  const sent = request({ host: '127.0.0.1', port, path, method: 'POST', agent: false, ...tls });
+  const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
+  return `${String(response.statusCode)} ${(await text(response)).trim()}`;
+}
+
+test.each(['acceptor', 'acceptor/1'])('the hook of acceptor 1 is let go with the certificate of %s', async (name) => {
+  const { port, asked } = await scalerWith(filesOf(await right('operator/scaler')));
+  expect([await hook(port, filesOf(await right(name))), asked]).toEqual([undefined, [1]]);
+});
+
+test("the hook believes a scaler of the clients' own authority", async () => {
+  const people = await authorityOf(CLUSTER);
+  const { port } = await scalerWith(filesOf(await rightPair(people, CLUSTER, 'operator/scaler')));
+  const own = filesOf(await right('acceptor'));
+  expect(await hook(port, { ...own, clientsCa: fileOf(people.certificate) })).toBeUndefined();
+  // The control.
+  expect(await hook(port, own)).toMatch(/^the scaler does not answer: .*unable to verify/);
+});
+
+test('nobody but that acceptor is heard, and probes need no certificate', async () => {
+  const { port, asked } = await scalerWith(filesOf(await right('operator/scaler'), 'acceptor'));
+  const refusal = (pair?: Pair): Promise<string> => ask(port, '/may-stop/1', pair);
+  expect(await refusal()).toBe('403 only acceptor 1 may ask this, and the caller is another: it showed no certificate');
+  for (const name of ['acceptor/2', 'proposer/1', 'learner/1', 'operator/ann', 'client/app', 'reader/grafana'])
+    expect(await refusal(await right(name))).toMatch(new RegExp(`^403 .*is of ${name.replace('/', ' ')}$`));
+  expect(await refusal(await right('acceptor'))).toMatch(/^403 .*all acceptors, and revoked$/);
+  for (const { make, why } of Object.values(WRONG))
+    expect(await refusal(await make(authority, CLUSTER, 'acceptor/1'))).toMatch(why);
+  const own = await right('acceptor/1');
+  await expect(ask(port, '/may-stop/1', own, { maxVersion: 'TLSv1.2' })).rejects.toThrow();
+  expect([asked, await ask(port, '/livez'), await ask(port, '/readyz')]).toEqual([[], '200 ok', '200 ok']);
+  // The control.
+  expect([await refusal(own), asked]).toEqual(['200 ok', [1]]);
+});
+
+test.each([
+  ['a member', 'learner/1', undefined, 'its certificate is of learner 1, no operator'],
+  ['a revoked scaler', 'operator/scaler', 'operator/scaler', 'its certificate is revoked'],
+  ['a server without TLS', undefined, undefined, ''],
+])('the hook does not believe %s', async (_, name, revoked, why) => {
+  const { port, asked } = await scalerWith(name === undefined ? undefined : filesOf(await right(name)));
+  expect(await hook(port, filesOf(await right('acceptor'), revoked))).toMatch(`the scaler does not answer: ${why}`);
+  expect(asked).toEqual([]);
+});
+
+test.each([
+  ['a flood of strangers does not push out the question of an acceptor', 'operator/scaler', '200 ok'],
+  ['control: without TLS it does', undefined, 'pushed out'],
+])('%s', async (_, name, outcome) => {
+  let decide = (_value?: unknown): void => undefined;
+  const decided = new Promise((resolve) => (decide = resolve));
+  const { port, asked } = await scalerWith(name === undefined ? undefined : filesOf(await right(name)), decided);
+  const post = (pair?: Pair): Promise<string> =>
+    (name === undefined
+      ? fetch(`http://127.0.0.1:${String(port)}/may-stop/1`, { method: 'POST' }).then(() => '200 ok')
+      : ask(port, '/may-stop/1', pair)
+    ).catch(() => 'pushed out');
+  const answer = post(await right('acceptor'));
+  await until(() => asked.length === 1);
+  // Each asks, so that it does not give way as an idle one, and stays.
+  for (let i = 0; i < 70; i++) {
+    const options = { host: '127.0.0.1', port, rejectUnauthorized: false };
+    const socket = name === undefined ? connect(options) : connectTls(options);
+    socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
+    await once(socket, 'data');
+  }
+  decide();
+  expect(await answer).toBe(outcome);
+});
+
+test('the scaler does not start with a certificate that is only for clients', async () => {
+  await expect(scalerWith(filesOf(await right('operator/ann')))).rejects.toThrow(
+    'lacks the extended key usage serverAuth',
+  );
+});
