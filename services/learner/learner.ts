@@ -282,6 +282,7 @@ class LearnerProcess implements RunningLearner {
       if (hears !== true) this.#subscriptions.dismiss(hears);
       this.#subscriptions.dismissLacking();
       this.#subscriptions.dismissEnded();
+      this.#subscriptions.dismissOverdue();
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();

@@ -14,7 +14,7 @@ import { logName, whole } from '../../shared/wire/codec/fields.ts';
 import type { SubscribeRequest, SubscribeResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
 import { lackingError } from './reads.ts';
-import { writeTo } from './streaming.ts';
+import { untakenOf, writeTo } from './streaming.ts';
 
 const PAGE = { slots: 1_000, bytes: 256 * 1024 };
 /** Bytes of entries on their way to all subscribers. One caller gets half of them: it may not read. */
@@ -38,7 +38,10 @@ export class Subscriptions {
   readonly #slices = new Slices();
   readonly #sending: Shares;
   readonly #reserved: Shares;
+  /** The first gets room first. */
   readonly #held = new Set<Held>();
+  /** The caller of each stream. */
+  readonly #callers = new Map<object, string>();
   /** Ends the wait of each subscriber that wants a learner with a quorum. */
   readonly #dismissible = new Set<(error: SynodError) => void>();
 
@@ -100,6 +103,24 @@ export class Subscriptions {
     }
   }
 
+  /** Call it now and then. While a message waits for room, subscribers that have left theirs untaken for long are ended. */
+  dismissOverdue(): void {
+    if (this.#held.size === 0) return;
+    const why = `other subscriptions wait for room: ${String(this.#sending.max)} bytes may be on their way to all subscribers of a learner, half of them to one caller. Subscribe again, and read faster`;
+    const late = new Set<string>();
+    for (const [stream, caller] of this.#callers) {
+      const untaken = untakenOf(stream);
+      if (untaken?.isOverdue() !== true) continue;
+      untaken.giveUp(why);
+      late.add(caller);
+    }
+    // Otherwise their further streams would take the room again.
+    for (const held of [...this.#held].filter(({ caller }) => late.has(caller))) {
+      this.#held.delete(held);
+      this.#held.add(held);
+    }
+  }
+
   async serve(
     request: SubscribeRequest,
     stream: ServerWritableStream<unknown, SubscribeResponse>,
@@ -125,6 +146,7 @@ export class Subscriptions {
     };
     if (wantsQuorum) this.#dismissible.add(dismiss);
     this.#logs.set(dismiss, log);
+    this.#callers.set(stream, caller);
     const { store, waiting, stopped } = this.#node;
     const unlisten = waiting.listen(log, onWake);
     stream.once('cancelled', onWake).once('close', onWake).once('finish', onWake);
@@ -149,6 +171,7 @@ export class Subscriptions {
       unlisten();
       this.#dismissible.delete(dismiss);
       this.#logs.delete(dismiss);
+      this.#callers.delete(stream);
       this.#open.giveBack(caller);
     }
   }

@@ -7,7 +7,7 @@ import type { Holder, Load } from './giving-way.ts';
 import type { Refusal } from './limits.ts';
 
 /** How long a caller may leave a message waiting when there is no room for those of others. Milliseconds. */
-const PATIENCE_MS = 10_000;
+export const PATIENCE_MS = 10_000;
 /** What a waiting message counts beyond its bytes: the objects that hold it. */
 const MESSAGE_BYTES = 1_024;
 

@@ -9,6 +9,7 @@ import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { lineOf } from '../../services/learner/etcd/line.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
 import { watchPlaces } from '../../services/learner/etcd/served-store.ts';
+import { SNAPSHOTS_MAX } from '../../services/learner/etcd/snapshot-places.ts';
 import { sendSnapshot } from '../../services/learner/etcd/snapshot.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
@@ -162,26 +163,63 @@ test.each([
 });
 
 test.each([
-  ["an operator's snapshot needs none of the places that clients can keep", 'operator', 'sent'],
-  ["control: a client's does", 'client', 'etcdserver: too many requests'],
-] as const)('%s', async (_, role, outcome) => {
+  ["an operator's snapshot needs none of the places that clients can keep", 'operator', {}, 'sent'],
+  ["control: a client's does", 'client', {}, 'etcdserver: too many requests'],
+  ['without TLS everybody is an operator, and needs a place', 'operator', undefined, 'etcdserver: too many requests'],
+] as const)('%s', async (_, role, identity, outcome) => {
   const { snapshots } = store.served;
-  for (const other of ['a', 'b']) snapshots.take(other, snapshots.max / 2);
+  const others = Array.from('abcdefgh', (name) => ({ name }));
+  for (const other of others) snapshots.take(other, other.name);
   const stream = Object.assign(new EventEmitter(), {
     write: jest.fn(() => setImmediate(() => stream.emit('cancelled'))),
   });
   const sending = sendSnapshot(
     store.served,
     stream as never,
-    callOf('somebody', { role, id: undefined, name: `${role} ann` }),
+    callOf('somebody', { role, id: undefined, name: `${role} ann` }, identity),
   );
   expect(await sending.then(() => 'sent', messageOf)).toBe(outcome);
-  for (const other of ['a', 'b']) snapshots.giveBack(other, snapshots.max / 2);
+  for (const other of others) snapshots.giveBack(other);
 });
 
-const callOf = (source: string, caller?: Caller): CallContext =>
+test.each([
+  ['the newest snapshot of a caller that has several gives way to that of another', 'aaaabbbbc', 0, 7],
+  ['a snapshot that was not read for 10 s gives way to another', 'abcdefghi', 10_001, 0],
+  ['control: until then, it keeps its place', 'abcdefghi', 10_000, undefined],
+  ['control: no caller loses a place to one that would then have more', 'aabbccdee', 0, undefined],
+  ['control: nor to one that has half of them', 'abcdeeeee', 10_001, undefined],
+])('%s', async (_, callers, ms, loser) => {
+  const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
+  const streams: EventEmitter[] = [];
+  const outcomes: Promise<string>[] = [];
+  for (const [at, caller] of Array.from(callers).entries()) {
+    if (at === SNAPSHOTS_MAX) clock.mockReturnValue(ms);
+    // Its caller takes nothing.
+    const stream = new EventEmitter();
+    const written = new Promise((resolve) => Object.assign(stream, { write: resolve }));
+    const outcome = sendSnapshot(store.served, stream as never, callOf(caller)).then(() => 'kept', messageOf);
+    await Promise.race([written, outcome]);
+    streams.push(stream);
+    outcomes.push(outcome);
+  }
+  clock.mockRestore();
+  for (const stream of streams) stream.emit('cancelled');
+  const expected: unknown[] = outcomes.map(() => 'kept');
+  if (loser === undefined) expected[SNAPSHOTS_MAX] = 'etcdserver: too many requests';
+  else expected[loser] = expect.stringContaining('another snapshot needs its place');
+  expect(await Promise.all(outcomes)).toEqual(expected);
+});
+
+const callOf = (source: string, caller?: Caller, identity?: unknown): CallContext =>
   new CallContext(
-    { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined, off: () => undefined },
+    {
+      identity,
+      getPeer: () => source,
+      metadata: new Metadata(),
+      cancelled: false,
+      once: () => undefined,
+      off: () => undefined,
+    },
     Infinity,
     caller,
   );

@@ -1013,9 +1013,10 @@ test('a snapshot needs one of a few places, and gives it back', async () => {
   const caller = grpcClient(store.address);
   const save = (): Promise<unknown[]> =>
     caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, {}).toArray();
-  for (const other of ['a', 'b']) snapshots.take(other, snapshots.max / 2);
+  const others = Array.from('aaaabbbb', (name) => ({ name }));
+  for (const other of others) snapshots.take(other, other.name);
   await expect(save()).rejects.toThrow('too many requests');
-  snapshots.giveBack('a');
+  snapshots.giveBack(others[0]!);
   for (let i = 0; i < 2; i++) expect(await save()).not.toEqual([]);
   caller.close();
 });

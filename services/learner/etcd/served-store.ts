@@ -19,6 +19,7 @@ import type { Steps } from '../../../shared/store/steps.ts';
 import type { RequestOp, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { LedStreams } from './led.ts';
+import { SnapshotPlaces } from './snapshot-places.ts';
 import { StorePlaces } from './store-places.ts';
 import { isNewer, passwordPlaces, readToken } from './tokens.ts';
 
@@ -61,7 +62,6 @@ const HEAP_BYTES = { key: 700, watch: 1_500 };
 /** Of all stores at one learner (R14). */
 const WATCHES_MAX = 200_000;
 /** Of a store at one learner (R14). */
-const SNAPSHOTS_MAX = 8;
 const RENEWALS_MAX = 10_000;
 /**
  * Of one change (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second.
@@ -113,8 +113,7 @@ export class ServedStore {
   readonly watches: StorePlaces;
   /** Those that wait for their hashes. */
   readonly passwords: StorePlaces;
-  /** Each puts all leases, users and roles into its stream at once. */
-  readonly snapshots = new Shares(SNAPSHOTS_MAX);
+  readonly snapshots = new SnapshotPlaces();
   /** Each may wait for a read before it is proposed. Other changes are calls, which have places of their own. */
   readonly renewals = new Shares(RENEWALS_MAX);
 

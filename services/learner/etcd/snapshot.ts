@@ -35,13 +35,13 @@ export async function sendSnapshot(
   // Only root may take a place.
   await store.requireRoot(call);
   const { source, caller } = call;
-  // Two clients that do not read can keep all places, and must not prevent backups.
-  if (caller?.role === 'operator') return sendParts(store, stream, call);
-  if (!store.snapshots.take(source)) throw new Refusal('too many requests');
+  // Eight clients can keep all places, and must not prevent backups. Without TLS, everybody is an operator.
+  if (call.hasCertificate && caller?.role === 'operator') return sendParts(store, stream, call);
+  if (!store.snapshots.take(stream, source)) throw new Refusal('too many requests');
   try {
     await sendParts(store, stream, call);
   } finally {
-    store.snapshots.giveBack(source);
+    store.snapshots.giveBack(stream);
   }
 }
 

@@ -104,14 +104,14 @@ interface CommonTurns {
 }
 const commonTurns = new WeakMap<LearnerStore, CommonTurns>();
 
-function commonTurnsOf({ learner: { store, waiting }, soon }: StoreNodePorts): CommonTurns {
+function commonTurnsOf({ learner: { store, waiting }, soon, clock }: StoreNodePorts): CommonTurns {
   const turns = commonTurns.get(store) ?? {
     snapshots: new Turns(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
     // A read of a created store takes two places.
     readers: new Shares(waiting.limit / 2),
     stores: new Set(),
-    watches: new CommonWatches(soon),
+    watches: new CommonWatches(soon, clock),
     commands: { bytes: 0, waiting: new Set() },
   };
   commonTurns.set(store, turns);

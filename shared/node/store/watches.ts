@@ -5,6 +5,7 @@
 import { SynodError } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
+import type { Clock } from '../../ports/clock.ts';
 import { Damage, StoreDamage } from '../../replica/damage.ts';
 import { readHead } from '../../store/head.ts';
 import type { Event } from '../../store/rows.ts';
@@ -68,15 +69,24 @@ const KEEPERS_MAX = 3;
 /** A store gives that place up after so many turns in which its watches read other revisions. */
 const UNUSED_TURNS_MAX = 100;
 
+/**
+ * A watch gets a revision in one piece, which can take far longer than a turn should, and a write needs several turns. So watches that
+ * are behind rest for as long as their turn took beyond `afterMs`.
+ */
+const REST = { afterMs: 50, msMax: 1_000 };
+
 /** What the watches of all stores of a learner share, because they share its heap and its time (R14). */
 export class CommonWatches {
   readonly keepers = new Set<Watches>();
   readonly #soon: WatchPorts['soon'];
+  readonly #clock: Clock | undefined;
   readonly #waiting = new Fifo<() => void>();
   #isPlanned = false;
 
-  constructor(soon: WatchPorts['soon']) {
+  /** Without a clock, they never rest. */
+  constructor(soon: WatchPorts['soon'], clock?: Clock) {
     this.#soon = soon;
+    this.#clock = clock;
   }
 
   /** Runs the work of one store in each turn. */
@@ -89,11 +99,22 @@ export class CommonWatches {
     if (this.#isPlanned || this.#waiting.length === 0) return;
     this.#isPlanned = true;
     this.#soon(() => {
-      this.#isPlanned = false;
-      const work = this.#waiting.shift();
-      this.#plan();
-      work?.();
+      const began = this.#clock?.now() ?? 0;
+      try {
+        this.#waiting.shift()?.();
+      } finally {
+        this.#rest((this.#clock?.now() ?? 0) - began - REST.afterMs);
+      }
     });
+  }
+
+  #rest(ms: number): void {
+    const goOn = (): void => {
+      this.#isPlanned = false;
+      this.#plan();
+    };
+    if (ms > 0) this.#clock?.after(Math.min(ms, REST.msMax), goOn);
+    else goOn();
   }
 }
 

@@ -17,14 +17,16 @@ export const NO_CERTIFICATE: Caller = { role: 'client', id: undefined, name: 'a 
 
 /** Whose use of this process counts together: that of a certificate, or of a connection where there is none. */
 export function sourceOf(call: Pick<AnyCall, 'identity' | 'getPeer'>, caller: Caller | undefined): string {
-  return call.identity === undefined || caller === undefined || caller === NO_CERTIFICATE
-    ? call.getPeer()
-    : caller.name;
+  return isCertified(call, caller) ? caller.name : call.getPeer();
+}
+
+function isCertified({ identity }: Pick<AnyCall, 'identity'>, caller: Caller | undefined): caller is Caller {
+  return identity !== undefined && caller !== undefined && caller !== NO_CERTIFICATE;
 }
 
 /** What a handler may ask about the call that it answers. */
 export class CallContext {
-  /** The caller that a certificate proves; undefined without TLS. */
+  /** Whose rights the call has. Without TLS, it is undefined or an operator: see `hasCertificate`. */
   readonly caller: Caller | undefined;
   readonly #call: AnyCall;
   readonly #deadline: number;
@@ -44,6 +46,11 @@ export class CallContext {
   /** Address and port of the caller. */
   get peer(): string {
     return this.#call.getPeer();
+  }
+
+  /** Whether a certificate proves `caller`. */
+  get hasCertificate(): boolean {
+    return isCertified(this.#call, this.caller);
   }
 
   /** See `sourceOf`. */

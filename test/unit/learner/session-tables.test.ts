@@ -4,11 +4,13 @@
  */
 import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
-import { expect, jest, test } from '@jest/globals';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { describe, expect, jest, test } from '@jest/globals';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { Reads } from '../../../services/learner/reads.ts';
 import { SessionTables } from '../../../services/learner/session-tables.ts';
 import { Subscriptions } from '../../../services/learner/subscriptions.ts';
+import { messageOf } from '../../../shared/base/errors.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { SessionsResponse, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -143,7 +145,7 @@ test.each([
 });
 
 /** Subscribes for a caller that reads nothing, at a learner with so much room. Each subscriber gets one entry of 60 bytes. */
-function muteSubscribers(sendingBytesMax: number): (name: string) => ReturnType<typeof caller> {
+function muteSubscribers(sendingBytesMax: number) {
   const entry = { slot: 0, ballot: BALLOT_ZERO, bytes: new Uint8Array(60), entry: { kind: 'no-op' }, applied: {} };
   const node = {
     waiting: { listen: () => () => undefined },
@@ -151,13 +153,43 @@ function muteSubscribers(sendingBytesMax: number): (name: string) => ReturnType<
     store: { progress: () => ({ first: 0, next: 1 }), read: () => [entry] },
   } as unknown as LearnerNode;
   const subscriptions = new Subscriptions(node, 100, sendingBytesMax);
-  return (name) => {
+  const subscribe = (name: string) => {
     const { stream, written } = caller(false);
     const wire = stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
-    void subscriptions.serve({ header: undefined, log: 'x', from: 0, all: true }, wire, name);
-    return { stream, written };
+    const errors: string[] = [];
+    subscriptions
+      .serve({ header: undefined, log: 'x', from: 0, all: true }, wire, name)
+      .catch((error: unknown) => errors.push(messageOf(error)));
+    return { stream, written, errors };
   };
+  return Object.assign(subscribe, { subscriptions });
 }
+
+describe('subscribers that leave a message untaken', () => {
+  /** Two callers take all room but that of the reserve, which is too small for a message. Then time passes, and the learner looks. */
+  async function stall(names: string, ms: number) {
+    const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
+    const subscribe = muteSubscribers(120);
+    const all = Array.from(names, (name) => subscribe(name));
+    await until(() => all[1]?.written.length === 1);
+    await nextTurn();
+    clock.mockReturnValue(ms);
+    subscribe.subscriptions.dismissOverdue();
+    await nextTurn();
+    clock.mockRestore();
+    return all.map(({ errors, written }) => errors[0] ?? (written.length > 0 ? 'sent' : 'waits'));
+  }
+  const ENDED = expect.stringMatching(/^a message of this stream was not taken for 10001 ms, and other subscriptions/);
+
+  test('are ended after 10 s if others wait, who then come before their further streams', async () => {
+    expect(await stall('ababcd', 10_001)).toEqual([ENDED, ENDED, 'waits', 'waits', 'sent', 'sent']);
+  });
+
+  test('control: they stay until then, and for as long as nobody waits', async () => {
+    expect(await stall('abc', 10_000)).toEqual(['sent', 'sent', 'waits']);
+    expect(await stall('ab', 100_000)).toEqual(['sent', 'sent']);
+  });
+});
 
 test('two callers that read nothing leave each other caller room for one message', async () => {
   const subscribe = muteSubscribers(720);

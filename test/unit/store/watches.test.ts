@@ -8,6 +8,7 @@ import type { Watcher } from '../../../shared/node/store/watches.ts';
 import { Damage } from '../../../shared/replica/damage.ts';
 import { boundsOf, eventAt, isWithin } from '../../../shared/store/reading.ts';
 import type { Bounds } from '../../../shared/store/reading.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { Prng } from '../../support/prng.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
 
@@ -394,6 +395,29 @@ test('the watches of many stores catch up one store a turn, and only three store
     turns.shift()!();
   }
   expect([taken.join(''), reads / 2_500, common.keepers.size]).toEqual(['0123401234', 7, 0]);
+});
+
+test.each([
+  ['watches that are behind rest for as long as their turn took beyond 50 ms', 250, 200],
+  ['they rest for a second at most', 9_000, 1_000],
+  ['control: after a short turn they go on in the next', 50, 0],
+])('%s', (_, takesMs, restsMs) => {
+  const world = new World();
+  world.store.put('a', 'x'.repeat(9_000_000));
+  const clock = new ManualClock();
+  const turns: (() => void)[] = [];
+  const soon = (callback: () => void): void => void turns.push(callback);
+  const watches = new Watches({ soon, view: (read) => read(world.store.rows), common: new CommonWatches(soon, clock) });
+  const began: number[] = [];
+  const take = (): void => {
+    began.push(clock.now());
+    clock.advance(takesMs);
+  };
+  for (let i = 0; i < 2; i++) watches.add({ ...new World().watch().watcher, take }, 2);
+  for (let ms = 0; began.length < 2 && ms < 2_000; ms++)
+    if (turns.length > 0) turns.shift()!();
+    else clock.advance(1);
+  expect(began).toEqual([0, takesMs + restsMs]);
 });
 
 test('what was kept of a large revision serves neither a watch that is further behind, nor one whose events are compacted', () => {
