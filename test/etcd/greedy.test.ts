@@ -2,6 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
@@ -223,6 +224,33 @@ const callOf = (source: string, caller?: Caller, identity?: unknown): CallContex
     Infinity,
     caller,
   );
+
+test.each([
+  ['long reads that wait take no more steps once their caller has left', true, 0],
+  ['long reads that wait, and then end in their first step, have a turn each', false, 1],
+])('%s', async (_, hasLeft, stepsInTurn) => {
+  const calls = Array.from({ length: 100 }, () => callOf('greedy'));
+  const begun = new Set<CallContext>();
+  let isOver = false;
+  let steps = 0;
+  const reads = calls.map((call) =>
+    store.served.read(call, true, function* () {
+      if (isOver) steps++;
+      begun.add(call);
+      while (!isOver) yield;
+    }),
+  );
+  const ended = Promise.allSettled(reads).then(() => true);
+  await until(() => begun.size === calls.length);
+  isOver = true;
+  if (hasLeft) for (const call of calls) call.cancel();
+  let most = 0;
+  for (let isDone = false; !isDone; steps = 0) {
+    isDone = await Promise.race([ended, nextTurn(false)]);
+    most = Math.max(most, steps);
+  }
+  expect(most).toBe(stepsInTurn);
+});
 
 test('reads that waited for a quorum together have their turns with everything else', async () => {
   const seen: string[] = [];

@@ -315,6 +315,10 @@ export class StoreNode {
     caller: string,
     sharing: Sharing,
   ): Promise<T> {
+    // A read that ends hands its place on at once. If thousands ended in their first step, nothing else would have a turn between them.
+    await this.#pause(caller);
+    const abandoned = sharing.whyAbandoned?.();
+    if (abandoned !== undefined) throw abandoned;
     const { learner } = this.#ports;
     const { rows, failed, close } = learner.store.snapshotOf(this.log);
     try {
