@@ -1,13 +1,14 @@
 import type { ServerWritableStream } from '@grpc/grpc-js';
-import { SynodError } from '../../shared/base/errors.ts';
 import { PATIENCE_MS } from '../../shared/grpc-server/backlog.ts';
+import { GaveWay } from '../../shared/grpc-server/limits.ts';
+import type { Refusal } from '../../shared/grpc-server/limits.ts';
 
 /** A message of `writeTo` that its caller has not taken yet. */
 export interface Untaken {
   /** It has waited for so long that it must give way to others. */
   readonly isOverdue: () => boolean;
   /** Makes `writeTo` reject with UNAVAILABLE. `why`: what others need, and what its caller should do. */
-  readonly giveUp: (why: string) => void;
+  readonly giveUp: (limit: Refusal, why: string) => void;
 }
 
 const untaken = new WeakMap<object, Untaken>();
@@ -28,10 +29,10 @@ export function writeTo<T>(stream: ServerWritableStream<unknown, T>, message: T)
     resolve = given;
     untaken.set(stream, {
       isOverdue: () => performance.now() - since > PATIENCE_MS,
-      giveUp: (why) => {
+      giveUp: (limit, why) => {
         untaken.delete(stream);
         const ms = (performance.now() - since).toFixed(0);
-        reject(new SynodError('UNAVAILABLE', `a message of this stream was not taken for ${ms} ms, and ${why}`));
+        reject(new GaveWay(limit, `a message of this stream was not taken for ${ms} ms, and ${why}`));
       },
     });
   });

@@ -106,12 +106,12 @@ export class Subscriptions {
   /** Call it now and then. While a message waits for room, subscribers that have left theirs untaken for long are ended. */
   dismissOverdue(): void {
     if (this.#held.size === 0) return;
-    const why = `other subscriptions wait for room: ${String(this.#sending.max)} bytes may be on their way to all subscribers of a learner, half of them to one caller. Subscribe again, and read faster`;
+    const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
       if (untaken?.isOverdue() !== true) continue;
-      untaken.giveUp(why);
+      untaken.giveUp('subscribers.size.max', why);
       late.add(caller);
     }
     // Otherwise their further streams would take the room again.

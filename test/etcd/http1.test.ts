@@ -18,6 +18,8 @@ let server: Server;
 let unread: Unread;
 const answers: ServerResponse[] = [];
 const callers: Socket[] = [];
+/** Those for which connections were ended. */
+const limits: string[] = [];
 
 beforeEach(async () => {
   common = new Room();
@@ -30,6 +32,7 @@ beforeEach(async () => {
     { requestMsMax: 60_000, stallMsMax: 20_000, answerBytesMax: 100 },
     common,
   );
+  http1.onEnded = (limit) => limits.push(limit);
   server = createServer((socket) => {
     http1.take(socket, undefined);
   });
@@ -39,6 +42,7 @@ afterEach(() => {
   jest.restoreAllMocks();
   for (const socket of callers.splice(0)) socket.destroy();
   answers.length = 0;
+  limits.length = 0;
   http1.close();
   server.close();
 });
@@ -57,12 +61,12 @@ const areOpen = (): boolean[] => answers.map(({ destroyed, socket }) => !destroy
 
 test('a full memory costs the connection with the largest unread answer, and not the other one', async () => {
   const said: string[] = [];
-  http1.onShed = (_, why) => said.push(why);
+  http1.onEnded = (limit, _, why) => said.push(`${limit}: ${why}`);
   await ask();
   await ask();
   relieveMemory([...common.loads()], ANSWER_BYTES, 'full');
   expect(areOpen()).toEqual([false, true]);
-  expect(said).toEqual([expect.stringMatching(/^full, and this caller holds 30000\d+ bytes/)]);
+  expect(said).toEqual([expect.stringMatching(/^memory: full, and this caller holds 30000\d+ bytes/)]);
   await until(() => common.http1Loads.size === 1);
 });
 
@@ -73,7 +77,7 @@ test('a caller that takes nothing of its answer is cut off after a time', async 
   http1.look(now + 19_000);
   expect(areOpen()).toEqual([true]);
   http1.look(now + 21_000);
-  expect(areOpen()).toEqual([false]);
+  expect([areOpen(), limits]).toEqual([[false], ['stall.time']]);
 });
 
 test('while there is no room for the answers of others, who has let most of them wait for long makes some', async () => {
@@ -87,7 +91,7 @@ test('while there is no room for the answers of others, who has let most of them
   expect(areOpen()).toEqual([true, true]);
   expect(new Unread(100, common, 'a third').hold(1)).toMatch(/^120 bytes of answers wait here to be taken/);
   http1.look(now + 11_000);
-  expect(areOpen()).toEqual([false, true]);
+  expect([areOpen(), limits]).toEqual([[false, true], ['requests.size.max']]);
 });
 
 test('a caller that is refused for its own half loses its own connection, and not a larger one of another caller', async () => {
@@ -166,7 +170,7 @@ test('a request that cannot arrive, because it waits behind an answer without an
   http1.look(now + 59_000);
   expect(areOpen()).toEqual([true]);
   http1.look(now + 61_000);
-  expect(areOpen()).toEqual([false]);
+  expect([areOpen(), limits]).toEqual([[false], ['request.time']]);
 });
 
 test('what comes at once is parsed over several turns, and nothing of it is lost', async () => {
@@ -207,6 +211,7 @@ test.each([
   const room = Object.assign(new Room(), { http1Connections: new Budget(500_000) });
   const counted = jest.spyOn(room.http1Connections, 'hold');
   http1 = new Http1(() => undefined, { requestMsMax: 60_000, stallMsMax: 20_000, answerBytesMax: 100 }, room);
+  http1.onEnded = (limit) => limits.push(limit);
   for (let i = 0; i < 10; i++) {
     const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
     callers.push(socket.resume());
@@ -216,4 +221,5 @@ test.each([
   else await until(() => counted.mock.calls.length === 20);
   const open = callers.filter(({ closed }) => !closed).length;
   expect(open).toBeGreaterThanOrEqual(areEnded ? 1 : 10);
+  expect([...new Set(limits)]).toEqual(areEnded ? ['http1.headers.size.max'] : []);
 });

@@ -42,7 +42,8 @@ export class SnapshotPlaces {
     if (loser === undefined) return false;
     this.giveBack(loser);
     untakenOf(loser)?.giveUp(
-      `another snapshot needs its place: a store sends ${String(SNAPSHOTS_MAX)} at a time at each learner. Ask again, one at a time, and read faster`,
+      'snapshots.max',
+      `another snapshot needs its place: snapshots.max is ${String(SNAPSHOTS_MAX)}. Ask again, one at a time, and read faster`,
     );
     return true;
   }

@@ -18,6 +18,7 @@ import { SynodError, messageOf } from '../../base/errors.ts';
 import type { Shares } from '../../base/shares.ts';
 import type { Room } from '../../grpc-server/relief.ts';
 import type { PacedStream } from '../../grpc-server/grpc-js.ts';
+import { GaveWay } from '../../grpc-server/limits.ts';
 import type { Refusal } from '../../grpc-server/limits.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
@@ -304,6 +305,7 @@ export class Guard {
       // The work of each message may fail, and a status takes long to make. What nobody foresaw still goes to the log.
       if (error instanceof SynodError && (hasFailed || !this.#streams.has(context))) return;
       hasFailed = true;
+      if (error instanceof GaveWay) this.#options.onRefused?.(error.limit);
       this.#endWith(stream, error);
     };
     // As for unary calls, the place is given back when all work has ended. So the limit also counts streams whose callers have left.

@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
+import type { Refusal } from '../../grpc-server/limits.ts';
 import type { Load } from '../../grpc-server/giving-way.ts';
 import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
@@ -69,8 +70,8 @@ interface Reader {
 }
 
 export class Http1 {
-  /** A connection is ended because memory is short. */
-  onShed: ((peer: string, why: string) => void) | undefined;
+  /** A connection is ended for a limit. */
+  onEnded: ((refusal: Refusal, peer: string, why: string) => void) | undefined;
   readonly #server: Server;
   readonly #limits: Http1Limits;
   readonly #room: Room;
@@ -134,10 +135,15 @@ export class Http1 {
   /** Measures the connection after each piece that was parsed. `name`: in the certificate of the caller. */
   #count(socket: Socket, name: string | undefined): void {
     const budget = this.#room.http1Connections;
-    const share = { name, address: socket.remoteAddress ?? '', end: () => void socket.destroy() };
+    const share = {
+      name,
+      address: socket.remoteAddress ?? '',
+      end: () => {
+        this.#end(socket, 'http1.headers.size.max', 'connections by HTTP/1 hold too much, and its caller holds most');
+      },
+    };
     const end = (why: string): void => {
-      this.onShed?.(peerOf(socket), why);
-      socket.destroy();
+      this.#end(socket, 'memory', why);
     };
     const load = (): Load => ({
       name,
@@ -164,12 +170,20 @@ export class Http1 {
       reader.since = writableLength === 0 ? undefined : (reader.since ?? now);
       reader.pausedSince = socket.isPaused() ? (reader.pausedSince ?? now) : undefined;
       const isLate = now - (reader.pausedSince ?? now) > this.#limits.requestMsMax;
-      if (isLate || reader.pulse.look(now) === 'stalled') socket.destroy();
+      if (isLate) this.#end(socket, 'request.time', 'its next request has waited too long behind an answer');
+      else if (reader.pulse.look(now) === 'stalled') this.#end(socket, 'stall.time', 'it took nothing of its answers');
       else if (now - (reader.since ?? now) > PATIENCE_MS && writableLength > (heaviest?.writableLength ?? 0))
         heaviest = this.#isInTheWay(socket) ? socket : heaviest;
     }
-    if (this.#room.http1Refusals > this.#refusals) heaviest?.destroy();
+    if (heaviest !== undefined && this.#room.http1Refusals > this.#refusals)
+      this.#end(heaviest, 'requests.size.max', 'the answers that it has not taken keep others out');
     this.#refusals = this.#room.http1Refusals;
+  }
+
+  #end(socket: Socket, refusal: Refusal, why: string): void {
+    if (socket.destroyed) return;
+    this.onEnded?.(refusal, peerOf(socket), why);
+    socket.destroy();
   }
 
   /** A caller that is refused for its own half must not cost another one its connection. */
@@ -186,7 +200,9 @@ export class Http1 {
   #await(socket: Socket): void {
     this.#forget(socket);
     if (socket.destroyed) return;
-    const timer = setTimeout(() => socket.destroy(), this.#limits.requestMsMax);
+    const timer = setTimeout(() => {
+      this.#end(socket, 'request.time', 'its request has not arrived in time');
+    }, this.#limits.requestMsMax);
     this.#waiting.set(socket, timer.unref());
   }
 

@@ -105,7 +105,7 @@ export function ownTransport(
       );
     },
   });
-  if (pages !== undefined) pages.onShed = (peer, why) => server.countRefusal('memory', peer, why);
+  if (pages !== undefined) pages.onEnded = server.countRefusal.bind(server);
   const services = new Services({
     backlog: room?.backlog ?? new Backlog(),
     trustedBacklog: room?.trustedBacklog ?? new Backlog(),

@@ -125,7 +125,7 @@ export async function checkCluster(name: string, { takes, acceptors }: Demo, rea
   for (const role of ['acceptor', 'proposer', 'learner'] as const) endpoints.reachable(role);
   const down = places.filter(({ listening }) => !listening).map(memberName);
   if (down.length > 0) refuse(`takes every member, and ${down.join(', ')} cannot be reached (${source})`);
-  const start = `${START_WITH} --faults${acceptors === undefined ? '' : ` --acceptors ${String(acceptors.started)}`}`;
+  const start = `${START_WITH}${tls === undefined ? '' : ' --tls'} --faults${acceptors === undefined ? '' : ` --acceptors ${String(acceptors.started)}`}`;
   // The package has no such script.
   const alone = (how: string): string => (IS_INSTALLED ? '' : `, or ${how}`);
   const another = `start such a cluster with ${start} --data FOLDER --port-base N, and give the demo the same --port-base${alone(`run npm run demo -- ${name} --alone`)}`;

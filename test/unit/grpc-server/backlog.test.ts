@@ -9,6 +9,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { Backlog } from '../../../shared/grpc-server/backlog.ts';
 import type { Route } from '../../../shared/grpc-server/call.ts';
 import { FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
+import { GaveWay } from '../../../shared/grpc-server/limits.ts';
 import { Services } from '../../../shared/grpc-server/grpc-js.ts';
 import { Guard } from '../../../shared/platform/grpc/guard.ts';
 import { StreamWriter } from '../../../shared/platform/grpc/stream-writer.ts';
@@ -36,7 +37,14 @@ const METHOD = {
 /** So many streams, whose caller takes nothing until it says so. */
 function open(
   count: number,
-  { bytesMax = 30_000, isMember = false, name = 'reader', memberLimits = {}, path = METHOD.path } = {},
+  {
+    bytesMax = 30_000,
+    isMember = false,
+    name = 'reader',
+    memberLimits = {},
+    path = METHOD.path,
+    work = (): Promise<void> | undefined => undefined,
+  } = {},
 ): { backlog: Backlog; caller: FakeCaller; streams: Stream[]; hub: FakeHub } {
   const backlog = new Backlog();
   const services = new Services({ backlog, trustedBacklog: new Backlog(), bytesMax });
@@ -56,7 +64,12 @@ function open(
   });
   services.addService(
     { talk: { ...METHOD, path } },
-    { talk: guard.bidi((stream: Stream) => void streams.push(stream)) },
+    {
+      talk: guard.bidi((stream: Stream) => {
+        streams.push(stream);
+        return work();
+      }),
+    },
   );
   const hub: FakeHub = makeHub(services.routes);
   const caller = FakeCaller.greeted(hub, name);
@@ -87,6 +100,18 @@ test.each([
   streams[5]!.write(Buffer.alloc(1));
   await turn();
   expect(streams.flatMap(({ destroyed }, at) => (destroyed ? [at] : []))).toEqual([ended]);
+});
+
+test.each([
+  ['a stream whose handler gives way to others is counted under its limit', new GaveWay('snapshots.max', 'go'), 1],
+  ['control: one that fails otherwise is not', new SynodError('UNAVAILABLE', 'go'), 0],
+])('%s', async (_, error, count) => {
+  const { streams, hub } = open(1, { work: () => Promise.reject(error) });
+  await turn();
+  expect([streams[0]!.destroyed, hub.refusals.filter((each) => each === 'snapshots.max').length]).toEqual([
+    true,
+    count,
+  ]);
 });
 
 test('empty messages take room, too', async () => {
