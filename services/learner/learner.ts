@@ -282,7 +282,8 @@ class LearnerProcess implements RunningLearner {
       if (hears !== true) this.#subscriptions.dismiss(hears);
       this.#subscriptions.dismissLacking();
       this.#subscriptions.dismissEnded();
-      this.#subscriptions.dismissOverdue();
+      // grpc-js would keep their messages, and nothing would count these any more.
+      if (this.#config['grpc.server'] === 'synod') this.#subscriptions.dismissOverdue();
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();

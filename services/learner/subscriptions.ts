@@ -103,14 +103,17 @@ export class Subscriptions {
     }
   }
 
-  /** Call it now and then. While a message waits for room, subscribers that have left theirs untaken for long are ended. */
+  /** Call it now and then. Subscribers that have left a message untaken for long are ended if another message waits for its room. */
   dismissOverdue(): void {
     if (this.#held.size === 0) return;
+    // A caller that waits for its own half must not cost another one its streams.
+    const isFull = [...this.#held].some(({ bytes }) => this.#sending.taken + bytes > this.#sending.max);
+    const waiting = new Set([...this.#held].map(({ caller }) => caller));
     const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
-      if (untaken?.isOverdue() !== true) continue;
+      if (untaken?.isOverdue() !== true || !(isFull || waiting.has(caller))) continue;
       untaken.giveUp('subscribers.size.max', why);
       late.add(caller);
     }

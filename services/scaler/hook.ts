@@ -33,11 +33,13 @@ export interface Asking {
 
 /**
  * For `Asking.secure`: shows the acceptor's certificate, and believes only an operator. Operators can change the acceptors anyway, so any
- * one will do, whatever its host. Throws a SynodError if the files cannot be used.
+ * one will do, whatever its host.
  */
 export function towardsOperator(files: CertificateFiles, identities: Identities): (socket: Socket) => Promise<Socket> {
-  const certificates = new Certificates({ files, use: 'member' });
+  let certificates: Certificates | undefined;
   return async (socket) => {
+    // Files that cannot be used, as in the middle of a renewal, fail one question and not the whole wait.
+    certificates ??= new Certificates({ files, use: 'member' });
     const secured = await shakeHands(socket, {
       cert: certificates.own?.cert,
       key: certificates.own?.key,

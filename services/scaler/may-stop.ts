@@ -2,12 +2,11 @@
  * `synod may-stop`, the preStop hook of an acceptor's pod: it ends when the scaler lets the acceptor go. The acceptor works meanwhile.
  * Kubernetes shows the last line as an event if the hook fails, and stops the pod in either case.
  */
-import { messageOf } from '../../shared/base/errors.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { Identities } from '../../shared/platform/tls/identity.ts';
 import { towardsOperator, waitToStop } from './hook.ts';
 
-/** Resolves with the reason why the acceptor has no permission. TLS has the variables of the acceptor. */
+/** Resolves with the reason why the acceptor has no permission. It reads the acceptor's variables for TLS. */
 async function wait(env: NodeJS.ProcessEnv): Promise<string | undefined> {
   const { SCALER_HOST: host, SCALER_PORT: port, SYNOD_ID: id, SYNOD_CLUSTER: cluster } = env;
   if (host === undefined || port === undefined || id === undefined || cluster === undefined)
@@ -18,7 +17,7 @@ async function wait(env: NodeJS.ProcessEnv): Promise<string | undefined> {
   return waitToStop({ host, port, id, secure }, realClock);
 }
 
-const why = await wait(process.env).catch(messageOf);
+const why = await wait(process.env);
 if (why !== undefined) {
   process.stderr.write(`the acceptor stops although it may be needed: ${why}\n`);
   process.exitCode = 1;

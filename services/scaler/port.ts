@@ -69,7 +69,7 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
   };
   const server = createTlsServer({ ...LIMITS, handshakeTimeout: 5_000, ...options() });
   boundHandshakes(server);
-  // Only acceptors have names here, so all others give way to them.
+  // Only acceptors have names here, so after their handshake, all others give way to them.
   boundCallers(server, {
     callerOf: (socket) => {
       const known = acceptorAt(socket);
@@ -82,7 +82,7 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
     if ('caller' in known && (known.caller.id ?? id) === id) return undefined;
     const why = 'caller' in known ? `its certificate is of ${known.caller.name}` : known.unknown;
     log.warn({ acceptor: id, peer: socket.remoteAddress, why }, 'a question whether an acceptor may stop was refused');
-    return `only acceptor ${String(id)} may ask this, and the caller is another: ${why}`;
+    return `only acceptor ${String(id)} may ask this: ${why}`;
   });
 }
 

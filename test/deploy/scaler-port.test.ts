@@ -93,10 +93,23 @@ test("the hook believes a scaler of the clients' own authority", async () => {
   expect(await hook(port, own)).toMatch(/^the scaler does not answer: .*unable to verify/);
 });
 
+test('the hook tries again if its files cannot be used', async () => {
+  const { port } = await scalerWith(filesOf(await right('operator/scaler')));
+  const pair = await right('acceptor');
+  const own = filesOf({ ...pair, key: (await right('acceptor')).key });
+  const answer = hook(port, own);
+  // The first question fails before the second connects.
+  let connections = 0;
+  server?.on('connection', () => {
+    if (++connections === 2) writeFileSync(own.key!, pair.key);
+  });
+  expect([await answer, connections > 1]).toEqual([undefined, true]);
+});
+
 test('nobody but that acceptor is heard, and probes need no certificate', async () => {
   const { port, asked } = await scalerWith(filesOf(await right('operator/scaler'), 'acceptor'));
   const refusal = (pair?: Pair): Promise<string> => ask(port, '/may-stop/1', pair);
-  expect(await refusal()).toBe('403 only acceptor 1 may ask this, and the caller is another: it showed no certificate');
+  expect(await refusal()).toBe('403 only acceptor 1 may ask this: it showed no certificate');
   for (const name of ['acceptor/2', 'proposer/1', 'learner/1', 'operator/ann', 'client/app', 'reader/grafana'])
     expect(await refusal(await right(name))).toMatch(new RegExp(`^403 .*is of ${name.replace('/', ' ')}$`));
   expect(await refusal(await right('acceptor'))).toMatch(/^403 .*all acceptors, and revoked$/);

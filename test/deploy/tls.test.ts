@@ -104,8 +104,9 @@ rendering('the component tls', () => {
     }
   });
 
-  test.each(ROLES)('has the %s probed over HTTPS', (role) => {
-    const { startupProbe, livenessProbe, readinessProbe } = container(statefulSet(objects, role));
+  test.each([...ROLES, 'scaler'])('has the %s probed over HTTPS', (name) => {
+    const set = objects.find((each) => new RegExp(`^(StatefulSet|Deployment)/synod-${name}$`).test(nameOf(each)));
+    const { startupProbe, livenessProbe, readinessProbe } = container(set as unknown as IStatefulSet);
     for (const probe of [startupProbe, livenessProbe, readinessProbe])
       expect(probe!.httpGet).toMatchObject({ port: 'http', scheme: 'HTTPS' });
   });

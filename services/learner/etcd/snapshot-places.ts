@@ -3,7 +3,7 @@ import { untakenOf } from '../streaming.ts';
 /** Of a store at one learner (R14). Each snapshot puts all leases, users and roles into its stream at once. */
 export const SNAPSHOTS_MAX = 8;
 
-/** The streams that get a snapshot. One caller has at most half of the places, and nobody keeps them from others by not reading. */
+/** The streams that get a snapshot. One caller has at most half of the places, and gives some up for callers that have fewer. */
 export class SnapshotPlaces {
   /** The oldest first. */
   readonly #callers = new Map<object, string>();

@@ -166,10 +166,10 @@ function muteSubscribers(sendingBytesMax: number) {
 }
 
 describe('subscribers that leave a message untaken', () => {
-  /** Two callers take all room but that of the reserve, which is too small for a message. Then time passes, and the learner looks. */
-  async function stall(names: string, ms: number) {
+  /** By default, two callers take all room but the reserve, which is too small for a message. Then time passes, and the learner looks. */
+  async function stall(names: string, ms: number, room = 120) {
     const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
-    const subscribe = muteSubscribers(120);
+    const subscribe = muteSubscribers(room);
     const all = Array.from(names, (name) => subscribe(name));
     await until(() => all[1]?.written.length === 1);
     await nextTurn();
@@ -183,6 +183,10 @@ describe('subscribers that leave a message untaken', () => {
 
   test('are ended after 10 s if others wait, who then come before their further streams', async () => {
     expect(await stall('ababcd', 10_001)).toEqual([ENDED, ENDED, 'waits', 'waits', 'sent', 'sent']);
+  });
+
+  test('are not ended for another caller that only waits for its own half', async () => {
+    expect(await stall('abb', 10_001, 200)).toEqual(['sent', ENDED, 'sent']);
   });
 
   test('control: they stay until then, and for as long as nobody waits', async () => {
