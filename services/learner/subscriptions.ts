@@ -103,17 +103,15 @@ export class Subscriptions {
     }
   }
 
-  /** Call it now and then. Subscribers that have left a message untaken for long are ended if another message waits for its room. */
+  /** Call it now and then. While some caller finds no room at all, subscribers that have left a message untaken for long are ended. */
   dismissOverdue(): void {
-    if (this.#held.size === 0) return;
-    // A caller that waits for its own half must not cost another one its streams.
-    const isFull = [...this.#held].some(({ bytes }) => this.#sending.taken + bytes > this.#sending.max);
-    const waiting = new Set([...this.#held].map(({ caller }) => caller));
+    // A caller that has room already must not cost a slow reader its stream.
+    if (![...this.#held].some(({ caller }) => this.#hasNothing(caller))) return;
     const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
-      if (untaken?.isOverdue() !== true || !(isFull || waiting.has(caller))) continue;
+      if (untaken?.isOverdue() !== true) continue;
       untaken.giveUp('subscribers.size.max', why);
       late.add(caller);
     }
@@ -226,8 +224,11 @@ export class Subscriptions {
   /** Takes room for a message, and returns where. Undefined if there is none. */
   #take(caller: string, bytes: number): Shares | undefined {
     if (this.#sending.take(caller, bytes)) return this.#sending;
-    const isFirst = this.#sending.takenBy(caller) + this.#reserved.takenBy(caller) === 0;
-    return isFirst && this.#reserved.take(caller, bytes) ? this.#reserved : undefined;
+    return this.#hasNothing(caller) && this.#reserved.take(caller, bytes) ? this.#reserved : undefined;
+  }
+
+  #hasNothing(caller: string): boolean {
+    return this.#sending.takenBy(caller) + this.#reserved.takenBy(caller) === 0;
   }
 
   /** The same, once there is room. Undefined if the subscriber goes before. */

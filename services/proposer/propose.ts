@@ -64,8 +64,9 @@ export interface ProposePorts extends ClientPorts {
 
 const NOTHING = new Uint8Array(0);
 
-/** Answers with a decree of more bytes than this take turns, so many in one turn of the event loop. */
+/** Answers with a decree of more bytes than this take turns: in one turn of the event loop, so many of large and of medium ones. */
 const LARGE = { bytes: 64 * 1024, answers: 4 };
+const MEDIUM = { bytes: 4 * 1024, answers: 256 };
 
 /** A proposal is answered so long before the caller's deadline, because the proposer's own answer reports the outcome. Milliseconds. */
 const MARGIN_MS = 50;
@@ -96,6 +97,7 @@ export function audit(ports: ClientPorts, log: string, call: Pick<CallContext, '
 export class Propose {
   readonly #ports: ProposePorts;
   readonly #largeAnswers = new Turns(LARGE.answers);
+  readonly #mediumAnswers = new Turns(MEDIUM.answers);
 
   constructor(ports: ProposePorts) {
     this.#ports = ports;
@@ -238,7 +240,9 @@ export class Propose {
 
   /** All who wait for a decree hear of it at once, and each answer has a copy of its value, however short the request was. */
   async #inTurn(caller: string, response: ProposeResponse): Promise<ProposeResponse> {
-    if (response.payload.length > LARGE.bytes) await this.#largeAnswers.run(caller, () => nextTurn());
+    const { length } = response.payload;
+    const turns = length > LARGE.bytes ? this.#largeAnswers : this.#mediumAnswers;
+    if (length > MEDIUM.bytes) await turns.run(caller, () => nextTurn());
     return response;
   }
 

@@ -232,24 +232,58 @@ test.each([
   const calls = Array.from({ length: 100 }, () => callOf('greedy'));
   const begun = new Set<CallContext>();
   let isOver = false;
-  let steps = 0;
+  const steps: CallContext[] = [];
   const reads = calls.map((call) =>
     store.served.read(call, true, function* () {
-      if (isOver) steps++;
+      if (isOver) steps.push(call);
       begun.add(call);
       while (!isOver) yield;
     }),
   );
-  const ended = Promise.allSettled(reads).then(() => true);
   await until(() => begun.size === calls.length);
   isOver = true;
   if (hasLeft) for (const call of calls) call.cancel();
+  expect(await mostInTurn(reads, () => steps.splice(0).length)).toBe(stepsInTurn);
+});
+
+/** The most that `take` has returned for one turn of the event loop, until all of the work has ended. */
+async function mostInTurn(work: readonly Promise<unknown>[], take: () => number): Promise<number> {
+  const ended = Promise.allSettled(work).then(() => true);
   let most = 0;
-  for (let isDone = false; !isDone; steps = 0) {
+  for (let isDone = false; !isDone; most = Math.max(most, take()))
     isDone = await Promise.race([ended, nextTurn(false)]);
-    most = Math.max(most, steps);
-  }
-  expect(most).toBe(stepsInTurn);
+  return most;
+}
+
+test('large reads that wait for one another, and then end in their first step, have a turn each', async () => {
+  const large = new Set<string>();
+  const ended: string[] = [];
+  const reads = Array.from('abcdef', (source) =>
+    store.served.read(callOf(source), true, function* (rows) {
+      // What comes before the snapshot is done twice.
+      yield;
+      yield;
+      store.served.answerable(rows).hold?.(2_000_000);
+      large.add(source);
+      do yield;
+      while (large.size < 6);
+      // The first holds the place until the others wait for it.
+      if (source === 'a') for (let i = 0; i < 200; i++) yield;
+      ended.push(source);
+    }),
+  );
+  expect(await mostInTurn(reads, () => ended.splice(0).length)).toBe(1);
+});
+
+test('calls whose tokens made them wait for a quorum together have a turn each', async () => {
+  const metadata = new Metadata();
+  metadata.set('token', 'a.b.9');
+  const call = { getPeer: () => 'greedy', metadata, cancelled: false, once: () => undefined, off: () => undefined };
+  const ready: number[] = [];
+  const calls = Array.from({ length: 20 }, (_, at) =>
+    store.served.ready(new CallContext(call, Infinity)).then(() => ready.push(at)),
+  );
+  expect(await mostInTurn(calls, () => ready.splice(0).length)).toBe(1);
 });
 
 test('reads that waited for a quorum together have their turns with everything else', async () => {

@@ -62,7 +62,7 @@ function unlimitedService(store: ServedStore): ServedService {
     userGet: async ({ name }, call) => {
       const user = await store.look(call, false, (rows, _head, permits) => {
         permits.see({ user: name });
-        return userOf(rows, name);
+        return userOf(store.answerable(rows), name);
       });
       if (user === undefined) throw new Refusal('user name not found');
       return { header: store.header(), roles: user.roles };
@@ -89,7 +89,7 @@ function unlimitedService(store: ServedStore): ServedService {
     roleGet: async ({ role: name }, call) => {
       const role = await store.look(call, false, (rows, _head, permits) => {
         permits.see({ role: name });
-        return roleOf(rows, name);
+        return roleOf(store.answerable(rows), name);
       });
       if (role === undefined) throw new Refusal('role name not found');
       return { header: store.header(), perm: name === ROOT ? [EVERYTHING] : role.keyPermission };

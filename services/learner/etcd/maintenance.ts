@@ -46,33 +46,32 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
       return { header: store.header(revision), alarms: response?.$case === 'alarm' ? response.value.alarms : [] };
     },
     status: async (_request, call) => {
-      // In the caller's turn: the list of members may be long, and many calls go on together after `isLed`.
-      const { alarms, leader, isLearner } = await store.look(call, true, (rows, _head, permits) => {
+      const isLed = await store.led.isLed();
+      // In the caller's turn: the lists may be long, and many calls go on together after `isLed`.
+      return store.look(call, true, (rows, _head, permits) => {
         permits.identify();
         const own = membersOf(rows).find(({ ID }) => ID === store.identity.member);
-        return { alarms: alarmsOf(rows), leader: status.leader(), isLearner: own?.isLearner === true };
+        const slots = BigInt(status.applied());
+        const header = store.header();
+        return {
+          header,
+          version: ETCD_VERSION,
+          dbSize: BigInt(status.storeBytes()),
+          dbSizeInUse: BigInt(store.node.head.bytes),
+          dbSizeQuota: BigInt(store.settings.quotaBytes),
+          leader: isLed ? status.leader() : 0n,
+          raftIndex: slots,
+          raftAppliedIndex: slots,
+          raftTerm: header.raftTerm,
+          errors: [
+            ...(isLed ? [] : [new Refusal('no leader').message]),
+            ...alarmsOf(rows).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${nameOf(alarm)} `),
+          ],
+          isLearner: own?.isLearner === true,
+          storageVersion: ETCD_VERSION,
+          downgradeInfo: { enabled: false, targetVersion: '' },
+        };
       });
-      const isLed = await store.led.isLed();
-      const slots = BigInt(status.applied());
-      const header = store.header();
-      return {
-        header,
-        version: ETCD_VERSION,
-        dbSize: BigInt(status.storeBytes()),
-        dbSizeInUse: BigInt(store.node.head.bytes),
-        dbSizeQuota: BigInt(store.settings.quotaBytes),
-        leader: isLed ? leader : 0n,
-        raftIndex: slots,
-        raftAppliedIndex: slots,
-        raftTerm: header.raftTerm,
-        errors: [
-          ...(isLed ? [] : [new Refusal('no leader').message]),
-          ...alarms.map(({ memberID, alarm }) => `memberID:${memberID} alarm:${nameOf(alarm)} `),
-        ],
-        isLearner,
-        storageVersion: ETCD_VERSION,
-        downgradeInfo: { enabled: false, targetVersion: '' },
-      };
     },
     // The space of what was compacted is used again without it.
     defragment: async (_request, call) => {

@@ -157,6 +157,8 @@ export class ServedStore {
     await this.node.ready();
     if (!this.#isBehind(call)) return;
     await this.node.look(false, timeoutOf(call), () => undefined, call.source);
+    // Anybody can show such a token, and all who waited with one would go on together.
+    await this.node.turn(call.source);
     this.#caughtUp.add(call);
   }
 

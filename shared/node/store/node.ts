@@ -315,10 +315,7 @@ export class StoreNode {
     caller: string,
     sharing: Sharing,
   ): Promise<T> {
-    // A read that ends hands its place on at once. If thousands ended in their first step, nothing else would have a turn between them.
-    await this.#pause(caller);
-    const abandoned = sharing.whyAbandoned?.();
-    if (abandoned !== undefined) throw abandoned;
+    await this.#beginInTurn(caller, sharing);
     const { learner } = this.#ports;
     const { rows, failed, close } = learner.store.snapshotOf(this.log);
     try {
@@ -341,7 +338,8 @@ export class StoreNode {
     }
   }
 
-  async #readLarge<T>(run: Steps<T>, caller: string, { isDivisible = false }: Sharing): Promise<T> {
+  async #readLarge<T>(run: Steps<T>, caller: string, sharing: Sharing): Promise<T> {
+    await this.#beginInTurn(LARGE, sharing);
     const { clock } = this.#ports;
     let aloneAt = clock.now();
     let turn = { steps: 0, began: aloneAt };
@@ -352,7 +350,7 @@ export class StoreNode {
       this.#common.large.sweep();
       const isAlone = !this.#common.large.hasOthersWaiting(caller);
       if (isAlone) aloneAt = clock.now();
-      else if (isDivisible && clock.now() - aloneAt > LARGE_MS_MAX)
+      else if (sharing.isDivisible === true && clock.now() - aloneAt > LARGE_MS_MAX)
         throw new SynodError(
           'RESOURCE_EXHAUSTED',
           `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
@@ -361,6 +359,13 @@ export class StoreNode {
       await this.#pause(LARGE);
       turn = { steps: 0, began: clock.now() };
     }
+  }
+
+  /** A read that ends hands its place on at once. If many ended in their first step, nothing else would have a turn between them. */
+  async #beginInTurn(caller: string, { whyAbandoned }: Sharing): Promise<void> {
+    await this.#pause(caller);
+    const abandoned = whyAbandoned?.();
+    if (abandoned !== undefined) throw abandoned;
   }
 
   /** Waits for the next turn of a caller whose work comes in pieces. */

@@ -166,10 +166,10 @@ function muteSubscribers(sendingBytesMax: number) {
 }
 
 describe('subscribers that leave a message untaken', () => {
-  /** By default, two callers take all room but the reserve, which is too small for a message. Then time passes, and the learner looks. */
-  async function stall(names: string, ms: number, room = 120) {
+  /** Two callers take all room but the reserve, which is too small for a message. Then time passes, and the learner looks. */
+  async function stall(names: string, ms: number) {
     const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
-    const subscribe = muteSubscribers(room);
+    const subscribe = muteSubscribers(120);
     const all = Array.from(names, (name) => subscribe(name));
     await until(() => all[1]?.written.length === 1);
     await nextTurn();
@@ -185,8 +185,8 @@ describe('subscribers that leave a message untaken', () => {
     expect(await stall('ababcd', 10_001)).toEqual([ENDED, ENDED, 'waits', 'waits', 'sent', 'sent']);
   });
 
-  test('are not ended for another caller that only waits for its own half', async () => {
-    expect(await stall('abb', 10_001, 200)).toEqual(['sent', ENDED, 'sent']);
+  test('are not ended for a caller that has a message on its way already', async () => {
+    expect(await stall('abb', 10_001)).toEqual(['sent', 'sent', 'waits']);
   });
 
   test('control: they stay until then, and for as long as nobody waits', async () => {

@@ -13,7 +13,7 @@ import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 
-/** How many of a hundred calls have their answers after one turn of the event loop. All get one in the end. */
+/** How many of a thousand calls have their answers after one turn of the event loop. All get one in the end. */
 async function answeredAtOnce(bytes: number): Promise<number> {
   const entry = encodeEntry({ kind: 'decree', client: 'ab'.repeat(16), payload: new Uint8Array(bytes) });
   const propose = new Propose({
@@ -29,7 +29,7 @@ async function answeredAtOnce(bytes: number): Promise<number> {
     payload: Buffer.of(1),
   };
   let answered = 0;
-  const calls = Array.from({ length: 100 }, async () => {
+  const calls = Array.from({ length: 1_000 }, async () => {
     await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as unknown as CallContext);
     answered++;
   });
@@ -41,7 +41,8 @@ async function answeredAtOnce(bytes: number): Promise<number> {
 
 test('answers with a large decree take turns, and those with a small one do not', async () => {
   expect(await answeredAtOnce(100_000)).toBeLessThanOrEqual(2);
-  expect(await answeredAtOnce(100)).toBe(100);
+  expect(await answeredAtOnce(65_536)).toBeLessThanOrEqual(128);
+  expect(await answeredAtOnce(100)).toBe(1_000);
 });
 
 const CROWDED = { logs: 8_000, max: 10_000 };
