@@ -103,15 +103,22 @@ export class Subscriptions {
     }
   }
 
-  /** Call it now and then. While some caller finds no room at all, subscribers that have left a message untaken for long are ended. */
+  /**
+   * Call it now and then. Ends subscribers that have left a message untaken for long, while their caller waits for its own half, or
+   * another finds no room at all.
+   */
   dismissOverdue(): void {
-    // A caller that has room already must not cost a slow reader its stream.
-    if (![...this.#held].some(({ caller }) => this.#hasNothing(caller))) return;
+    // A caller that has room already must not cost another one, which may only be slow, its stream.
+    const isFull = [...this.#held].some(({ caller }) => this.#hasNothing(caller));
+    const atHalf = [...this.#held].filter(
+      ({ caller, bytes }) => this.#sending.takenBy(caller) + bytes > this.#sending.max / 2,
+    );
+    const inOwnWay = new Set(atHalf.map(({ caller }) => caller));
     const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
-      if (untaken?.isOverdue() !== true) continue;
+      if (untaken?.isOverdue() !== true || !(isFull || inOwnWay.has(caller))) continue;
       untaken.giveUp('subscribers.size.max', why);
       late.add(caller);
     }

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
 import { Certificates } from '../../shared/platform/tls/certificates.ts';
 import type { CertificateFiles } from '../../shared/platform/tls/certificates.ts';
@@ -92,7 +92,11 @@ async function ask(asking: Asking, clock: Clock): Promise<{ status: number | und
     const [response] = (await once(sent.end(), 'response')) as [IncomingMessage];
     return { status: response.statusCode, why: (await text(response)).trim() };
   } catch (error) {
-    return { status: undefined, why: `the scaler does not answer: ${messageOf(error)}` };
+    // A SynodError is about the acceptor's own files.
+    return {
+      status: undefined,
+      why: error instanceof SynodError ? error.message : `the scaler does not answer: ${messageOf(error)}`,
+    };
   } finally {
     cancel();
     socket.destroy();

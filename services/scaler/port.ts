@@ -73,7 +73,10 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
   boundCallers(server, {
     callerOf: (socket) => {
       const known = acceptorAt(socket);
-      return 'caller' in known ? known.caller.name : undefined;
+      if ('unknown' in known) return undefined;
+      const { name, id } = known.caller;
+      // Pods that share a certificate must not count as one caller, or the flood of one would push out the others.
+      return id === undefined ? `${name} at ${socket.remoteAddress ?? ''}` : name;
     },
   });
   server.once('close', () => certificates.close());

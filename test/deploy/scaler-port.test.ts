@@ -132,10 +132,14 @@ test.each([
   expect(asked).toEqual([]);
 });
 
-test.each([
-  ['a flood of strangers does not push out the question of an acceptor', 'operator/scaler', '200 ok'],
-  ['control: without TLS it does', undefined, 'pushed out'],
-])('%s', async (_, name, outcome) => {
+test.each<readonly [string, string | undefined, boolean, string]>([
+  ['a flood of strangers does not push out the question of an acceptor', 'operator/scaler', false, '200 ok'],
+  ['control: without TLS it does', undefined, false, 'pushed out'],
+  // Only Linux has further loopback addresses by itself.
+  ...(process.platform === 'linux'
+    ? [['nor does that of another pod with the same certificate', 'operator/scaler', true, '200 ok'] as const]
+    : []),
+])('%s', async (_, name, isOfPod, outcome) => {
   let decide = (_value?: unknown): void => undefined;
   const decided = new Promise((resolve) => (decide = resolve));
   const { port, asked } = await scalerWith(name === undefined ? undefined : filesOf(await right(name)), decided);
@@ -144,11 +148,13 @@ test.each([
       ? fetch(`http://127.0.0.1:${String(port)}/may-stop/1`, { method: 'POST' }).then(() => '200 ok')
       : ask(port, '/may-stop/1', pair)
     ).catch(() => 'pushed out');
-  const answer = post(await right('acceptor'));
+  const pair = await right('acceptor');
+  const flooder = isOfPod ? { localAddress: '127.0.0.2', cert: pair.certificate, key: pair.key } : {};
+  const answer = post(pair);
   await until(() => asked.length === 1);
   // Each asks, so that it does not give way as an idle one, and stays.
   for (let i = 0; i < 70; i++) {
-    const options = { host: '127.0.0.1', port, rejectUnauthorized: false };
+    const options = { host: '127.0.0.1', port, rejectUnauthorized: false, ...flooder };
     const socket = name === undefined ? connect(options) : connectTls(options);
     socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
     await once(socket, 'data');

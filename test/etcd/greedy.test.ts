@@ -275,15 +275,15 @@ test('large reads that wait for one another, and then end in their first step, h
   expect(await mostInTurn(reads, () => ended.splice(0).length)).toBe(1);
 });
 
-test('calls whose tokens made them wait for a quorum together have a turn each', async () => {
+test('calls whose tokens made them wait for a quorum together go on in turns', async () => {
   const metadata = new Metadata();
   metadata.set('token', 'a.b.9');
   const call = { getPeer: () => 'greedy', metadata, cancelled: false, once: () => undefined, off: () => undefined };
   const ready: number[] = [];
-  const calls = Array.from({ length: 20 }, (_, at) =>
+  const calls = Array.from({ length: 500 }, (_, at) =>
     store.served.ready(new CallContext(call, Infinity)).then(() => ready.push(at)),
   );
-  expect(await mostInTurn(calls, () => ready.splice(0).length)).toBe(1);
+  expect(await mostInTurn(calls, () => ready.splice(0).length)).toBe(128);
 });
 
 test('reads that waited for a quorum together have their turns with everything else', async () => {

@@ -90,7 +90,7 @@ export async function ifCreatedAt(
 
 /**
  * Resolves once no key is left that was made before, with whether the place is still the same: it goes with its lease, and when another call of
- * this lease gives up. If the caller gives up, or a read fails, the place is given back while somebody is ahead; otherwise the key stays until
+ * this lease gives up. If the caller gives up, or a read fails, the place is given back if somebody was seen ahead; otherwise the key stays until
  * its lease ends or somebody unlocks it.
  */
 export async function waitForTurn(

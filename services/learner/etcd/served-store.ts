@@ -1,7 +1,8 @@
 /** A store as its callers see it: who they are, what they may do, and what stands above every answer. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createHash, randomBytes } from 'node:crypto';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { Shares } from '../../../shared/base/shares.ts';
+import { Shares, Turns } from '../../../shared/base/shares.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { LONG_READS_MAX } from '../../../shared/node/store/node.ts';
 import type { Sharing, StoreNode } from '../../../shared/node/store/node.ts';
@@ -63,6 +64,8 @@ const HEAP_BYTES = { key: 700, watch: 1_500 };
 const WATCHES_MAX = 200_000;
 /** Of a store at one learner (R14). */
 const RENEWALS_MAX = 10_000;
+/** Calls that go on in one turn of the event loop after this learner has caught up for their tokens. */
+const CAUGHT_UP_MAX = 256;
 /**
  * Of one change (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about a second.
  * It cannot be raised alone: `Permits.limitSearches` holds when the change is applied.
@@ -126,6 +129,7 @@ export class ServedStore {
   };
   /** Calls for whose tokens this learner has caught up. */
   readonly #caughtUp = new WeakSet<CallContext>();
+  readonly #goingOn = new Turns(CAUGHT_UP_MAX);
   #alarm: Promise<unknown> | undefined;
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings, renewing: Renewing = (renew) => renew()) {
@@ -158,7 +162,7 @@ export class ServedStore {
     if (!this.#isBehind(call)) return;
     await this.node.look(false, timeoutOf(call), () => undefined, call.source);
     // Anybody can show such a token, and all who waited with one would go on together.
-    await this.node.turn(call.source);
+    await this.#goingOn.run(call.source, () => nextTurn());
     this.#caughtUp.add(call);
   }
 

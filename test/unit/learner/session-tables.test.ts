@@ -185,8 +185,8 @@ describe('subscribers that leave a message untaken', () => {
     expect(await stall('ababcd', 10_001)).toEqual([ENDED, ENDED, 'waits', 'waits', 'sent', 'sent']);
   });
 
-  test('are not ended for a caller that has a message on its way already', async () => {
-    expect(await stall('abb', 10_001)).toEqual(['sent', 'sent', 'waits']);
+  test('are ended for their own caller if its half is full, but not for another that has room already', async () => {
+    expect(await stall('abb', 10_001)).toEqual(['sent', ENDED, 'sent']);
   });
 
   test('control: they stay until then, and for as long as nobody waits', async () => {

@@ -13,7 +13,7 @@ import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 
-/** How many of a thousand calls have their answers after one turn of the event loop. All get one in the end. */
+/** The most answers that a thousand calls get in one turn of the event loop. All get one in the end. */
 async function answeredAtOnce(bytes: number): Promise<number> {
   const entry = encodeEntry({ kind: 'decree', client: 'ab'.repeat(16), payload: new Uint8Array(bytes) });
   const propose = new Propose({
@@ -33,15 +33,18 @@ async function answeredAtOnce(bytes: number): Promise<number> {
     await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as unknown as CallContext);
     answered++;
   });
-  await nextTurn();
-  const atOnce = answered;
-  await Promise.all(calls);
-  return atOnce;
+  const ended = Promise.all(calls).then(() => true);
+  let most = 0;
+  for (let isDone = false; !isDone; answered = 0) {
+    isDone = await Promise.race([ended, nextTurn(false)]);
+    most = Math.max(most, answered);
+  }
+  return most;
 }
 
 test('answers with a large decree take turns, and those with a small one do not', async () => {
-  expect(await answeredAtOnce(100_000)).toBeLessThanOrEqual(2);
-  expect(await answeredAtOnce(65_536)).toBeLessThanOrEqual(128);
+  expect(await answeredAtOnce(100_000)).toBe(2);
+  expect(await answeredAtOnce(65_536)).toBe(128);
   expect(await answeredAtOnce(100)).toBe(1_000);
 });
 
