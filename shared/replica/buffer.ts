@@ -18,7 +18,7 @@ const UNCHECKED_BYTES = 64 * 1024;
 const LARGE_SAVE_BYTES = 4 * 1024 * 1024;
 
 export class RowBuffer {
-  /** Shared by all reads of rows, snapshots included. Nobody else can reset it between two pauses. */
+  /** Shared by all reads of rows, snapshots included. Nobody else can reset it within a step of one of them. */
   readonly effort = new Effort();
   readonly #rows: Rows;
   /** Changes since the last transaction began. */

@@ -293,6 +293,11 @@ export class LearnerStore {
     return this.#rows.space ?? { left: Infinity, pinned: 0, forDeletion: 0, margin: 0 };
   }
 
+  /** Call it before the turn of a log. Otherwise its commands would pause for what readers have read, one command in each turn. */
+  forgetReads(): void {
+    this.#buffer.effort.count = 0;
+  }
+
   /** Approximate memory of what is applied and not on disk yet, in bytes. */
   get unsavedBytes(): number {
     return this.#buffer.bytes;

@@ -15,9 +15,11 @@ import type {
   AuthUserRevokeRoleRequest,
 } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
-import { isOpen } from './reading.ts';
+import { eachRow, isOpen } from './reading.ts';
+import type { AnswerRows } from './reading.ts';
 import { readRights, ROOT, roleOf, userOf, writeRights } from './rights.ts';
 import { KIND, rowKeys, STORE_KEY_BYTES_MAX } from './rows.ts';
+import type { Steps } from './steps.ts';
 import { count, sizeOfRights } from './usage.ts';
 
 /** Permissions of a role, and roles of a user. Each change writes all of them. */
@@ -116,8 +118,13 @@ function usersOf(rows: ReadableRows): User[] {
 }
 
 /** In the order of their bytes. No row is decoded: the roles of one store may take 30 MB of the heap. */
-export function namesOf(rows: ReadableRows, kind: 'user' | 'role'): string[] {
-  return Array.from(rows.range(...rowKeys.all(KIND[kind])), ({ key }) => decodeText(key.subarray(1)));
+export function* namesOf(rows: AnswerRows, kind: 'user' | 'role'): Steps<string[]> {
+  const names: string[] = [];
+  yield* eachRow(rows, rowKeys.all(KIND[kind]), ({ key }) => {
+    rows.hold?.(key.length);
+    names.push(decodeText(key.subarray(1)));
+  });
+  return names;
 }
 
 interface KeyRange {

@@ -23,6 +23,7 @@ import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import { Unread } from '../../shared/platform/grpc/http1.ts';
 import { STORE_KEY_BYTES_MAX } from '../../shared/store/rows.ts';
+import { namesOf } from '../../shared/store/users.ts';
 import { AuthService, KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
@@ -284,6 +285,19 @@ test('calls whose tokens made them wait for a quorum together go on in turns', a
     store.served.ready(new CallContext(call, Infinity)).then(() => ready.push(at)),
   );
   expect(await mostInTurn(calls, () => ready.splice(0).length)).toBe(128);
+});
+
+test('a long list of roles is read in steps, and counts towards the limit of an answer', async () => {
+  const names = Array.from({ length: 1_200 }, (_, at) => String(at).padStart(4, '0'));
+  await Promise.all(names.map((name) => store.served.change(callOf('a'), { $case: 'roleAdd', value: { name } })));
+  const listed = jest.spyOn(store.node, 'read');
+  const caller = connectTo(store.address, { readError: errorReader([]) });
+  const list = (): Promise<unknown> => caller.unary(AuthService.roleList, {}, { timeoutMs: 60_000 });
+  expect([await list(), listed.mock.calls.length]).toMatchObject([{ roles: names }, 1]);
+  expect(store.node.view((rows) => [...namesOf(rows, 'role')].length)).toBe(2);
+  store.served.settings = { ...store.served.settings, answerBytesMax: 10_000 };
+  await expect(list()).rejects.toThrow('request is too large');
+  caller.close();
 });
 
 test('reads that waited for a quorum together have their turns with everything else', async () => {

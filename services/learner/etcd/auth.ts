@@ -68,9 +68,9 @@ function unlimitedService(store: ServedStore): ServedService {
       return { header: store.header(), roles: user.roles };
     },
     userList: async (_request, call) => {
-      const users = await store.look(call, false, (rows, _head, permits) => {
+      const users = await store.read(call, false, (rows, _head, permits) => {
         permits.manage();
-        return namesOf(rows, 'user');
+        return namesOf(store.answerable(rows), 'user');
       });
       return { header: store.header(), users };
     },
@@ -95,9 +95,9 @@ function unlimitedService(store: ServedStore): ServedService {
       return { header: store.header(), perm: name === ROOT ? [EVERYTHING] : role.keyPermission };
     },
     roleList: async (_request, call) => {
-      const roles = await store.look(call, false, (rows, _head, permits) => {
+      const roles = await store.read(call, false, (rows, _head, permits) => {
         permits.manage();
-        return namesOf(rows, 'role');
+        return namesOf(store.answerable(rows), 'role');
       });
       return { header: store.header(), roles };
     },

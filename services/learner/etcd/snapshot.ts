@@ -123,14 +123,14 @@ function* beginning(rows: ReadableRows, { revision }: Head, now: number): Steps<
 
 function* writeRights(to: ByteWriter, rows: ReadableRows): Steps<void> {
   let parts = 0;
-  for (const name of namesOf(rows, 'role')) {
+  for (const name of yield* namesOf(rows, 'role')) {
     const role = roleOf(rows, name) as Role;
     writeRecord(to, { $case: 'role', value: role });
     if ((parts += 1 + role.keyPermission.length) < PAGE) continue;
     parts = 0;
     yield;
   }
-  for (const name of namesOf(rows, 'user')) {
+  for (const name of yield* namesOf(rows, 'user')) {
     const user = userOf(rows, name) as User;
     writeRecord(to, { $case: 'user', value: { ...user, password: NOTHING } });
     if ((parts += 1 + user.roles.length) < PAGE) continue;

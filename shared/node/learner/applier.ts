@@ -436,6 +436,7 @@ export class Applier {
 
   /** Applies batches of one log. Returns true when none are left. */
   #advance(log: string, work: Work, until: number): boolean {
+    this.#store.forgetReads();
     // At least one step, however late it is: a log must not wait for ever, nor be taken for done in the middle of a command.
     do {
       if (work.running === undefined) {

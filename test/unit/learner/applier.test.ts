@@ -94,6 +94,18 @@ test.each([1, 2, 3, 4, 5, 6, 7, 11])(
   },
 );
 
+test('commands do not pause for what readers have read', async () => {
+  const { applier, store, run } = await rigOf(0.001);
+  applier.post(chosen('read', [{ add: 'x' }]));
+  run();
+  applier.post(chosen('other', [{ add: 'x' }, { add: 'y' }]));
+  store.view('read', (rows) => {
+    for (let read = 0; read < 10_000;) read += [...rows.range(new Uint8Array(0))].length;
+  });
+  run(1);
+  expect(store.progress('other')?.next).toBe(3);
+});
+
 test('what is chosen while a log is copied is learned again, whether there was a copy or not, and takes no memory (R14)', async () => {
   const { applier, store, run } = await rigOf(0.001);
   const batch = chosen('a', [{ add: 'x' }]);
