@@ -626,7 +626,7 @@ function certCommands(program: Command, add: Add, io: Io, done: (code: number) =
   add(
     cert,
     'show <file...>',
-    'Show certificates. Exit code 1 if one has expired, expires within 14 days, is revoked, or does not match its key or authority.',
+    'Show certificates. Exit code 1 if one has expired, expires within 14 days, or does not match its key; or if a ca.crt in its folder has not signed it, or revokes it.',
     ['synodctl cert show certs/*.crt'],
   )
     .option('--json', 'print JSON, one object per certificate')
