@@ -280,10 +280,7 @@ class LearnerProcess implements RunningLearner {
       this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
-      this.#subscriptions.dismissLacking();
-      this.#subscriptions.dismissEnded();
-      // grpc-js would keep their messages, and nothing would count these any more.
-      if (this.#config['grpc.server'] === 'synod') this.#subscriptions.dismissOverdue();
+      this.#subscriptions.look(this.#config['grpc.server']);
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();

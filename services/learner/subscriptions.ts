@@ -80,7 +80,15 @@ export class Subscriptions {
     for (const dismiss of this.#dismissible) dismiss(error);
   }
 
-  /** Call it now and then. If a log lacks dropped values at two looks in a row, its waiting subscribers are sent to another learner. */
+  /** Call it now and then, with the kind of the learner's server. */
+  look(server: 'synod' | 'grpc-js'): void {
+    this.dismissLacking();
+    this.dismissEnded();
+    // grpc-js would keep their messages, and nothing would count these any more.
+    if (server === 'synod') this.dismissOverdue();
+  }
+
+  /** If a log lacks dropped values at two looks in a row, its waiting subscribers are sent to another learner. */
   dismissLacking(): void {
     const before = this.#lacking;
     this.#lacking = new Set([...this.#logs.values()].filter((log) => this.#node.gapOf(log) !== undefined));
@@ -88,7 +96,7 @@ export class Subscriptions {
       if (before.has(log) && this.#lacking.has(log)) dismiss(lackingError(log, this.#node));
   }
 
-  /** Call it now and then. While this learner lacks the list of ended logs, only acceptors can tell a subscriber that it waits in vain. */
+  /** While this learner lacks the list of ended logs, only acceptors can tell a subscriber that it waits in vain. */
   dismissEnded(): void {
     if (!this.#node.lacks(RETENTION_LOG)) return;
     for (const [dismiss, log] of this.#logs) {
@@ -104,7 +112,7 @@ export class Subscriptions {
   }
 
   /**
-   * Call it now and then. Ends subscribers that have left a message untaken for long, while their caller waits for its own half, or
+   * Ends subscribers that have left a message untaken for long, while their caller waits for its own half, or
    * another finds no room at all.
    */
   dismissOverdue(): void {

@@ -136,12 +136,7 @@ export class LearnerStore {
         this.onFailed(error);
       },
     });
-    this.#dropping = this.#makeDropping();
-    this.#lastNumber = lastNumberIn(rows);
-  }
-
-  #makeDropping(): Dropping {
-    return new Dropping({
+    this.#dropping = new Dropping({
       rows: this.#buffer,
       block: this.checkpointSlots,
       unswept: this.#unswept,
@@ -155,6 +150,7 @@ export class LearnerStore {
         this.onDropped(log, below);
       },
     });
+    this.#lastNumber = lastNumberIn(rows);
   }
 
   /**

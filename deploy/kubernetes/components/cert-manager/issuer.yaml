@@ -1,5 +1,5 @@
 # An authority of this cluster alone: whoever has a certificate of it is a member, an operator or a client, as the certificate says. So
-# only those who run the cluster may create Certificates in its namespace, or read its Secrets.
+# only those who run the cluster may create Certificates, CertificateRequests or pods in its namespace, or read its Secrets.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

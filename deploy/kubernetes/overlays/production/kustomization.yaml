@@ -1,8 +1,8 @@
 # Five acceptors over three zones (two may be lost), three proposers, three learners, network policies. For a cluster with at least five nodes in
 # three zones whose network enforces policies.
 #
-# TRAFFIC IS NOT ENCRYPTED until you turn on TLS with the components cert-manager and tls (docs/kubernetes.md). Until then, only the secret of
-# the members and the network policies keep others out.
+# TRAFFIC IS NOT ENCRYPTED until you turn on TLS with the components cert-manager and tls (docs/kubernetes.md). Until then, any pod with
+# the label synod-client, in any namespace, may do what operators may.
 #
 # Copy this folder, and set in the copy: images (where yours is, by digest), SYNOD_CLUSTER, storageClassName, sizes; namespace, namePrefix,
 # nameSuffix and labels as you like. Set names here, not in a kustomization above this one: addresses.yaml, certificates.yaml and
