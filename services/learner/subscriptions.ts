@@ -113,20 +113,20 @@ export class Subscriptions {
 
   /**
    * Ends subscribers that have left a message untaken for long, while their caller waits for its own half, or
-   * another finds no room at all.
+   * one that has less waits for room.
    */
   dismissOverdue(): void {
-    // A caller that has room already must not cost another one, which may only be slow, its stream.
-    const isFull = [...this.#held].some(({ caller }) => this.#hasNothing(caller));
-    const atHalf = [...this.#held].filter(
-      ({ caller, bytes }) => this.#sending.takenBy(caller) + bytes > this.#sending.max / 2,
-    );
-    const inOwnWay = new Set(atHalf.map(({ caller }) => caller));
+    // A caller that waits for its own half must not cost another one, which may only be slow, its stream.
+    const inOwnWay = new Set<string>();
+    let least = Infinity;
+    for (const { caller, bytes } of this.#held)
+      if (this.#sending.takenBy(caller) + bytes > this.#sending.max / 2) inOwnWay.add(caller);
+      else least = Math.min(least, this.#takenBy(caller));
     const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
-      if (untaken?.isOverdue() !== true || !(isFull || inOwnWay.has(caller))) continue;
+      if (untaken?.isOverdue() !== true || !(inOwnWay.has(caller) || this.#takenBy(caller) > least)) continue;
       untaken.giveUp('subscribers.size.max', why);
       late.add(caller);
     }
@@ -239,11 +239,11 @@ export class Subscriptions {
   /** Takes room for a message, and returns where. Undefined if there is none. */
   #take(caller: string, bytes: number): Shares | undefined {
     if (this.#sending.take(caller, bytes)) return this.#sending;
-    return this.#hasNothing(caller) && this.#reserved.take(caller, bytes) ? this.#reserved : undefined;
+    return this.#takenBy(caller) === 0 && this.#reserved.take(caller, bytes) ? this.#reserved : undefined;
   }
 
-  #hasNothing(caller: string): boolean {
-    return this.#sending.takenBy(caller) + this.#reserved.takenBy(caller) === 0;
+  #takenBy(caller: string): number {
+    return this.#sending.takenBy(caller) + this.#reserved.takenBy(caller);
   }
 
   /** The same, once there is room. Undefined if the subscriber goes before. */

@@ -166,10 +166,10 @@ function muteSubscribers(sendingBytesMax: number) {
 }
 
 describe('subscribers that leave a message untaken', () => {
-  /** Two callers take all room but the reserve, which is too small for a message. Then time passes, and the learner looks. */
-  async function stall(names: string, ms: number) {
+  /** By default, two callers take all room but the reserve, which is too small for a message. Then time passes, and the learner looks. */
+  async function stall(names: string, ms: number, room = 120) {
     const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
-    const subscribe = muteSubscribers(120);
+    const subscribe = muteSubscribers(room);
     const all = Array.from(names, (name) => subscribe(name));
     await until(() => all[1]?.written.length === 1);
     await nextTurn();
@@ -185,8 +185,12 @@ describe('subscribers that leave a message untaken', () => {
     expect(await stall('ababcd', 10_001)).toEqual([ENDED, ENDED, 'waits', 'waits', 'sent', 'sent']);
   });
 
-  test('are ended for their own caller if its half is full, but not for another that has room already', async () => {
+  test('are ended for their own caller if its half is full, but not for the half of another', async () => {
     expect(await stall('abb', 10_001)).toEqual(['sent', ENDED, 'sent']);
+  });
+
+  test('are ended for a caller that has less on its way, whose own stay', async () => {
+    expect(await stall('aabbcc', 10_001, 240)).toEqual([ENDED, ENDED, ENDED, ENDED, 'sent', 'sent']);
   });
 
   test('control: they stay until then, and for as long as nobody waits', async () => {
