@@ -23,6 +23,7 @@ export function whoGivesWay<T extends Holder>(
   holders: Iterable<T>,
   amountOf: (each: T) => number,
   max: number,
+  namelessPart = NAMELESS_PART,
 ): readonly T[] {
   const named = new Map<string, Holdings<T>>();
   const nameless = new Map<string, Holdings<T>>();
@@ -39,7 +40,7 @@ export function whoGivesWay<T extends Holder>(
     holdings.amount += amount;
     holdings.holders.push(each);
   }
-  return heaviest([...nameless.values(), ...(namelessAmount > max * NAMELESS_PART ? [] : named.values())]);
+  return heaviest([...nameless.values(), ...(namelessAmount > max * namelessPart ? [] : named.values())]);
 }
 
 /**

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage, Server } from 'node:http';
 import { request } from 'node:https';
 import { connect } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -162,6 +162,32 @@ test.each<readonly [string, string | undefined, boolean, string]>([
   decide();
   expect(await answer).toBe(outcome);
 });
+
+// Only Linux has further loopback addresses by itself.
+(process.platform === 'linux' ? test : test.skip)(
+  'a certificate with most connections gives way before a probe, also to unfinished handshakes from ten addresses',
+  async () => {
+    const { port } = await scalerWith(filesOf(await right('operator/scaler')));
+    const { certificate: cert, key } = await right('acceptor/1');
+    const options = { host: '127.0.0.1', port, rejectUnauthorized: false };
+    const alive = async (socket: Socket): Promise<boolean> => {
+      socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
+      return new Promise((resolve) => socket.once('data', () => resolve(true)).once('close', () => resolve(false)));
+    };
+    for (let i = 0; i < 60; i++) await alive(connectTls({ ...options, cert, key }));
+    const accepted = async (localAddress: string): Promise<Socket> => {
+      const socket = connect({ ...options, localAddress }).on('error', () => undefined);
+      await Promise.all([once(server!, 'connection'), once(socket, 'connect')]);
+      return socket;
+    };
+    const probe = await accepted('127.0.0.1');
+    const others: Socket[] = [];
+    for (let i = 2; i < 12; i++) others.push(await accepted(`127.0.0.${String(i)}`));
+    const isAlive = !probe.destroyed && (await alive(connectTls({ ...options, socket: probe })));
+    for (const socket of others) socket.destroy();
+    expect(isAlive).toBe(true);
+  },
+);
 
 test('the scaler does not start with a certificate that is only for clients', async () => {
   await expect(scalerWith(filesOf(await right('operator/ann')))).rejects.toThrow(

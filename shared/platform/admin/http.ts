@@ -139,6 +139,8 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
 /** Open connections; and some more, while the system still closes those that made room. */
 const CONNECTIONS_MAX = 64;
 const SOCKETS_MAX = 1_000;
+/** What callers without a certificate keep of the connections. Probes are among them, and so is every unfinished handshake. */
+const PROBES_PART = 1 / 2;
 
 type Naming = Pick<SecuredPages, 'callerOf'>;
 
@@ -165,7 +167,7 @@ function makeRoom(server: Server, secured: Naming | undefined, max: number): voi
   const open = new Map<string, Visit>();
   server.on('connection', (socket: Socket) => {
     const peer = peerOf(socket);
-    const losers = open.size < max ? [] : whoGivesWay(open.values(), () => 1, max);
+    const losers = open.size < max ? [] : whoGivesWay(open.values(), () => 1, max, PROBES_PART);
     const loser = losers.find(({ hasAsked }) => !hasAsked) ?? losers[0];
     if (loser !== undefined) {
       loser.socket.destroy();
