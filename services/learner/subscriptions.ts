@@ -21,6 +21,8 @@ const PAGE = { slots: 1_000, bytes: 256 * 1024 };
 const SENDING_BYTES_MAX = 128 * 1024 * 1024;
 /** So much more is kept for callers that have nothing on their way, one message each: two that do not read can take all the rest. */
 const RESERVED_PART = 1 / 4;
+/** A caller with no more than this part of the room is not in the way of others. */
+const MODEST_PART = 1 / 8;
 /** How long acceptors may take to say whether a log was ended. Milliseconds. */
 const ASK_MS = 1_000;
 
@@ -122,11 +124,13 @@ export class Subscriptions {
     for (const { caller, bytes } of this.#held)
       if (this.#sending.takenBy(caller) + bytes > this.#sending.max / 2) inOwnWay.add(caller);
       else least = Math.min(least, this.#takenBy(caller));
+    // One that has little gives way only to a caller with nothing.
+    const kept = least === 0 ? 0 : Math.max(least, this.#sending.max * MODEST_PART);
     const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
-      if (untaken?.isOverdue() !== true || !(inOwnWay.has(caller) || this.#takenBy(caller) > least)) continue;
+      if (untaken?.isOverdue() !== true || !(inOwnWay.has(caller) || this.#takenBy(caller) > kept)) continue;
       untaken.giveUp('subscribers.size.max', why);
       late.add(caller);
     }

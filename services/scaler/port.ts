@@ -69,7 +69,7 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
   };
   const server = createTlsServer({ ...LIMITS, handshakeTimeout: 5_000, ...options() });
   boundHandshakes(server);
-  // Only acceptors have names here, so after their handshake, all others give way to them.
+  // Only acceptors have names here, so the others give way first while they have over half of the connections.
   boundCallers(server, {
     callerOf: (socket) => {
       const known = acceptorAt(socket);

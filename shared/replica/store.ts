@@ -289,7 +289,7 @@ export class LearnerStore {
     return this.#rows.space ?? { left: Infinity, pinned: 0, forDeletion: 0, margin: 0 };
   }
 
-  /** Call it before the turn of a log. Otherwise its commands would pause for what readers have read, one command in each turn. */
+  /** Call it before the turn of a log. Otherwise its commands would pause for what was read since the last one. */
   forgetReads(): void {
     this.#buffer.effort.count = 0;
   }

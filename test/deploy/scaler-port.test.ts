@@ -174,7 +174,12 @@ test.each<readonly [string, string | undefined, boolean, string]>([
       socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
       return new Promise((resolve) => socket.once('data', () => resolve(true)).once('close', () => resolve(false)));
     };
-    for (let i = 0; i < 60; i++) await alive(connectTls({ ...options, cert, key }));
+    server!.keepAliveTimeout = 0;
+    const own: Socket[] = [];
+    while (own.length < 60) {
+      own.push(connectTls({ ...options, cert, key }));
+      expect(await alive(own.at(-1)!)).toBe(true);
+    }
     const accepted = async (localAddress: string): Promise<Socket> => {
       const socket = connect({ ...options, localAddress }).on('error', () => undefined);
       await Promise.all([once(server!, 'connection'), once(socket, 'connect')]);
@@ -186,6 +191,8 @@ test.each<readonly [string, string | undefined, boolean, string]>([
     const isAlive = !probe.destroyed && (await alive(connectTls({ ...options, socket: probe })));
     for (const socket of others) socket.destroy();
     expect(isAlive).toBe(true);
+    // 71 connections have come for 64 places.
+    await until(() => own.filter(({ destroyed }) => destroyed).length === 7);
   },
 );
 

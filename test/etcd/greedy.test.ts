@@ -328,6 +328,17 @@ test('the rights for writes are checked in turns, because a user may have very m
   expect(seen.slice(0, 3)).toContain('other');
 });
 
+test('Status asks whether the cluster decides only for a caller that may have the answer', async () => {
+  const asked = jest.spyOn(store.served.led, 'isLed');
+  await post('/v3/maintenance/status', '{}');
+  expect(asked).toHaveBeenCalledTimes(1);
+  await post('/v3/auth/user/add', '{"name":"root","password":"p"}');
+  await post('/v3/auth/user/grant', '{"user":"root","role":"root"}');
+  await post('/v3/auth/enable', '{}');
+  await post('/v3/maintenance/status', '{}');
+  expect(asked).toHaveBeenCalledTimes(1);
+});
+
 test('an answer above 32 MiB is not turned into JSON', () => {
   const statusOf = (bytes: number): number => {
     const request = new IncomingMessage(new Socket());

@@ -46,7 +46,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
       return { header: store.header(revision), alarms: response?.$case === 'alarm' ? response.value.alarms : [] };
     },
     status: async (_request, call) => {
-      // First, so that a learner that has just started waits for its quorum, and nobody waits for a refusal.
+      // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at once.
       await store.look(call, true, (_rows, _head, permits) => permits.identify());
       const isLed = await store.led.isLed();
       // In the caller's turn: the lists may be long, and many calls go on together after `isLed`.

@@ -185,12 +185,17 @@ describe('subscribers that leave a message untaken', () => {
     expect(await stall('ababcd', 10_001)).toEqual([ENDED, ENDED, 'waits', 'waits', 'sent', 'sent']);
   });
 
-  test('are ended for their own caller if its half is full, but not for the half of another', async () => {
+  test('are ended for their own caller if its half is full, and one with as much stays', async () => {
     expect(await stall('abb', 10_001)).toEqual(['sent', ENDED, 'sent']);
   });
 
   test('are ended for a caller that has less on its way, whose own stay', async () => {
     expect(await stall('aabbcc', 10_001, 240)).toEqual([ENDED, ENDED, ENDED, ENDED, 'sent', 'sent']);
+  });
+
+  test('stay if they have at most an eighth of the room, and all who wait have some', async () => {
+    const ended = await stall('ss' + 'a'.repeat(8) + 'b'.repeat(6) + 'cc', 10_001, 960);
+    expect(ended).toEqual(['sent', 'sent', ...Array.from({ length: 14 }, () => ENDED), 'sent', 'sent']);
   });
 
   test('control: they stay until then, and for as long as nobody waits', async () => {
