@@ -291,7 +291,7 @@ test('a long list of roles is read in steps, and counts towards the limit of an 
   const names = Array.from({ length: 1_200 }, (_, at) => String(at).padStart(4, '0'));
   await Promise.all(names.map((name) => store.served.change(callOf('a'), { $case: 'roleAdd', value: { name } })));
   const listed = jest.spyOn(store.node, 'read');
-  const caller = connectTo(store.address, { readError: errorReader([]) });
+  const caller = connectTo(store.address, { fromStatus: errorReader(store.address) });
   const list = (): Promise<unknown> => caller.unary(AuthService.roleList, {}, { timeoutMs: 60_000 });
   expect([await list(), listed.mock.calls.length]).toMatchObject([{ roles: names }, 1]);
   expect(store.node.view((rows) => [...namesOf(rows, 'role')].length)).toBe(2);
