@@ -9,6 +9,7 @@ import { boundCallers } from '../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/platform/http-server.ts';
 import { Certificates } from '../../shared/platform/tls/certificates.ts';
 import type { CertificateFiles } from '../../shared/platform/tls/certificates.ts';
+import { warnOfExpiry } from '../../shared/platform/tls/expiry.ts';
 import type { Identities } from '../../shared/platform/tls/identity.ts';
 import { knownAt } from '../../shared/platform/tls/membership.ts';
 import type { Known } from '../../shared/platform/tls/membership.ts';
@@ -79,7 +80,11 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
       return id === undefined ? `${name} at ${socket.remoteAddress ?? ''}` : name;
     },
   });
-  server.once('close', () => certificates.close());
+  const stopWarning = warnOfExpiry(certificates, "the scaler's", log);
+  server.once('close', () => {
+    stopWarning();
+    certificates.close();
+  });
   return serve(server, scaler, ({ socket }, id) => {
     const known = socket instanceof TLSSocket ? acceptorAt(socket) : { unknown: 'it uses no TLS' };
     if ('caller' in known && (known.caller.id ?? id) === id) return undefined;

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { issue } from '../../services/cli/cert/authority.ts';
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import { PAUSE_MS, towardsOperator, waitToStop } from '../../services/scaler/hook.ts';
 import { serverOf } from '../../services/scaler/port.ts';
@@ -200,4 +201,16 @@ test('the scaler does not start with a certificate that is only for clients', as
   await expect(scalerWith(filesOf(await right('operator/ann')))).rejects.toThrow(
     'lacks the extended key usage serverAuth',
   );
+});
+
+test.each([
+  ['the scaler warns that its certificate expires within 14 days', 13, 1],
+  ['control: not earlier', 15, 0],
+])('%s', async (_, days, count) => {
+  const pair = await issue(authority, { cluster: CLUSTER, name: 'operator/scaler', days });
+  const said: string[] = [];
+  const log = { ...silentLog, warn: (_fields: object, text: string) => void said.push(text) };
+  const mayStop = () => Promise.resolve({ kind: 'go' } as const);
+  server = serverOf({ trouble: undefined, mayStop }, { files: filesOf(pair), identities }, log);
+  expect(said).toEqual(Array(count).fill(expect.stringMatching(/^the scaler's certificate .* within 14 days/)));
 });

@@ -19,7 +19,7 @@ import type { ConnectOptions } from '../grpc/connection.ts';
 import { NO_CERTIFICATE } from '../grpc/context.ts';
 import type { Membership, MemberRole, ServedPort } from '../membership.ts';
 import { Certificates } from './certificates.ts';
-import { SOON_DAYS } from './chain.ts';
+import { warnOfExpiry } from './expiry.ts';
 import { Identities, isMember } from './identity.ts';
 
 /** The port for members is this much above the one for clients. */
@@ -41,7 +41,6 @@ export type Known = { readonly caller: Caller } | { readonly unknown: string };
 const SHOWED_NONE = 'it showed no certificate';
 /** What OpenSSL says of a certificate from an authority that it does not know. */
 const FOREIGN = /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)|SELF_SIGNED_CERT_IN_CHAIN)$/;
-const DAY_MS = 86_400_000;
 const OPEN = /^\/grpc\.(health|reflection)\./;
 
 /** Whether a role is to use TLS. Throws INVALID_ARGUMENT where only some of its files are named. */
@@ -63,7 +62,7 @@ export class TlsMembership implements Membership {
   readonly #log: Log;
   /** Connections whose refusal is in the log. Those by HTTP are checked at each request. */
   readonly #logged = new WeakSet<TLSSocket>();
-  readonly #daily: NodeJS.Timeout;
+  readonly #stopWarning: () => void;
 
   /** `onRenewed`: there are new certificates for new connections. Throws FAILED_PRECONDITION if the files cannot be used. */
   constructor(config: TlsConfig, { self, log, onRenewed }: { self: Header; log: Log; onRenewed: () => void }) {
@@ -91,10 +90,7 @@ export class TlsMembership implements Membership {
       },
     });
     this.#sayIfRevoked();
-    this.#sayIfExpiring();
-    this.#daily = setInterval(() => {
-      this.#sayIfExpiring();
-    }, DAY_MS).unref();
+    this.#stopWarning = warnOfExpiry(this.certificates, "this member's", log);
     void this.certificates.faultAtStart().then((error) => {
       if (error !== undefined) log.warn({ error }, "others will probably refuse this member's certificate");
     });
@@ -106,17 +102,6 @@ export class TlsMembership implements Membership {
         {},
         "this member's certificate is revoked in the file of tls.ca: the others refuse it until it has another one",
       );
-  }
-
-  #sayIfExpiring(): void {
-    const { expiresAt } = this.certificates;
-    const leftMs = expiresAt - Date.now();
-    if (leftMs >= SOON_DAYS * DAY_MS) return;
-    const when = leftMs > 0 ? `expires within ${String(SOON_DAYS)} days` : 'has expired';
-    this.#log.warn(
-      { expires: new Date(expiresAt) },
-      `this member's certificate (tls.cert), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
-    );
   }
 
   towards(role: MemberRole, id: number | undefined): Pick<ConnectOptions, 'secured'> {
@@ -224,7 +209,7 @@ export class TlsMembership implements Membership {
   }
 
   close(): void {
-    clearInterval(this.#daily);
+    this.#stopWarning();
     this.certificates.close();
   }
 
