@@ -122,6 +122,16 @@ export class Turns {
     return this.#waiting.size > Number(this.hasWaiting(caller));
   }
 
+  /** Whether all places are taken, and a caller waits that has at least two fewer than this one. */
+  isCrowding(caller: string): boolean {
+    const running = this.#running;
+    if (running.taken < running.max) return false;
+    const own = running.takenBy(caller);
+    if (own < 2) return false;
+    for (const other of this.#waiting.keys()) if (running.takenBy(other) + 1 < own) return true;
+    return false;
+  }
+
   /** Takes abandoned work out of the line. Its `run` rejects with the reason. */
   sweep(): void {
     for (const [caller, waiting] of this.#waiting) {

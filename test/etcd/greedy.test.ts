@@ -16,6 +16,8 @@ import { messageOf } from '../../shared/base/errors.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { StorePlaces } from '../../services/learner/etcd/store-places.ts';
 import { Shares } from '../../shared/base/shares.ts';
+import { GaveWay } from '../../shared/grpc-server/limits.ts';
+import { realClock } from '../../shared/platform/clock.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { errorReader } from '../../shared/platform/grpc/call-error.ts';
@@ -245,6 +247,36 @@ test.each([
   isOver = true;
   if (hasLeft) for (const call of calls) call.cancel();
   expect(await mostInTurn(reads, () => steps.splice(0).length)).toBe(stepsInTurn);
+});
+
+test.each([
+  ['a read ends once it has kept its snapshot for store.read.time', 'enough', 60_001, false, /raise store.read.time$/],
+  ['so does a large one', 'enough', 60_001, true, /raise store.read.time$/],
+  ['control: until then, it goes on', 'enough', 60_000, false, /^answered$/],
+  ['it ends after 5 s while snapshots keep space that the disk needs', 'short for now', 5_001, false, /more space$/],
+  ['control: not sooner', 'short for now', 5_000, false, /^answered$/],
+  ['control: nor if the disk is nearly full in any case', 'nearly full', 5_001, false, /^answered$/],
+])('%s', async (_, disk, ms, isLarge, outcome) => {
+  store.served.settings = { ...store.served.settings, readMsMax: 60_000 };
+  Object.defineProperty(store.node, 'disk', { value: disk });
+  const clock = jest.spyOn(realClock, 'now').mockReturnValue(0);
+  const read = store.served.read(callOf('greedy'), true, function* (rows) {
+    if (isLarge) store.served.answerable(rows).hold?.(2_000_000);
+    for (let step = 0; step < 10; step++) yield;
+    clock.mockReturnValue(ms);
+    yield;
+    return 'answered';
+  });
+  expect(await read.catch(messageOf)).toMatch(outcome);
+});
+
+test('a call that is ended for a limit says so, and is counted under it', async () => {
+  const error = new GaveWay('store.read.time', 'too long', 'RESOURCE_EXHAUSTED');
+  jest.spyOn(store.served, 'read').mockRejectedValue(error);
+  const caller = connectTo(store.address, { fromStatus: errorReader(store.address) });
+  await expect(caller.unary(AuthService.roleList, {}, { timeoutMs: 60_000 })).rejects.toThrow('too many requests');
+  caller.close();
+  expect(store.refusals?.get('store.read.time')).toBe(1);
 });
 
 /** The most that `take` has returned for one turn of the event loop, until all of the work has ended. */

@@ -60,6 +60,10 @@ export class LocalStore {
     return this.#server.streams;
   }
 
+  get refusals(): ReadonlyMap<string, number> | undefined {
+    return this.#server.counts?.refusals;
+  }
+
   async stop(graceMs = 100): Promise<void> {
     this.node.stop();
     await this.#server.close(graceMs);

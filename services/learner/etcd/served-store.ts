@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createHash, randomBytes } from 'node:crypto';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Shares, Turns } from '../../../shared/base/shares.ts';
+import { GaveWay } from '../../../shared/grpc-server/limits.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { LONG_READS_MAX } from '../../../shared/node/store/node.ts';
 import type { Sharing, StoreNode } from '../../../shared/node/store/node.ts';
@@ -39,6 +40,8 @@ export interface StoreSettings {
   readonly progressMs: number;
   /** Keys and values that one answer may hold. Bytes; several times as many are needed until it is sent. */
   readonly answerBytesMax: number;
+  /** How long a read may keep its snapshot. Milliseconds. Default: no limit. */
+  readonly readMsMax?: number;
   /** Places for watches, which other stores may share (`watchPlaces`). Default: the store has its own, limited only in number. */
   readonly watches?: Shares;
 }
@@ -52,6 +55,8 @@ export interface Identity {
 /** How long a call may take whose caller would wait longer, as in etcd. Milliseconds. */
 const CALL_MS = 7_000;
 const HEALTH_MS = 5_000;
+/** The limit of a read while snapshots keep the disk from taking puts. Milliseconds. */
+const READ_MS_WHILE_SHORT = 5_000;
 /** What etcd counts for a lease. Bytes. */
 const LEASE_BYTES = 64;
 /** What a key without its value counts in an answer. It needs several times as much. */
@@ -126,6 +131,7 @@ export class ServedStore {
   readonly #sharing: Sharing = {
     inTurn: (caller, work) => this.#slices.get(caller, work),
     isLarge: (rows) => this.#large.has(rows),
+    whyTooLong: (ms) => this.#whyTooLong(ms),
   };
   /** Calls for whose tokens this learner has caught up. */
   readonly #caughtUp = new WeakSet<CallContext>();
@@ -185,7 +191,21 @@ export class ServedStore {
     return this.node.read(serializable && !this.#isBehind(call), timeoutOf(call), steps, line, sharing);
   }
 
-  /** The same for what takes no time. */
+  /** While a snapshot is open, the file cannot use the pages again that any log of this learner has freed since. */
+  #whyTooLong(ms: number): SynodError | undefined {
+    const { readMsMax = Infinity } = this.settings;
+    const ended = (cause: string, advice: string): SynodError =>
+      new GaveWay('store.read.time', `${cause}: read fewer keys at a time, or ${advice}`, 'RESOURCE_EXHAUSTED');
+    if (ms > readMsMax)
+      return ended(`this read has taken over ${String(readMsMax)} ms, which is the limit`, 'raise store.read.time');
+    if (ms <= READ_MS_WHILE_SHORT || this.node.disk !== 'short for now') return undefined;
+    return ended(
+      `this read has taken over ${String(READ_MS_WHILE_SHORT)} ms, and keeps space that the learner's disk is short of`,
+      'give the disk more space',
+    );
+  }
+
+  /** The same as `read`, for what takes no time. */
   async look<T>(
     call: CallContext,
     serializable: boolean,

@@ -262,6 +262,7 @@ export class StoreServer {
       },
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
+      readMsMax: this.#config['store.read.time'],
       answerBytesMax: heapLimit() / MEMORY_PART,
       watches,
     };

@@ -22,6 +22,7 @@ import type { StoppedLogs } from '../learner/stopped.ts';
 import type { Waiting } from '../learner/waiting.ts';
 import { Proposals } from './proposals.ts';
 import type { CommonCommands } from './proposals.ts';
+import { ReadPlaces } from './read-places.ts';
 import { Timekeeper } from './timekeeper.ts';
 import { CommonWatches, Watches } from './watches.ts';
 
@@ -57,9 +58,13 @@ export interface Sharing {
   readonly isLarge: (rows: ReadableRows) => boolean;
   /** An error once the caller has left. */
   readonly whyAbandoned?: () => Error | undefined;
+  /** An error if the read may not keep its snapshot for so many milliseconds. */
+  readonly whyTooLong?: (ms: number) => Error | undefined;
   /** The read has many ranges, each of which may be as large as the store, and the caller could ask for them one by one. */
   readonly isDivisible?: boolean;
 }
+
+type WhyEnded = () => Error | undefined;
 
 const ALONE: Sharing = { inTurn: (_caller, work) => work(), isLarge: () => false };
 
@@ -88,12 +93,15 @@ const LARGE = 'the large read';
 /** While others wait, it pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
 const HURRIED = { steps: 32, ms: 30 };
 
+/** Ends a read that gives its place up. It then begins again. */
+const GAVE_WAY = new Error('the place of this read is needed');
+
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
 
 /** What all stores of a learner share. They also share one heap, so only one of them does a large read. */
 interface CommonTurns {
-  readonly snapshots: Turns;
+  readonly snapshots: ReadPlaces;
   readonly large: Turns;
   /** The reads that wait for a quorum, or for what it has named. */
   readonly readers: Shares;
@@ -106,7 +114,7 @@ const commonTurns = new WeakMap<LearnerStore, CommonTurns>();
 
 function commonTurnsOf({ learner: { store, waiting }, soon, clock }: StoreNodePorts): CommonTurns {
   const turns = commonTurns.get(store) ?? {
-    snapshots: new Turns(ALL_SNAPSHOTS_MAX),
+    snapshots: new ReadPlaces(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
     // A read of a created store takes two places.
     readers: new Shares(waiting.limit / 2),
@@ -144,7 +152,7 @@ export class StoreNode {
   #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
   /** Callers with long reads have their turns one after the other: many reads delay everything else no more than one does. */
   readonly #steps = new Turns(1);
-  readonly #snapshots = new Turns(LONG_READS_MAX);
+  readonly #snapshots = new ReadPlaces(LONG_READS_MAX);
   readonly #common: CommonTurns;
   readonly #beginnings = new Turns(BEGINNINGS_MAX);
   #stops: (() => void)[] = [];
@@ -281,6 +289,7 @@ export class StoreNode {
   /**
    * Reads the store. Unless it is `serializable`, the answer includes every change that was answered before the call (R13); otherwise this
    * learner may be behind, but never behind its own earlier answers. Work that takes long sees one moment, and others have their turn.
+   * `work` may be begun several times.
    */
   async read<T>(
     serializable: boolean,
@@ -305,31 +314,38 @@ export class StoreNode {
       return this.view(begin);
     });
     if (done !== undefined) return done.value;
-    return this.#snapshots.run(caller, () =>
-      this.#common.snapshots.run(caller, () => this.#readSnapshot(work, caller, sharing)),
-    );
+    for (;;)
+      try {
+        return await this.#snapshots.run(caller, (isNeededHere) =>
+          this.#common.snapshots.run(caller, (isNeeded) =>
+            this.#readSnapshot(work, caller, sharing, () => isNeededHere() || isNeeded()),
+          ),
+        );
+      } catch (error) {
+        if (error !== GAVE_WAY) throw error;
+      }
   }
 
   async #readSnapshot<T>(
     work: (rows: ReadableRows, head: Head) => Steps<T>,
     caller: string,
     sharing: Sharing,
+    isPlaceNeeded: () => boolean,
   ): Promise<T> {
-    await this.#beginInTurn(caller, sharing);
-    const { learner } = this.#ports;
+    await this.#inTurn(caller, sharing.whyAbandoned);
+    const { learner, clock } = this.#ports;
+    const began = clock.now();
+    const whyEnded = (): Error | undefined =>
+      sharing.whyAbandoned?.() ?? sharing.whyTooLong?.(clock.now() - began) ?? (isPlaceNeeded() ? GAVE_WAY : undefined);
     const { rows, failed, close } = learner.store.snapshotOf(this.log);
     try {
       const run = work(rows, readHead(rows));
       for (;;) {
         const step = run.next();
         if (step.done === true) return step.value;
-        await this.#pause(caller);
+        await this.#inTurn(caller, whyEnded);
         if (sharing.isLarge(rows))
-          return await this.#common.large.run(
-            caller,
-            () => this.#readLarge(run, caller, sharing),
-            sharing.whyAbandoned,
-          );
+          return await this.#common.large.run(caller, () => this.#readLarge(run, caller, sharing, whyEnded), whyEnded);
       }
     } catch (error) {
       throw failed(error);
@@ -338,8 +354,8 @@ export class StoreNode {
     }
   }
 
-  async #readLarge<T>(run: Steps<T>, caller: string, sharing: Sharing): Promise<T> {
-    await this.#beginInTurn(LARGE, sharing);
+  async #readLarge<T>(run: Steps<T>, caller: string, sharing: Sharing, whyEnded: WhyEnded): Promise<T> {
+    await this.#inTurn(LARGE, whyEnded);
     const { clock } = this.#ports;
     let aloneAt = clock.now();
     let turn = { steps: 0, began: aloneAt };
@@ -356,16 +372,19 @@ export class StoreNode {
           `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
         );
       if (!isAlone && ++turn.steps < HURRIED.steps && clock.now() - turn.began < HURRIED.ms) continue;
-      await this.#pause(LARGE);
+      await this.#inTurn(LARGE, whyEnded);
       turn = { steps: 0, began: clock.now() };
     }
   }
 
-  /** A read that ends hands its place on at once. If many ended in their first step, nothing else would have a turn between them. */
-  async #beginInTurn(caller: string, { whyAbandoned }: Sharing): Promise<void> {
+  /**
+   * Waits for the turn of a read, and throws if it is not to go on. It waits before its first step, too: a read that ends hands its place on
+   * at once, and if many ended in their first step, nothing else would have a turn between them.
+   */
+  async #inTurn(caller: string, whyEnded: WhyEnded | undefined): Promise<void> {
     await this.#pause(caller);
-    const abandoned = whyAbandoned?.();
-    if (abandoned !== undefined) throw abandoned;
+    const error = whyEnded?.();
+    if (error !== undefined) throw error;
   }
 
   /** Waits for the next turn of a caller whose work comes in pieces. */

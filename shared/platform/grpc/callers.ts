@@ -1,9 +1,9 @@
 /** Metrics of who calls a role: connections, and what was refused. */
-import { FIXED_LIMIT_NAMES, LIMIT_NAMES } from '../../grpc-server/limits.ts';
+import { LIMIT_NAMES, OTHER_LIMIT_NAMES } from '../../grpc-server/limits.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import type { TransportCounts } from './transport.ts';
 
-const REFUSALS = [...Object.values(LIMIT_NAMES), ...FIXED_LIMIT_NAMES, 'heap', 'memory', 'protocol', 'tls'] as const;
+const REFUSALS = [...Object.values(LIMIT_NAMES), ...OTHER_LIMIT_NAMES, 'heap', 'memory', 'protocol', 'tls'] as const;
 
 /** `counts`: of each port. The server of grpc-js does not count. */
 export function exposeCallers(metrics: Metrics, counts: () => readonly (TransportCounts | undefined)[]): void {

@@ -264,6 +264,7 @@ export class Guard {
       }
       answered = true;
       if (timer !== undefined) clearTimeout(timer);
+      if (error instanceof GaveWay) this.#options.onRefused?.(error.limit);
       const status = error === undefined ? undefined : this.#statusOf(error, call.getPath());
       this.#options.onAnswered?.(call.getPath(), status?.code ?? 0, performance.now() - began);
       if (status !== undefined) callback(status);

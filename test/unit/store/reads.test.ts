@@ -1,4 +1,5 @@
 /** Goal: what many ask of a store at once is shared among them. Method: a store on a log in memory, whose snapshots are counted. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
 import { storeStatusOf } from '../../../services/learner/etcd/status.ts';
@@ -23,6 +24,7 @@ import { Prng } from '../../support/prng.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
 import { StoreLog } from '../../support/store-log.ts';
+import { until } from '../../support/until.ts';
 
 test('however many long reads there are, few have a snapshot at a time, and all end', async () => {
   const { node, store } = await new StoreLog(realClock).join(1);
@@ -470,6 +472,69 @@ describe('a large read', () => {
     expect(await read('other', 5, { whyAbandoned: () => new SynodError('CANCELLED', 'gone') })).toBe('CANCELLED');
     expect(state.open).toBe(1);
     await first;
+  });
+});
+
+describe('while long reads have all places', () => {
+  /** Each of `greedy` begins `each` reads at each of the first `stores` stores, and they end only when the others have had their time. */
+  async function crowd(greedy: readonly string[], each: number, stores: number, more: Partial<Sharing> = {}) {
+    const { learner, nodes } = await tenStores();
+    const state = { open: 0, isOver: false };
+    learner.store.snapshotOf = () => {
+      state.open++;
+      return { rows: new TestStore().rows, failed: (error) => error, close: () => state.open-- };
+    };
+    const sharing = { inTurn: <T>(_: string, run: () => T) => run(), isLarge: () => false, ...more };
+    const beginnings: number[] = [];
+    const reads = nodes.slice(0, stores).flatMap((node) =>
+      greedy.flatMap((caller) =>
+        Array.from({ length: each }, () => {
+          const at = beginnings.push(0) - 1;
+          function* work(): Generator<void, void> {
+            beginnings[at]!++;
+            while (!state.isOver) yield;
+          }
+          return node.read(true, 1_000, work, caller, sharing);
+        }),
+      ),
+    );
+    await until(() => state.open === reads.length);
+    /** Whether a read of ten steps ends within 2,000 turns. */
+    const isAnswered = async (store: number): Promise<boolean> => {
+      function* work(): Generator<void, boolean> {
+        for (let step = 0; step < 10; step++) yield;
+        return true;
+      }
+      const answered = nodes[store]!.read(true, 1_000, work, 'other');
+      for (let turn = 0; turn < 2_000; turn++) if (await Promise.race([answered, nextTurn(false)])) return true;
+      return false;
+    };
+    /** Resolves to the reads that had more than one snapshot. None may fail. */
+    const end = async (): Promise<number[]> => {
+      state.isOver = true;
+      await Promise.all(reads);
+      return beginnings.flatMap((count, at) => (count > 2 ? [at] : []));
+    };
+    return { isAnswered, end };
+  }
+
+  test.each([
+    ['of a store, the newest of a caller with many gives way to another caller, and begins again', 1, 0, false],
+    ['of a store, so does one that waits for a large read', 1, 0, true],
+    ['of a learner, the same holds for a read at another store', 2, 2, false],
+  ])('%s', async (_, stores, store, isLarge) => {
+    const { isAnswered, end } = await crowd(['a', 'b'], 16, stores, { isLarge: () => isLarge });
+    const answers = [await isAnswered(store), await isAnswered(store), await isAnswered(store)];
+    const again = await end();
+    expect(answers).toEqual([true, true, true]);
+    expect(again.length).toBeGreaterThan(0);
+    expect(again.filter((at) => at % 16 !== 15)).toEqual([]);
+  });
+
+  test('control: the only read of a caller keeps its place', async () => {
+    const callers = Array.from({ length: 32 }, (_, at) => String(at));
+    const { isAnswered, end } = await crowd(callers, 1, 1);
+    expect([await isAnswered(0), await end()]).toEqual([false, []]);
   });
 });
 
