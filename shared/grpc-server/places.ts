@@ -1,6 +1,6 @@
 /** The places for the connections of one server, from before their handshakes until they close. */
 import type { Socket } from 'node:net';
-import { peerOf } from './peer.ts';
+import { endsOf } from './peer.ts';
 import { whoGivesWay } from './giving-way.ts';
 import type { Holder } from './giving-way.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
@@ -13,7 +13,7 @@ export interface Reason {
 export interface Place extends Holder {
   /** Below TLS, if there is that. */
   readonly socket: Socket;
-  readonly peer: string;
+  readonly ends: string;
   name: string | undefined;
   /** Whether nothing is lost if it ends. */
   isIdle: () => boolean;
@@ -52,7 +52,7 @@ export class Places {
   /** Undefined if the connection was refused. `mayWait`: where all places are taken, it becomes a guest. */
   accept(socket: Socket, mayWait: boolean): Place | undefined {
     const address = socket.remoteAddress ?? '';
-    const place: Place = { socket, peer: peerOf(socket), address, name: undefined, isIdle: () => true };
+    const place: Place = { socket, ends: endsOf(socket), address, name: undefined, isIdle: () => true };
     const reason = this.#whyFull(address);
     if (reason !== undefined && !mayWait) {
       this.#refuse(socket, reason);
@@ -66,9 +66,9 @@ export class Places {
     return place;
   }
 
-  /** The guest at this address and port, and why it has no place. */
-  guest(peer: string): readonly [Place, Reason] | undefined {
-    for (const guest of this.#guests) if (guest[0].peer === peer) return guest;
+  /** The guest with these ends, and why it has no place. */
+  guest(ends: string): readonly [Place, Reason] | undefined {
+    for (const guest of this.#guests) if (guest[0].ends === ends) return guest;
     return undefined;
   }
 

@@ -42,10 +42,12 @@ export interface RequestHub {
    * Whether the first call of a connection shows that its caller always has a place. If not, throws ConnectionError for a connection that was
    * taken although all places were.
    */
-  readonly admit: (peer: string, headers: RequestHeaders) => boolean;
+  readonly admit: (ends: string, headers: RequestHeaders) => boolean;
 }
 
 export interface RequestPorts {
+  /** See `endsOf`. */
+  readonly ends: string;
   readonly carrier: Carrier;
   readonly hub: RequestHub;
   readonly output: Output;
@@ -136,7 +138,7 @@ export class Requests {
   #admit(stream: number, headers: RequestHeaders): void {
     if (headers.authority.length <= AUTHORITY_MAX) this.authority = headers.authority;
     try {
-      this.isTrusted = this.#hub.admit(this.#ports.carrier.peer, headers);
+      this.isTrusted = this.#hub.admit(this.#ports.ends, headers);
     } catch (error) {
       this.#ports.output.reset(stream, CODE.refused);
       throw error;

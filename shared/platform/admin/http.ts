@@ -14,7 +14,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { Server as TlsServer, TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
-import { peerOf } from '../../grpc-server/peer.ts';
+import { endsOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
@@ -146,7 +146,7 @@ type Naming = Pick<SecuredPages, 'callerOf'>;
 
 interface Visit extends Holder {
   readonly socket: Socket;
-  readonly peer: string;
+  readonly ends: string;
   name: string | undefined;
   hasAsked: boolean;
 }
@@ -163,28 +163,28 @@ export function boundCallers(server: Server, secured: Naming | undefined, max = 
  */
 function makeRoom(server: Server, secured: Naming | undefined, max: number): void {
   server.maxConnections = SOCKETS_MAX;
-  // By their peers: over TLS, a request comes from another socket than the one that was accepted.
+  // By their ends: over TLS, a request comes from another socket than the one that was accepted.
   const open = new Map<string, Visit>();
   server.on('connection', (socket: Socket) => {
-    const peer = peerOf(socket);
+    const ends = endsOf(socket);
     const losers = open.size < max ? [] : whoGivesWay(open.values(), () => 1, max, PROBES_PART);
     const loser = losers.find(({ hasAsked }) => !hasAsked) ?? losers[0];
     if (loser !== undefined) {
       loser.socket.destroy();
-      open.delete(loser.peer);
+      open.delete(loser.ends);
     }
-    open.set(peer, { socket, peer, address: socket.remoteAddress ?? '', name: undefined, hasAsked: false });
+    open.set(ends, { socket, ends, address: socket.remoteAddress ?? '', name: undefined, hasAsked: false });
     socket.once('close', () => {
-      if (open.get(peer)?.socket === socket) open.delete(peer);
+      if (open.get(ends)?.socket === socket) open.delete(ends);
     });
   });
   server.on('secureConnection', (socket: TLSSocket) => {
-    const visit = open.get(peerOf(socket));
+    const visit = open.get(endsOf(socket));
     if (visit !== undefined) visit.name = secured?.callerOf(socket);
     boundWrites(socket, { name: visit?.name });
   });
   server.on('request', ({ socket }: IncomingMessage) => {
-    const visit = open.get(peerOf(socket));
+    const visit = open.get(endsOf(socket));
     if (visit !== undefined) visit.hasAsked = true;
   });
 }

@@ -17,6 +17,7 @@ import type { GrpcServerOptions } from '../../../shared/grpc-server/server.ts';
 import { boundWrites, LARGE_WRITERS_MAX } from '../../../shared/grpc-server/tls-writes.ts';
 import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
+import { testOfTwins, twinsAt } from '../../support/twins.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from './certificate.ts';
 import { Connection } from '../../../shared/grpc-server/connection.ts';
@@ -345,4 +346,19 @@ test('very many small writes that waited together are put into pieces in little 
   await once(socket.end(), 'finish');
   expect(process.cpuUsage(before).user).toBeLessThan(1_500_000);
   expect(Buffer.concat(written).equals(bytes)).toBe(true);
+});
+
+testOfTwins('two connections from one address and port are both served', async () => {
+  const server = new GrpcServer({ routes, limits: {}, tls: certificate });
+  cleanups.push(() => server.close(0));
+  const twins = await twinsAt(await server.listen('0.0.0.0', 0));
+  const sockets = twins.map((socket) =>
+    connect({ socket, servername: 'localhost', ca: certificate.cert, ALPNProtocols: ['h2'] })
+      .on('error', () => undefined)
+      .resume(),
+  );
+  await until(() => server.connections + sockets.filter(({ destroyed }) => destroyed).length >= 2);
+  const { connections } = server;
+  for (const socket of sockets) socket.destroy();
+  expect(connections).toBe(2);
 });

@@ -8,6 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
+import { testOfTwins, twinsAt } from '../../support/twins.ts';
 import { until } from '../../support/until.ts';
 
 let server: Server;
@@ -161,4 +162,19 @@ test('the bodies of many connections are parsed in several turns, and arrive who
 
 test('Node by itself parses many in one turn (control)', async () => {
   expect(await begunInOneTurn()).toBeGreaterThanOrEqual(MANY);
+});
+
+testOfTwins('two connections from one address and port count as two', async () => {
+  const bounded = createServer();
+  boundCallers(bounded, undefined, 2);
+  const accepted: Socket[] = [];
+  bounded.on('connection', (socket) => accepted.push(socket));
+  await once(bounded.listen(0, '0.0.0.0'), 'listening');
+  const { port } = bounded.address() as AddressInfo;
+  const sockets = [...(await twinsAt(port)), connect(port, '127.0.0.1').on('error', () => undefined)];
+  await until(() => accepted.length === 3);
+  const ended = accepted.map(({ destroyed }) => destroyed);
+  for (const socket of sockets) socket.destroy();
+  bounded.close();
+  expect(ended).toEqual([true, false, false]);
 });
