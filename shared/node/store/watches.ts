@@ -81,7 +81,13 @@ export class CommonWatches {
   readonly #soon: WatchPorts['soon'];
   readonly #clock: Clock | undefined;
   readonly #waiting = new Fifo<() => void>();
+  /** It goes before those that wait. */
+  #first: (() => void) | undefined;
   #isPlanned = false;
+  /** Of the turn that is under way. */
+  #began = 0;
+  /** What short turns may still take in answer to the latest long one. Milliseconds. */
+  #creditMs = 0;
 
   /** Without a clock, they never rest. */
   constructor(soon: WatchPorts['soon'], clock?: Clock) {
@@ -89,21 +95,38 @@ export class CommonWatches {
     this.#clock = clock;
   }
 
-  /** Runs the work of one store in each turn. */
-  later(work: () => void): void {
-    this.#waiting.push(work);
+  /**
+   * Whether the caller of this turn may have the next one, too. After a long turn, the next caller with short ones gets as much time:
+   * it may need hundreds, and would otherwise wait for a long one before each.
+   */
+  get mayGoOn(): boolean {
+    return this.#tookMs <= REST.afterMs && this.#tookMs < this.#creditMs;
+  }
+
+  get #tookMs(): number {
+    return (this.#clock?.now() ?? 0) - this.#began;
+  }
+
+  /** Runs the work of one store in each turn. `isFirst`: in the next one; see `mayGoOn`. */
+  later(work: () => void, isFirst = false): void {
+    if (isFirst) this.#first = work;
+    else this.#waiting.push(work);
     this.#plan();
   }
 
   #plan(): void {
-    if (this.#isPlanned || this.#waiting.length === 0) return;
+    if (this.#isPlanned || (this.#first === undefined && this.#waiting.length === 0)) return;
     this.#isPlanned = true;
     this.#soon(() => {
-      const began = this.#clock?.now() ?? 0;
+      const work = this.#first ?? this.#waiting.shift();
+      this.#first = undefined;
+      this.#began = this.#clock?.now() ?? 0;
       try {
-        this.#waiting.shift()?.();
+        work?.();
       } finally {
-        this.#rest((this.#clock?.now() ?? 0) - began - REST.afterMs);
+        const ms = this.#tookMs;
+        this.#creditMs = ms > REST.afterMs ? Math.min(ms, REST.msMax) : this.#creditMs - Math.max(1, ms);
+        this.#rest(ms - REST.afterMs);
       }
     });
   }
@@ -132,6 +155,8 @@ export class Watches {
   readonly #reading = new Map<string, Set<Watch>>();
   #revision: number | undefined;
   #isReading = false;
+  /** The caller that has the next turn, too. */
+  #goingOn: string | undefined;
   /** The latest read with a large revision, while watches are reading: only a few of them get it in each turn. */
   #large: Read | undefined;
   #unusedTurns = 0;
@@ -315,22 +340,27 @@ export class Watches {
   }
 
   *#inTurns(): Generator<Watch, void> {
-    for (const own of this.#reading.values()) yield* own;
+    const first = this.#goingOn === undefined ? undefined : this.#reading.get(this.#goingOn);
+    yield* first ?? [];
+    for (const own of this.#reading.values()) if (own !== first) yield* own;
   }
 
   /** Lets those that are behind read on, in turns with everything else. */
-  #catchUp(): void {
+  #catchUp(isFirst = false): void {
     if (this.#isReading) return;
     this.#isReading = true;
     this.#common.later(() => {
-      this.#isReading = false;
-      this.#view((rows) => {
-        this.#readOn(rows);
-      });
-      if (this.#reading.size > 0) this.#catchUp();
+      try {
+        this.#view((rows) => {
+          this.#readOn(rows);
+        });
+      } finally {
+        this.#isReading = false;
+      }
+      if (this.#reading.size > 0) this.#catchUp(this.#goingOn !== undefined);
       else this.#dropLarge();
       for (const listener of this.#listeners) listener();
-    });
+    }, isFirst);
   }
 
   /** One turn. What the first watch reads serves all that need it, as far as the turn goes. */
@@ -364,6 +394,7 @@ export class Watches {
       this.#reading.delete(caller);
       if (own !== undefined) this.#reading.set(caller, own);
     }
+    this.#goingOn = this.#common.mayGoOn && this.#reading.has(callerOf(first)) ? callerOf(first) : undefined;
   }
 
   /** Where the store cannot be read, its log has stopped, and so do all watches. */

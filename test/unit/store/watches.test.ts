@@ -420,6 +420,36 @@ test.each([
   expect(began).toEqual([0, takesMs + restsMs]);
 });
 
+test.each([
+  ['after a long turn, the short turns of another caller get as much time', true, 200, 'LssssLssssLss'],
+  ['so they do at another store', false, 200, 'LssssLssssLss'],
+  ['control: otherwise, callers alternate', true, 50, 'LsLsLssssssss'],
+])('%s', (_, isSameStore, longMs, expected) => {
+  const world = new World();
+  world.store.put('b', 'x'.repeat(9_000_000));
+  for (let i = 0; i < 10_000; i++) world.store.put('a', '');
+  const clock = new ManualClock();
+  const turns: (() => void)[] = [];
+  const soon = (callback: () => void): void => void turns.push(callback);
+  const common = new CommonWatches(soon, clock);
+  const store = (): Watches => new Watches({ soon, view: (read) => read(world.store.rows), common });
+  const [watches, taken] = [store(), [] as string[]];
+  const watcherOf = (caller: string, key: string, ms: number): Watcher => {
+    const take = (): void => {
+      taken.push(caller);
+      clock.advance(ms);
+    };
+    const bounds = boundsOf(utf8(key), new Uint8Array(0));
+    return { ...new World().watch().watcher, caller, bounds, take };
+  };
+  for (let i = 0; i < 3; i++) watches.add(watcherOf('L', 'b', longMs), 2);
+  (isSameStore ? watches : store()).add(watcherOf('s', 'a', 50), 3);
+  for (let ms = 0; ms < 2_000; ms++)
+    if (turns.length > 0) turns.shift()!();
+    else clock.advance(1);
+  expect(taken.join('')).toBe(expected);
+});
+
 test('what was kept of a large revision serves neither a watch that is further behind, nor one whose events are compacted', () => {
   const world = new World();
   for (let i = 0; i < 2_500; i++) world.store.put(`k${String(i)}`, '');
