@@ -59,9 +59,11 @@ export function readsPast({ success, failure }: TxnRequest): boolean {
   );
 }
 
-/** A transaction in which nothing writes. */
+/** A transaction in which nothing writes, in whatever depth. etcd sends inner ones through its log, where a mere reader could hold up all writes. */
 export function isReadOnly({ success, failure }: TxnRequest): boolean {
-  return [...success, ...failure].every(({ request }) => request?.$case === 'requestRange');
+  return [...success, ...failure].every(({ request }) =>
+    request?.$case === 'requestTxn' ? isReadOnly(request.value) : request?.$case === 'requestRange',
+  );
 }
 
 /** Throws a Refusal before anything changes. `rows` are those of `writing.changes`; `writing` is undefined for a transaction that only reads. */

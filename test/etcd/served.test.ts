@@ -592,6 +592,20 @@ describe('with users', () => {
     expect(store.log.entries).toHaveLength(length);
   });
 
+  test.each([
+    ['a transaction whose inner ones only read does not enter the log', 'requestRange', 0],
+    ['control: with a deletion in one of them, it does', 'requestDeleteRange', 1],
+  ] as const)('%s', async (_, $case, entries) => {
+    client.token = await enable();
+    const { length } = store.log.entries;
+    const inner = { success: [{ request: { $case, value: { key: utf8('a') } } }] };
+    const request = TxnRequest.fromPartial({ success: [{ request: { $case: 'requestTxn', value: inner } }] });
+    expect(await client.call(KVService.txn, request)).toMatchObject({
+      responses: [{ response: { value: { succeeded: true, responses: [expect.anything()] } } }],
+    });
+    expect(store.log.entries).toHaveLength(length + entries);
+  });
+
   test('a store that is full says so to them, too', async () => {
     client.token = await enable();
     await put('a', 'x'.repeat(99_999));

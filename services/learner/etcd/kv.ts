@@ -2,7 +2,7 @@
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
 import { DELETED_MAX } from '../../../shared/store/answers.ts';
-import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/store/checks.ts';
+import { checkPut, checkRange, checkTxn, countOps, requireKey } from '../../../shared/store/checks.ts';
 import { isSwept } from '../../../shared/store/compaction.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { isPlainGet, range } from '../../../shared/store/range.ts';
@@ -123,14 +123,18 @@ async function deleteInParts(
 }
 
 async function readTxn(store: ServedStore, request: TxnRequest, call: CallContext): Promise<TxnResponse> {
-  const ranges = [...request.success, ...request.failure].map(({ request: op }) => op?.value as RangeRequest);
-  const serializable = ranges.length > 0 && ranges.every((each) => each.serializable);
-  const isDivisible = request.compare.length + ranges.length > 1;
+  const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
+  const hasInner = ops.some((op) => op?.$case === 'requestTxn');
+  // As in etcd, one with an inner transaction is linearizable.
+  const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
+  const isDivisible = countOps(request) > 1;
   const response = await store.read(
     call,
     serializable,
     function* (rows, head, permits) {
       yield* permits.txn(request);
+      // Inner transactions may name no key, and still make a long answer.
+      if (hasInner) permits.identify();
       return yield* txn(store.answerable(rows), head, request, undefined);
     },
     { isDivisible },

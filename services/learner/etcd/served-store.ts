@@ -363,7 +363,7 @@ function* admitWithinLimit(head: Head, request: Change, permits: Permits): Steps
     if (permits.searches > SEARCHES_MAX) throw new Refusal('request is too large');
     yield pause;
   }
-  // A transaction that names no key needs no permission, and would still take space and time at all learners.
+  // A request that names no key needs no permission, and would still take space and time at all learners.
   permits.identify();
 }
 
