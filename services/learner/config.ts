@@ -88,7 +88,8 @@ export const learnerSettings = z
       min: 100,
     }),
     'store.read.time': duration({
-      describe: "how long one read of a store may take; the learner's file grows by what is written meanwhile",
+      describe:
+        "how long each of the two tries of a store's read may take; the learner's file grows by what is written meanwhile",
       default: '60s',
       min: 1_000,
     }),

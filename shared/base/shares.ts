@@ -156,6 +156,9 @@ export class Turns {
       return await work();
     } finally {
       this.#running.giveBack(caller);
+      // It has just had the only place, so those that came meanwhile go first.
+      const own = this.#running.max === 1 ? this.#waiting.get(caller) : undefined;
+      if (own !== undefined && this.#waiting.delete(caller)) this.#waiting.set(caller, own);
       this.#next();
     }
   }

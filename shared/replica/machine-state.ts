@@ -214,6 +214,8 @@ export interface LogSnapshot {
   readonly rows: ReadableRows;
   /** Takes an error from reading the rows, and returns the one for the caller. Damage stops the log. */
   readonly failed: (error: unknown) => unknown;
+  /** See `RowSnapshot`. */
+  readonly isTooCostly?: () => boolean;
   readonly close: () => void;
 }
 
@@ -221,6 +223,7 @@ export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<L
   const snapshot = buffer.snapshot();
   return {
     rows: new LogRows({ ...lookup(snapshot), effort: buffer.effort }, name, log),
+    isTooCostly: () => snapshot.isTooCostly?.() === true,
     close: () => {
       snapshot.close();
     },

@@ -167,6 +167,8 @@ function* run(
     if (within !== undefined) {
       const value = yield* run(rows, now, within, writing, past);
       responses.push({ response: { $case: 'responseTxn', value } });
+      // What it has read is not counted here, and a reader must pause before it holds much. A writer's answer has a limit of its own.
+      if (writing === undefined) yield;
     } else if (request?.$case === 'requestRange') {
       const present = writing?.now ?? now;
       const early = past?.get(request.value);

@@ -250,24 +250,46 @@ test.each([
 });
 
 test.each([
-  ['a read ends once it has kept its snapshot for store.read.time', 'enough', 60_001, false, /raise store.read.time$/],
-  ['so does a large one', 'enough', 60_001, true, /raise store.read.time$/],
-  ['control: until then, it goes on', 'enough', 60_000, false, /^answered$/],
-  ['it ends after 5 s while snapshots keep space that the disk needs', 'short for now', 5_001, false, /more space$/],
-  ['control: not sooner', 'short for now', 5_000, false, /^answered$/],
-  ['control: nor if the disk is nearly full in any case', 'nearly full', 5_001, false, /^answered$/],
-])('%s', async (_, disk, ms, isLarge, outcome) => {
+  ['a read ends once it has twice kept its snapshot for store.read.time', [60_001, 60_001], '', /store.read.time$/],
+  ['so does a large one', [60_001, 60_001], 'large', /store.read.time$/],
+  ['its second try has a new snapshot, and the whole time', [60_001, 60_000], '', /^2 snapshots, 1 open$/],
+  ['control: until then, it keeps the first', [60_000], '', /^1 snapshots/],
+  ['it has 5 s while its snapshot makes the file grow on a disk that is short', [5_001, 5_001], 'costly', /it more$/],
+  ['control: not less', [5_000], 'costly', /^1 snapshots/],
+])('%s', async (_, times, kind, outcome) => {
   store.served.settings = { ...store.served.settings, readMsMax: 60_000 };
-  Object.defineProperty(store.node, 'disk', { value: disk });
-  const clock = jest.spyOn(realClock, 'now').mockReturnValue(0);
+  const { store: disk } = store.log.learners[0]!;
+  const snapshotOf = disk.snapshotOf.bind(disk);
+  let [taken, closed, now] = [0, 0, 0];
+  disk.snapshotOf = (log) => {
+    taken++;
+    return { ...snapshotOf(log), isTooCostly: () => kind === 'costly', close: () => closed++ };
+  };
+  jest.spyOn(realClock, 'now').mockImplementation(() => now);
   const read = store.served.read(callOf('greedy'), true, function* (rows) {
-    if (isLarge) store.served.answerable(rows).hold?.(2_000_000);
+    if (kind === 'large') store.served.answerable(rows).hold?.(2_000_000);
     for (let step = 0; step < 10; step++) yield;
-    clock.mockReturnValue(ms);
+    now += times[taken - 1]!;
     yield;
-    return 'answered';
+    return `${String(taken)} snapshots, ${String(taken - closed)} open`;
   });
   expect(await read.catch(messageOf)).toMatch(outcome);
+});
+
+test.each([
+  ['reads that take too long only because they are many are all answered', 0],
+  ['so are large ones', 2_000_000],
+])('%s', async (_, bytes) => {
+  store.served.settings = { ...store.served.settings, readMsMax: 60_000 };
+  let now = 0;
+  jest.spyOn(realClock, 'now').mockImplementation(() => now);
+  const reads = Array.from({ length: 16 }, () =>
+    store.served.read(callOf('busy'), true, function* (rows) {
+      store.served.answerable(rows).hold?.(bytes);
+      for (let step = 0; step < 100; step++, now += 100) yield;
+    }),
+  );
+  await expect(Promise.all(reads)).resolves.toHaveLength(16);
 });
 
 test('a call that is ended for a limit says so, and is counted under it', async () => {

@@ -55,7 +55,7 @@ export interface Identity {
 /** How long a call may take whose caller would wait longer, as in etcd. Milliseconds. */
 const CALL_MS = 7_000;
 const HEALTH_MS = 5_000;
-/** The limit of a read while snapshots keep the disk from taking puts. Milliseconds. */
+/** The limit of a read that makes the file grow on a disk that is short of space. Milliseconds. */
 const READ_MS_WHILE_SHORT = 5_000;
 /** What etcd counts for a lease. Bytes. */
 const LEASE_BYTES = 64;
@@ -131,7 +131,7 @@ export class ServedStore {
   readonly #sharing: Sharing = {
     inTurn: (caller, work) => this.#slices.get(caller, work),
     isLarge: (rows) => this.#large.has(rows),
-    whyTooLong: (ms) => this.#whyTooLong(ms),
+    whyTooLong: (ms, isTooCostly) => this.#whyTooLong(ms, isTooCostly),
   };
   /** Calls for whose tokens this learner has caught up. */
   readonly #caughtUp = new WeakSet<CallContext>();
@@ -192,16 +192,15 @@ export class ServedStore {
   }
 
   /** While a snapshot is open, the file cannot use the pages again that any log of this learner has freed since. */
-  #whyTooLong(ms: number): SynodError | undefined {
+  #whyTooLong(ms: number, isTooCostly?: () => boolean): SynodError | undefined {
     const { readMsMax = Infinity } = this.settings;
-    const ended = (cause: string, advice: string): SynodError =>
-      new GaveWay('store.read.time', `${cause}: read fewer keys at a time, or ${advice}`, 'RESOURCE_EXHAUSTED');
-    if (ms > readMsMax)
-      return ended(`this read has taken over ${String(readMsMax)} ms, which is the limit`, 'raise store.read.time');
-    if (ms <= READ_MS_WHILE_SHORT || this.node.disk !== 'short for now') return undefined;
+    const ended = (limit: number, why: string): SynodError =>
+      new GaveWay('store.read.time', `this read has taken over ${String(limit)} ms, ${why}`, 'RESOURCE_EXHAUSTED');
+    if (ms > readMsMax) return ended(readMsMax, 'which is the limit: read less at a time, or raise store.read.time');
+    if (ms <= READ_MS_WHILE_SHORT || isTooCostly?.() !== true) return undefined;
     return ended(
-      `this read has taken over ${String(READ_MS_WHILE_SHORT)} ms, and keeps space that the learner's disk is short of`,
-      'give the disk more space',
+      READ_MS_WHILE_SHORT,
+      "and makes the learner's file grow on a disk that is short of space: give it more",
     );
   }
 

@@ -58,12 +58,13 @@ export interface Sharing {
   readonly isLarge: (rows: ReadableRows) => boolean;
   /** An error once the caller has left. */
   readonly whyAbandoned?: () => Error | undefined;
-  /** An error if the read may not keep its snapshot for so many milliseconds. */
-  readonly whyTooLong?: (ms: number) => Error | undefined;
+  /** An error if the read may not keep its snapshot for so many milliseconds. `isTooCostly`: see `RowSnapshot`. */
+  readonly whyTooLong?: (ms: number, isTooCostly?: () => boolean) => Error | undefined;
   /** The read has many ranges, each of which may be as large as the store, and the caller could ask for them one by one. */
   readonly isDivisible?: boolean;
 }
 
+type Work<T> = (rows: ReadableRows, head: Head) => Steps<T>;
 type WhyEnded = () => Error | undefined;
 
 const ALONE: Sharing = { inTurn: (_caller, work) => work(), isLarge: () => false };
@@ -93,8 +94,9 @@ const LARGE = 'the large read';
 /** While others wait, it pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
 const HURRIED = { steps: 32, ms: 30 };
 
-/** Ends a read that gives its place up. It then begins again. */
+/** These end a read that then begins again. No caller gets them. */
 const GAVE_WAY = new Error('the place of this read is needed');
+const TOO_LONG = new Error('this read has kept its snapshot for too long');
 
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
@@ -291,13 +293,7 @@ export class StoreNode {
    * learner may be behind, but never behind its own earlier answers. Work that takes long sees one moment, and others have their turn.
    * `work` may be begun several times.
    */
-  async read<T>(
-    serializable: boolean,
-    timeoutMs: number,
-    work: (rows: ReadableRows, head: Head) => Steps<T>,
-    caller = '',
-    sharing = ALONE,
-  ): Promise<T> {
+  async read<T>(serializable: boolean, timeoutMs: number, work: Work<T>, caller = '', sharing = ALONE): Promise<T> {
     await this.#arrive(serializable, timeoutMs, caller);
     // Even the beginnings of long reads keep others waiting, if there are thousands. Short ones have no need to wait for each of them.
     if (this.#snapshots.hasWaiting(caller)) await this.#pause(caller, this.#beginnings);
@@ -316,37 +312,55 @@ export class StoreNode {
     if (done !== undefined) return done.value;
     for (;;)
       try {
-        return await this.#snapshots.run(caller, (isNeededHere) =>
-          this.#common.snapshots.run(caller, (isNeeded) =>
-            this.#readSnapshot(work, caller, sharing, () => isNeededHere() || isNeeded()),
-          ),
-        );
+        return await this.#readShared(work, caller, sharing);
       } catch (error) {
+        if (error === TOO_LONG) return this.#readAlone(work, caller, sharing);
         if (error !== GAVE_WAY) throw error;
       }
   }
 
-  async #readSnapshot<T>(
-    work: (rows: ReadableRows, head: Head) => Steps<T>,
-    caller: string,
+  /** In one of the places for long reads. Throws GAVE_WAY or TOO_LONG if it is to begin again. */
+  #readShared<T>(work: Work<T>, caller: string, sharing: Sharing): Promise<T> {
+    const read = (isNeeded: () => boolean): Promise<T> =>
+      this.#withSnapshot(work, caller, sharing, async (run, rows, whyTooLong) => {
+        const whyEnded = (): Error | undefined =>
+          sharing.whyAbandoned?.() ?? (whyTooLong() === undefined ? (isNeeded() ? GAVE_WAY : undefined) : TOO_LONG);
+        for (;;) {
+          const step = run.next();
+          if (step.done === true) return step.value;
+          await this.#inTurn(caller, whyEnded);
+          if (sharing.isLarge(rows))
+            return this.#common.large.run(caller, () => this.#readLarge(run, caller, sharing, whyEnded), whyEnded);
+        }
+      });
+    return this.#snapshots.run(caller, (isNeededHere) =>
+      this.#common.snapshots.run(caller, (isNeeded) => read(() => isNeededHere() || isNeeded())),
+    );
+  }
+
+  /**
+   * A read may have taken too long only because it shared the learner, and under overload all would be refused so. It has a second try, as
+   * a large read, and waits for that without a snapshot.
+   */
+  #readAlone<T>(work: Work<T>, caller: string, sharing: Sharing): Promise<T> {
+    const read = (run: Steps<T>, _rows: ReadableRows, whyTooLong: WhyEnded): Promise<T> =>
+      this.#readLarge(run, caller, sharing, () => sharing.whyAbandoned?.() ?? whyTooLong());
+    return this.#common.large.run(caller, () => this.#withSnapshot(work, LARGE, sharing, read), sharing.whyAbandoned);
+  }
+
+  /** `line`: in whose turn it begins. */
+  async #withSnapshot<T>(
+    work: Work<T>,
+    line: string,
     sharing: Sharing,
-    isPlaceNeeded: () => boolean,
+    read: (run: Steps<T>, rows: ReadableRows, whyTooLong: WhyEnded) => Promise<T>,
   ): Promise<T> {
-    await this.#inTurn(caller, sharing.whyAbandoned);
+    await this.#inTurn(line, sharing.whyAbandoned);
     const { learner, clock } = this.#ports;
     const began = clock.now();
-    const whyEnded = (): Error | undefined =>
-      sharing.whyAbandoned?.() ?? sharing.whyTooLong?.(clock.now() - began) ?? (isPlaceNeeded() ? GAVE_WAY : undefined);
-    const { rows, failed, close } = learner.store.snapshotOf(this.log);
+    const { rows, failed, close, isTooCostly } = learner.store.snapshotOf(this.log);
     try {
-      const run = work(rows, readHead(rows));
-      for (;;) {
-        const step = run.next();
-        if (step.done === true) return step.value;
-        await this.#inTurn(caller, whyEnded);
-        if (sharing.isLarge(rows))
-          return await this.#common.large.run(caller, () => this.#readLarge(run, caller, sharing, whyEnded), whyEnded);
-      }
+      return await read(work(rows, readHead(rows)), rows, () => sharing.whyTooLong?.(clock.now() - began, isTooCostly));
     } catch (error) {
       throw failed(error);
     } finally {
@@ -362,7 +376,7 @@ export class StoreNode {
     for (;;) {
       const step = run.next();
       if (step.done === true) return step.value;
-      // Each one that waits holds a snapshot.
+      // Most of those that wait hold a snapshot.
       this.#common.large.sweep();
       const isAlone = !this.#common.large.hasOthersWaiting(caller);
       if (isAlone) aloneAt = clock.now();

@@ -3,7 +3,6 @@
  * caught up. A watch whose caller reads too slowly falls behind, and loses nothing (R14).
  */
 import { SynodError } from '../../base/errors.ts';
-import { Fifo } from '../../base/fifo.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { Damage, StoreDamage } from '../../replica/damage.ts';
@@ -80,14 +79,14 @@ export class CommonWatches {
   readonly keepers = new Set<Watches>();
   readonly #soon: WatchPorts['soon'];
   readonly #clock: Clock | undefined;
-  readonly #waiting = new Fifo<() => void>();
-  /** It goes before those that wait. */
-  #first: (() => void) | undefined;
+  /** The work of each store, in the order of its turns, and whether the store has a quick caller. */
+  readonly #waiting = new Map<() => void, () => boolean>();
   #isPlanned = false;
   /** Of the turn that is under way. */
   #began = 0;
-  /** What short turns may still take in answer to the latest long one. Milliseconds. */
+  /** How long quick callers still go first. Milliseconds. */
   #creditMs = 0;
+  #quickTurns = 0;
 
   /** Without a clock, they never rest. */
   constructor(soon: WatchPorts['soon'], clock?: Clock) {
@@ -96,39 +95,50 @@ export class CommonWatches {
   }
 
   /**
-   * Whether the caller of this turn may have the next one, too. After a long turn, the next caller with short ones gets as much time:
-   * it may need hundreds, and would otherwise wait for a long one before each.
+   * A caller is quick if its last turn was not long. After a long turn, quick callers get as much time: one may need hundreds of turns,
+   * and would otherwise wait for a long one before each.
    */
-  get mayGoOn(): boolean {
-    return this.#tookMs <= REST.afterMs && this.#tookMs < this.#creditMs;
+  get prefersQuick(): boolean {
+    return this.#creditMs > 0;
+  }
+
+  /** Of the turn that is under way. */
+  get isTurnLong(): boolean {
+    return this.#tookMs > REST.afterMs;
   }
 
   get #tookMs(): number {
     return (this.#clock?.now() ?? 0) - this.#began;
   }
 
-  /** Runs the work of one store in each turn. `isFirst`: in the next one; see `mayGoOn`. */
-  later(work: () => void, isFirst = false): void {
-    if (isFirst) this.#first = work;
-    else this.#waiting.push(work);
+  /** Runs the work of one store in each turn. Work that waits already keeps its place. */
+  later(work: () => void, hasQuick: () => boolean): void {
+    this.#waiting.set(work, hasQuick);
     this.#plan();
   }
 
   #plan(): void {
-    if (this.#isPlanned || (this.#first === undefined && this.#waiting.length === 0)) return;
+    if (this.#isPlanned || this.#waiting.size === 0) return;
     this.#isPlanned = true;
     this.#soon(() => {
-      const work = this.#first ?? this.#waiting.shift();
-      this.#first = undefined;
       this.#began = this.#clock?.now() ?? 0;
       try {
-        work?.();
+        this.#takeNext()?.();
       } finally {
         const ms = this.#tookMs;
         this.#creditMs = ms > REST.afterMs ? Math.min(ms, REST.msMax) : this.#creditMs - Math.max(1, ms);
         this.#rest(ms - REST.afterMs);
       }
     });
+  }
+
+  #takeNext(): (() => void) | undefined {
+    const quick = this.prefersQuick ? [...this.#waiting].filter(([, hasQuick]) => hasQuick()) : [];
+    // Such a store keeps its place in the line, or its other callers would never have a turn.
+    if (quick.length > 0) return quick[this.#quickTurns++ % quick.length]?.[0];
+    const [work] = this.#waiting.keys();
+    if (work !== undefined) this.#waiting.delete(work);
+    return work;
   }
 
   #rest(ms: number): void {
@@ -153,10 +163,9 @@ export class Watches {
   #laterFrom = Infinity;
   /** Those that are behind and have room, by caller. Callers and their watches stand in the order of their turns, so a turn need not look at all. */
   readonly #reading = new Map<string, Set<Watch>>();
+  /** Those of these callers that are quick, in the order of their turns. */
+  readonly #quick = new Set<string>();
   #revision: number | undefined;
-  #isReading = false;
-  /** The caller that has the next turn, too. */
-  #goingOn: string | undefined;
   /** The latest read with a large revision, while watches are reading: only a few of them get it in each turn. */
   #large: Read | undefined;
   #unusedTurns = 0;
@@ -260,6 +269,7 @@ export class Watches {
     this.#synced.clear();
     this.#later.clear();
     this.#reading.clear();
+    this.#quick.clear();
     this.#dropLarge();
     this.#revision = undefined;
   }
@@ -336,32 +346,31 @@ export class Watches {
   #unqueue(watch: Watch): void {
     const own = this.#reading.get(callerOf(watch));
     own?.delete(watch);
-    if (own?.size === 0) this.#reading.delete(callerOf(watch));
+    if (own?.size !== 0) return;
+    this.#reading.delete(callerOf(watch));
+    this.#quick.delete(callerOf(watch));
   }
 
   *#inTurns(): Generator<Watch, void> {
-    const first = this.#goingOn === undefined ? undefined : this.#reading.get(this.#goingOn);
-    yield* first ?? [];
-    for (const own of this.#reading.values()) if (own !== first) yield* own;
+    const isQuick = this.#common.prefersQuick && this.#quick.size > 0;
+    for (const caller of isQuick ? this.#quick : this.#reading.keys()) yield* this.#reading.get(caller) ?? [];
   }
 
   /** Lets those that are behind read on, in turns with everything else. */
-  #catchUp(isFirst = false): void {
-    if (this.#isReading) return;
-    this.#isReading = true;
-    this.#common.later(() => {
-      try {
-        this.#view((rows) => {
-          this.#readOn(rows);
-        });
-      } finally {
-        this.#isReading = false;
-      }
-      if (this.#reading.size > 0) this.#catchUp(this.#goingOn !== undefined);
-      else this.#dropLarge();
-      for (const listener of this.#listeners) listener();
-    }, isFirst);
+  #catchUp(): void {
+    this.#common.later(this.#turn, this.#hasQuick);
   }
+
+  readonly #hasQuick = (): boolean => this.#quick.size > 0;
+
+  readonly #turn = (): void => {
+    this.#view((rows) => {
+      this.#readOn(rows);
+    });
+    if (this.#reading.size > 0) this.#catchUp();
+    else this.#dropLarge();
+    for (const listener of this.#listeners) listener();
+  };
 
   /** One turn. What the first watch reads serves all that need it, as far as the turn goes. */
   #readOn(rows: ReadableRows): void {
@@ -392,9 +401,11 @@ export class Watches {
     for (const caller of [...new Set(served.map(callerOf)), callerOf(first)]) {
       const own = this.#reading.get(caller);
       this.#reading.delete(caller);
-      if (own !== undefined) this.#reading.set(caller, own);
+      this.#quick.delete(caller);
+      if (own === undefined) continue;
+      this.#reading.set(caller, own);
+      if (!this.#common.isTurnLong) this.#quick.add(caller);
     }
-    this.#goingOn = this.#common.mayGoOn && this.#reading.has(callerOf(first)) ? callerOf(first) : undefined;
   }
 
   /** Where the store cannot be read, its log has stopped, and so do all watches. */

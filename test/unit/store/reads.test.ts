@@ -17,7 +17,8 @@ import { Damage } from '../../../shared/replica/damage.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
-import { PutRequest, RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { txn } from '../../../shared/store/txn.ts';
+import { PutRequest, RangeRequest, RangeResponse, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Outcome } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { Prng } from '../../support/prng.ts';
@@ -466,6 +467,14 @@ describe('a large read', () => {
     expect(await Promise.all([read('greedy', 50, { isDivisible }), read(waiter, 5)])).toEqual([end, 'answered']);
   });
 
+  test('waits for one read of the caller that has the turn, not for its next one too', async () => {
+    const turns = new Turns(1);
+    const order: string[] = [];
+    const run = (caller: string) => turns.run(caller, () => Promise.resolve(order.push(caller)));
+    await Promise.all(['greedy', 'greedy', 'other'].map(run));
+    expect(order).toEqual(['greedy', 'other', 'greedy']);
+  });
+
   test('whose caller has left gives its snapshot back while it waits', async () => {
     const { state, read } = await rig();
     const first = read('greedy', 50);
@@ -473,6 +482,17 @@ describe('a large read', () => {
     expect(state.open).toBe(1);
     await first;
   });
+});
+
+test('a transaction that only reads pauses after each inner one, before it holds more', () => {
+  const store = new TestStore();
+  store.put('a', 'x'.repeat(900_000));
+  const inner = { success: [{ request: { $case: 'requestRange', value: { key: utf8('a') } } }] } as const;
+  const op = {
+    request: { $case: 'requestTxn', value: TxnRequest.fromPartial({ success: [...inner.success] }) },
+  } as const;
+  const request = TxnRequest.fromPartial({ success: Array.from({ length: 10 }, () => op) });
+  expect([...txn(store.rows, store.head, request, undefined)]).toHaveLength(10);
 });
 
 describe('while long reads have all places', () => {

@@ -421,13 +421,13 @@ test.each([
 });
 
 test.each([
-  ['after a long turn, the short turns of another caller get as much time', true, 200, 'LssssLssssLss'],
-  ['so they do at another store', false, 200, 'LssssLssssLss'],
-  ['control: otherwise, callers alternate', true, 50, 'LsLsLssssssss'],
+  ['after a long turn, callers whose last turn was short share as much time', true, 200, 'stLststLststL'],
+  ['so they do at another store, where one that has had no turn still gets its own', false, 200, 'sLsssstLststs'],
+  ['control: otherwise, all callers alternate', true, 50, 'stLstLstLstst'],
 ])('%s', (_, isSameStore, longMs, expected) => {
   const world = new World();
   world.store.put('b', 'x'.repeat(9_000_000));
-  for (let i = 0; i < 10_000; i++) world.store.put('a', '');
+  for (let i = 0; i < 18_000; i++) world.store.put('a', '');
   const clock = new ManualClock();
   const turns: (() => void)[] = [];
   const soon = (callback: () => void): void => void turns.push(callback);
@@ -442,12 +442,14 @@ test.each([
     const bounds = boundsOf(utf8(key), new Uint8Array(0));
     return { ...new World().watch().watcher, caller, bounds, take };
   };
+  const other = isSameStore ? watches : store();
+  other.add(watcherOf('s', 'a', 50), 3);
+  other.add(watcherOf('t', 'a', 50), 12_000);
   for (let i = 0; i < 3; i++) watches.add(watcherOf('L', 'b', longMs), 2);
-  (isSameStore ? watches : store()).add(watcherOf('s', 'a', 50), 3);
   for (let ms = 0; ms < 2_000; ms++)
     if (turns.length > 0) turns.shift()!();
     else clock.advance(1);
-  expect(taken.join('')).toBe(expected);
+  expect(taken.slice(0, 13).join('')).toBe(expected);
 });
 
 test('what was kept of a large revision serves neither a watch that is further behind, nor one whose events are compacted', () => {
