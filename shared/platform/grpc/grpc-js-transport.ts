@@ -11,7 +11,12 @@ export function grpcJsTransport({
   streamWindowBytes,
   connectionWindowBytes,
   room,
+  log,
 }: TransportOptions): Transport {
+  log.warn(
+    {},
+    'with grpc.server grpc-js, whoever reaches this port can fill the memory of this role until it ends: use grpc.server synod unless you trust the whole network',
+  );
   // The room divides calls and memory by its servers, also if it does not see their connections.
   const connections: never[] = [];
   const server = new Server({ ...serverOptions(ageMsMax), interceptors: [refuseCompressed] });
