@@ -152,23 +152,22 @@ function* readPast(rows: ReadableRows, now: Readable, branch: Branch): Steps<Pas
   return past;
 }
 
+/** `since`: the work since the last pause, of all levels together; 1 is enough for the next. */
 function* run(
   rows: ReadableRows,
   now: Readable,
   { succeeded, ops, inner }: Branch,
   writing: Writing | undefined,
   past: Past | undefined,
+  since = { read: 0 },
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
-  let read = 0;
   for (const [at, { request }] of ops.entries()) {
     if (at % PAUSE_OPS === PAUSE_OPS - 1 || rows.isTimeToPause?.() === true) yield;
     const within = inner.get(at);
     if (within !== undefined) {
-      const value = yield* run(rows, now, within, writing, past);
+      const value = yield* run(rows, now, within, writing, past, since);
       responses.push({ response: { $case: 'responseTxn', value } });
-      // What it has read is not counted here, and a reader must pause before it holds much. A writer's answer has a limit of its own.
-      if (writing === undefined) yield;
     } else if (request?.$case === 'requestRange') {
       const present = writing?.now ?? now;
       const early = past?.get(request.value);
@@ -178,9 +177,9 @@ function* run(
           : { ...early, header: revisionHeader(present.revision) };
       responses.push({ response: { $case: 'responseRange', value } });
       // Each range may be too short for a pause of its own.
-      read += value.kvs.reduce((sum, kv) => sum + kv.value.length / PAUSE_BYTES, Number(value.count) / PAGE);
-      if (read < 1) continue;
-      read = 0;
+      since.read += value.kvs.reduce((sum, kv) => sum + kv.value.length / PAUSE_BYTES, Number(value.count) / PAGE);
+      if (since.read < 1) continue;
+      since.read = 0;
       yield;
     } else if (request?.$case === 'requestPut' && writing !== undefined)
       responses.push({ response: { $case: 'responsePut', value: putNow(writing, request.value) } });

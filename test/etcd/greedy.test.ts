@@ -292,6 +292,24 @@ test.each([
   await expect(Promise.all(reads)).resolves.toHaveLength(16);
 });
 
+test('the second try of a read that holds little does not keep large reads waiting', async () => {
+  store.served.settings = { ...store.served.settings, readMsMax: 60_000 };
+  const state = { now: 0, tries: 0, isOver: false };
+  jest.spyOn(realClock, 'now').mockImplementation(() => state.now);
+  const slow = store.served.read(callOf('slow'), true, function* () {
+    for (let step = 0; step < 10; step++) yield;
+    if (++state.tries === 1) state.now += 60_001;
+    while (!state.isOver) yield;
+  });
+  await until(() => state.tries === 2);
+  await store.served.read(callOf('other'), true, function* (rows) {
+    store.served.answerable(rows).hold?.(2_000_000);
+    for (let step = 0; step < 10; step++) yield;
+    state.isOver = true;
+  });
+  await expect(slow).resolves.toBeUndefined();
+});
+
 test('a call that is ended for a limit says so, and is counted under it', async () => {
   const error = new GaveWay('store.read.time', 'too long', 'RESOURCE_EXHAUSTED');
   jest.spyOn(store.served, 'read').mockRejectedValue(error);

@@ -91,6 +91,7 @@ const ROUND_MS = 500;
 const LARGE_MS_MAX = 5_000;
 /** The turns of the one large read. Others wait for it, so it must not wait behind all other reads of its caller. */
 const LARGE = 'the large read';
+const SECOND_TRY = 'the second try';
 /** While others wait, it pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
 const HURRIED = { steps: 32, ms: 30 };
 
@@ -98,13 +99,15 @@ const HURRIED = { steps: 32, ms: 30 };
 const GAVE_WAY = new Error('the place of this read is needed');
 const TOO_LONG = new Error('this read has kept its snapshot for too long');
 
-/** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
+/** The snapshots of all stores of a learner, besides two for second tries. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
 
 /** What all stores of a learner share. They also share one heap, so only one of them does a large read. */
 interface CommonTurns {
   readonly snapshots: ReadPlaces;
   readonly large: Turns;
+  /** Of reads that took too long, and were not large. */
+  readonly secondTries: Turns;
   /** The reads that wait for a quorum, or for what it has named. */
   readonly readers: Shares;
   /** Those that are started. */
@@ -118,6 +121,7 @@ function commonTurnsOf({ learner: { store, waiting }, soon, clock }: StoreNodePo
   const turns = commonTurns.get(store) ?? {
     snapshots: new ReadPlaces(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
+    secondTries: new Turns(1),
     // A read of a created store takes two places.
     readers: new Shares(waiting.limit / 2),
     stores: new Set(),
@@ -310,28 +314,31 @@ export class StoreNode {
       return this.view(begin);
     });
     if (done !== undefined) return done.value;
+    let wasLarge = false;
+    const noting = { ...sharing, isLarge: (rows: ReadableRows) => (wasLarge = sharing.isLarge(rows)) };
     for (;;)
       try {
-        return await this.#readShared(work, caller, sharing);
+        return await this.#readInPlace(work, caller, noting);
       } catch (error) {
-        if (error === TOO_LONG) return this.#readAlone(work, caller, sharing);
+        if (error === TOO_LONG) return this.#readAgain(work, caller, sharing, wasLarge);
         if (error !== GAVE_WAY) throw error;
       }
   }
 
   /** In one of the places for long reads. Throws GAVE_WAY or TOO_LONG if it is to begin again. */
-  #readShared<T>(work: Work<T>, caller: string, sharing: Sharing): Promise<T> {
+  #readInPlace<T>(work: Work<T>, caller: string, sharing: Sharing): Promise<T> {
     const read = (isNeeded: () => boolean): Promise<T> =>
-      this.#withSnapshot(work, caller, sharing, async (run, rows, whyTooLong) => {
-        const whyEnded = (): Error | undefined =>
-          sharing.whyAbandoned?.() ?? (whyTooLong() === undefined ? (isNeeded() ? GAVE_WAY : undefined) : TOO_LONG);
-        for (;;) {
-          const step = run.next();
-          if (step.done === true) return step.value;
-          await this.#inTurn(caller, whyEnded);
-          if (sharing.isLarge(rows))
-            return this.#common.large.run(caller, () => this.#readLarge(run, caller, sharing, whyEnded), whyEnded);
-        }
+      this.#withSnapshot(work, caller, sharing, (run, rows, whyTooLong) => {
+        const whyEnded: WhyEnded = () => {
+          if (whyTooLong() !== undefined) return TOO_LONG;
+          return isNeeded() ? GAVE_WAY : undefined;
+        };
+        return this.#readLong(
+          run,
+          { rows, caller, line: caller },
+          sharing,
+          () => sharing.whyAbandoned?.() ?? whyEnded(),
+        );
       });
     return this.#snapshots.run(caller, (isNeededHere) =>
       this.#common.snapshots.run(caller, (isNeeded) => read(() => isNeededHere() || isNeeded())),
@@ -339,13 +346,34 @@ export class StoreNode {
   }
 
   /**
-   * A read may have taken too long only because it shared the learner, and under overload all would be refused so. It has a second try, as
-   * a large read, and waits for that without a snapshot.
+   * A read may have taken too long only because it shared the learner, and under overload all would be refused so. It has a second try
+   * with turns of its own, and waits for that without a snapshot.
    */
-  #readAlone<T>(work: Work<T>, caller: string, sharing: Sharing): Promise<T> {
-    const read = (run: Steps<T>, _rows: ReadableRows, whyTooLong: WhyEnded): Promise<T> =>
-      this.#readLarge(run, caller, sharing, () => sharing.whyAbandoned?.() ?? whyTooLong());
-    return this.#common.large.run(caller, () => this.#withSnapshot(work, LARGE, sharing, read), sharing.whyAbandoned);
+  #readAgain<T>(work: Work<T>, caller: string, sharing: Sharing, isLarge: boolean): Promise<T> {
+    const [turns, line] = isLarge ? [this.#common.large, LARGE] : [this.#common.secondTries, SECOND_TRY];
+    const read = (run: Steps<T>, rows: ReadableRows, whyTooLong: WhyEnded): Promise<T> => {
+      const whyEnded: WhyEnded = () => sharing.whyAbandoned?.() ?? whyTooLong();
+      return isLarge
+        ? this.#readLarge(run, caller, sharing, whyEnded)
+        : this.#readLong(run, { rows, caller, line }, sharing, whyEnded);
+    };
+    return turns.run(caller, () => this.#withSnapshot(work, line, sharing, read), sharing.whyAbandoned);
+  }
+
+  /** `line`: in whose turns it goes on while it is not large. */
+  async #readLong<T>(
+    run: Steps<T>,
+    { rows, caller, line }: { rows: ReadableRows; caller: string; line: string },
+    sharing: Sharing,
+    whyEnded: WhyEnded,
+  ): Promise<T> {
+    for (;;) {
+      const step = run.next();
+      if (step.done === true) return step.value;
+      await this.#inTurn(line, whyEnded);
+      if (sharing.isLarge(rows))
+        return this.#common.large.run(caller, () => this.#readLarge(run, caller, sharing, whyEnded), whyEnded);
+    }
   }
 
   /** `line`: in whose turn it begins. */

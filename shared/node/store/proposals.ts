@@ -68,8 +68,6 @@ const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
 /** A request is refused if its turn has not come so long after it was first put off: its caller may have left. Milliseconds. */
 const WAIT_MS = 5_000;
-/** Writes wait while a costly command is applied. So the next one waits for as long as it took beyond `afterMs`, with its time in the log. */
-const REST = { afterMs: 250, msMax: 2_000 };
 /** Requests that wait or are on their way; more are refused (R14). */
 const REQUESTS_MAX = 10_000;
 const BYTES_MAX = 64 * 1024 * 1024;
@@ -176,7 +174,6 @@ export class Proposals {
   readonly #bytesSent: Record<Sent, number> = { inTurn: 0, extra: 0, passing: 0, costly: 0 };
   #isScheduled = false;
   #hasTimer = false;
-  #isResting = false;
 
   constructor(ports: ProposalPorts) {
     this.#ports = ports;
@@ -231,7 +228,7 @@ export class Proposals {
     this.#ports.soon(() => {
       this.#isScheduled = false;
       this.#sendOrdinary();
-      while (!this.#costly.isEmpty && this.#costly.inFlight === 0 && !this.#isResting) this.#sendCostly();
+      while (!this.#costly.isEmpty && this.#costly.inFlight === 0) this.#sendCostly();
     });
   };
 
@@ -322,12 +319,10 @@ export class Proposals {
     const isCostly = queue === this.#costly;
     const again = new Set<Waiting>();
     const bytes = batch.reduce((sum, each) => sum + each.bytes.length, 0);
-    const began = this.#ports.clock.now();
     queue.inFlight++;
     this.#countSent(how, bytes);
     try {
       const results = await this.#execute(batch, isCostly);
-      if (isCostly) this.#rest(this.#ports.clock.now() - began - REST.afterMs);
       for (const [at, each] of batch.entries()) {
         const result = results[at] as Result;
         if (result.error === '') each.resolve(result);
@@ -346,15 +341,6 @@ export class Proposals {
       else this.#costly.pushPutOff([...again].map((each) => ({ ...each, queuedAt: this.#ports.clock.now() })));
       if (!this.#ordinary.isEmpty || !this.#costly.isEmpty) this.#schedule();
     }
-  }
-
-  #rest(ms: number): void {
-    if (ms <= 0) return;
-    this.#isResting = true;
-    this.#ports.clock.after(Math.min(ms, REST.msMax), () => {
-      this.#isResting = false;
-      this.#schedule();
-    });
   }
 
   #release({ caller, weight }: Waiting): void {

@@ -18,7 +18,8 @@ import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { txn } from '../../../shared/store/txn.ts';
-import { PutRequest, RangeRequest, RangeResponse, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { PutRequest, RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Outcome } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { Prng } from '../../support/prng.ts';
@@ -484,15 +485,19 @@ describe('a large read', () => {
   });
 });
 
-test('a transaction that only reads pauses after each inner one, before it holds more', () => {
+test.each([
+  ['a transaction pauses for what its inner ones have read, side by side', false, 900_000, 5],
+  ['so it does if they are in one another', true, 900_000, 5],
+  ['control: not if they read little', false, 9, 0],
+])('%s', (_, isChain, bytes, pauses) => {
   const store = new TestStore();
-  store.put('a', 'x'.repeat(900_000));
-  const inner = { success: [{ request: { $case: 'requestRange', value: { key: utf8('a') } } }] } as const;
-  const op = {
-    request: { $case: 'requestTxn', value: TxnRequest.fromPartial({ success: [...inner.success] }) },
-  } as const;
-  const request = TxnRequest.fromPartial({ success: Array.from({ length: 10 }, () => op) });
-  expect([...txn(store.rows, store.head, request, undefined)]).toHaveLength(10);
+  store.put('a', 'x'.repeat(bytes));
+  const get: RequestOp = { request: { $case: 'requestRange', value: RangeRequest.create({ key: utf8('a') }) } };
+  const of = (success: RequestOp[]): TxnRequest => ({ compare: [], success, failure: [] });
+  const inner = (...ops: RequestOp[]): RequestOp => ({ request: { $case: 'requestTxn', value: of(ops) } });
+  let ops: RequestOp[] = [];
+  for (let i = 0; i < 10; i++) ops = isChain ? [inner(get, ...ops)] : [...ops, inner(get)];
+  expect([...txn(store.rows, store.head, of(ops), undefined)]).toHaveLength(pauses);
 });
 
 describe('while long reads have all places', () => {

@@ -66,10 +66,9 @@ class Learner {
     );
   }
 
-  /** Sends what may be sent, and applies one command, which takes `ms` milliseconds. */
-  async step(ms = 0): Promise<void> {
+  /** Sends what may be sent, and applies one command. */
+  async step(): Promise<void> {
     this.#due.shift()?.();
-    if (ms > 0) this.clock.advance(ms);
     this.#log.shift()?.();
     await new Promise(setImmediate);
   }
@@ -322,33 +321,6 @@ describe('the renewal of a lease by a user', () => {
       return store.apply({ requests: [renewal], budget: { spare: 0, callers: [], costly: false } })[0]?.error;
     });
     expect(errors).toEqual(['', 'too many requests']);
-  });
-
-  test.each([
-    ['after a slow command of costly requests, the next one waits, and other writes do not', 1_250, 1_000],
-    ['it waits for 2 s at most', 4_000, 2_000],
-    ['control: after a fast one, it does not wait', 250, 0],
-  ])('%s', async (_, takesMs, waitsMs) => {
-    const { store, renewal, costly } = setUp(1);
-    const learner = new Learner(store);
-    let done = 0;
-    for (let at = 0; at < 50; at++) void learner.submit(costly, 'a').then(() => done++);
-    const settle = async (): Promise<number> => {
-      for (let at = 0; at < 5; at++) await learner.step();
-      return done;
-    };
-    await learner.step();
-    const before = done;
-    await learner.step(takesMs);
-    const first = done;
-    expect(first).toBeGreaterThan(before);
-    if (waitsMs > 0) {
-      await learner.workUntil(learner.submit(renewal, 'b'));
-      learner.clock.advance(waitsMs - 1);
-      expect(await settle()).toBe(first);
-      learner.clock.advance(1);
-    }
-    expect(await settle()).toBeGreaterThan(first);
   });
 
   test('passes the costly requests of its caller if it is put off', async () => {
