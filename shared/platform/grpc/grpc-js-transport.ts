@@ -2,7 +2,10 @@
 import type { Http2Server, Settings } from 'node:http2';
 import { Server, ServerCredentials, ServerInterceptingCall, status } from '@grpc/grpc-js';
 import type { ServerInterceptor } from '@grpc/grpc-js';
+import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
+import { connectionLimits } from './descriptors.ts';
 import { outliveStreams } from './guarded-session.ts';
+import { KeptSessions } from './kept-sessions.ts';
 import { serverOptions } from './options.ts';
 import type { Transport, TransportOptions } from './transport.ts';
 
@@ -10,17 +13,19 @@ export function grpcJsTransport({
   ageMsMax,
   streamWindowBytes,
   connectionWindowBytes,
+  limits,
   room,
   log,
 }: TransportOptions): Transport {
   log.warn(
     {},
-    'with grpc.server grpc-js, whoever reaches this port can fill the memory of this role until it ends: use grpc.server synod unless you trust the whole network',
+    'with grpc.server grpc-js, whoever reaches this port can shut out the other callers of this role, also members: use grpc.server synod unless you trust the whole network',
   );
   // The room divides calls and memory by its servers, also if it does not see their connections.
   const connections: never[] = [];
   const server = new Server({ ...serverOptions(ageMsMax), interceptors: [refuseCompressed] });
   openWindow(server, streamWindowBytes);
+  const kept = new KeptSessions(limits['requests.size.max'] ?? SERVER_LIMITS.unfinishedBytesMax, log);
   return {
     addService: (definition, implementation) => {
       server.addService(definition, implementation);
@@ -28,6 +33,7 @@ export function grpcJsTransport({
     listen: async (host, port) => {
       const bound = await bind(server, `${host.includes(':') ? `[${host}]` : host}:${String(port)}`);
       openConnections(server, connectionWindowBytes);
+      limitConnections(server, connectionLimits(limits['connections.max']).connectionsMax, kept);
       room?.servers.add(connections);
       return bound;
     },
@@ -72,6 +78,13 @@ function openConnections(server: Server, bytes: number): void {
       session.setLocalWindowSize(bytes);
       outliveStreams(session);
     });
+}
+
+function limitConnections(server: Server, max: number, kept: KeptSessions): void {
+  for (const listening of (server as unknown as Inner).http2Servers.keys()) {
+    listening.maxConnections = max;
+    listening.on('session', kept.add.bind(kept));
+  }
 }
 
 function bind(server: Server, address: string): Promise<number> {

@@ -61,7 +61,7 @@ function limitPieces(stream: ClientHttp2Stream): void {
 }
 
 /** Follows the boundaries of gRPC messages through the pieces of a stream. */
-class Framing {
+export class Framing {
   #prefixRead = 0;
   #left = 0;
 

@@ -1,0 +1,130 @@
+/** Bounds the memory that callers keep at a server of grpc-js, which has no limit for all of its connections together. */
+import type { Http2Session, Http2Stream } from 'node:http2';
+import { inOrderOfGivingWay } from '../../grpc-server/giving-way.ts';
+import type { Load } from '../../grpc-server/giving-way.ts';
+import { bytesOf } from '../../grpc-server/relief.ts';
+import type { Log } from '../../ports/telemetry.ts';
+import { Framing } from './guarded-session.ts';
+
+/** What the objects of Node and grpc-js count for, beside the bytes that they hold. */
+const CALL_BYTES = 8 * 1024;
+const FIELD_BYTES = 128;
+const PIECE_BYTES = 512;
+/** Header fields are strings, so they fill the heap, which is smaller than the memory for buffers. */
+const HEADER_WEIGHT = 4;
+/** The sum is taken whenever this part of the limit has arrived. Answers arrive nowhere, so a timer takes it as well. */
+const LOOK_PART = 1 / 16;
+const LOOK_MS = 100;
+/** Node frees what an ended connection held only after this turn. Once that is this part of the limit, nothing more may arrive in the turn. */
+const ENDED_PART = 1 / 2;
+
+interface KeptCall {
+  readonly session: Http2Session;
+  readonly stream: Http2Stream;
+  /** For the call itself, and for the pieces of requests that it has not passed on. */
+  bytes: number;
+}
+
+/** Counts open calls, unfinished and unread requests, and unread answers. Beyond the limit, the address with most loses its largest connections. */
+export class KeptSessions {
+  readonly #bytesMax: number;
+  readonly #log: Log;
+  readonly #sessions = new Map<Http2Session, { readonly address: string; readonly calls: Set<KeptCall> }>();
+  #timer: NodeJS.Timeout | undefined;
+  #arrivedBytes = 0;
+  #endedBytes = 0;
+
+  constructor(bytesMax: number, log: Log) {
+    this.#bytesMax = bytesMax;
+    this.#log = log;
+  }
+
+  /** Call it when the session begins. */
+  add(session: Http2Session): void {
+    const calls = new Set<KeptCall>();
+    this.#sessions.set(session, { address: session.socket.remoteAddress ?? '', calls });
+    this.#timer ??= setInterval(this.#look.bind(this), LOOK_MS).unref();
+    session.once('close', () => {
+      this.#forget(session);
+    });
+    session.on('stream', (stream: Http2Stream, _headers: unknown, _flags: unknown, fields: readonly string[]) => {
+      if (stream.destroyed) return;
+      const call = { session, stream, bytes: 0 };
+      calls.add(call);
+      stream.once('close', () => calls.delete(call));
+      this.#countPieces(call);
+      this.#count(
+        call,
+        fields.reduce((sum, text) => sum + FIELD_BYTES + HEADER_WEIGHT * text.length, CALL_BYTES),
+      );
+    });
+  }
+
+  #forget(session: Http2Session): void {
+    this.#sessions.delete(session);
+    if (this.#sessions.size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  /** A piece counts from its arrival, also while the stream is paused, until a later one ends a message. */
+  #countPieces(call: KeptCall): void {
+    const { stream } = call;
+    const push = stream.push.bind(stream);
+    stream.push = (piece: Buffer | null) => {
+      if (piece === null) return push(null);
+      // Without a copy, a piece of one byte would keep all that was read from the socket with it.
+      const copy = Buffer.allocUnsafeSlow(piece.length);
+      piece.copy(copy);
+      this.#count(call, PIECE_BYTES + piece.length);
+      return !stream.destroyed && push(copy);
+    };
+    const framing = new Framing();
+    let takenBytes = 0;
+    stream.on('data', (piece: Buffer) => {
+      if (framing.endsMessage(piece)) {
+        call.bytes -= takenBytes;
+        takenBytes = 0;
+      }
+      takenBytes += PIECE_BYTES + piece.length;
+    });
+  }
+
+  #count(call: KeptCall, bytes: number): void {
+    call.bytes += bytes;
+    this.#arrivedBytes += bytes;
+    if (this.#endedBytes > ENDED_PART * this.#bytesMax)
+      this.#end(call.session, `connections that have just been ended still hold ${this.#endedBytes} bytes`);
+    else if (this.#arrivedBytes > LOOK_PART * this.#bytesMax) this.#look();
+  }
+
+  #look(): void {
+    this.#arrivedBytes = 0;
+    const loads = [...this.#loads()];
+    let bytes = bytesOf(loads);
+    if (bytes <= this.#bytesMax) return;
+    for (const { load, held } of inOrderOfGivingWay(loads, this.#bytesMax)) {
+      if (bytes <= this.#bytesMax) return;
+      bytes -= load.bytes;
+      this.#endedBytes += load.bytes;
+      setImmediate(() => (this.#endedBytes -= load.bytes));
+      load.end(`calls, requests and answers of this address count as ${held} bytes; all may have ${this.#bytesMax}`);
+    }
+  }
+
+  *#loads(): Iterable<Load> {
+    for (const [session, { address, calls }] of this.#sessions) {
+      let bytes = 0;
+      for (const call of calls) bytes += call.bytes + call.stream.writableLength;
+      yield { name: undefined, address, bytes, end: this.#end.bind(this, session) };
+    }
+  }
+
+  #end(session: Http2Session, why: string): void {
+    const peer = this.#sessions.get(session)?.address;
+    if (peer === undefined) return;
+    this.#log.warn({ peer, why }, 'a connection was refused or ended: requests.size.max');
+    this.#forget(session);
+    session.destroy();
+  }
+}
