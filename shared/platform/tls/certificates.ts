@@ -181,16 +181,15 @@ export class Certificates {
     }
   }
 
-  /** A fault in another file or line must not keep a stolen key valid. */
+  /** A fault in another file or line must not keep a stolen key valid. Only files that can all be used take a revocation back. */
   #addRevoked(readFile: (file: string) => Buffer): void {
     const { ca, clientsCa } = this.#options.files;
-    const revoked = new Set(this.#loaded.revoked);
+    const revoked = new Set(this.#revoked);
     for (const file of [ca, clientsCa].filter((each) => each !== undefined))
       try {
         for (const line of soundLines(readFile(file).toString('latin1'))) revoked.add(line);
       } catch {
-        // That it cannot be read is reported. What it has revoked stays so.
-        for (const line of this.#revoked) revoked.add(line);
+        // That it cannot be read is reported.
       }
     this.#revoked = revoked;
   }

@@ -91,6 +91,20 @@ test('a new certificate that is revoked is not used', async () => {
   expect([said, certificates.isOwnRevoked]).toEqual([[expect.stringContaining('is revoked in')], false]);
 });
 
+test('a revocation that came with unusable files holds while its own file is empty, until all are usable', async () => {
+  const { certificates } = open();
+  write('key', 'no key');
+  write('ca', `${authority.certificate}Revoked: spiffe://shop/client/eve\n`);
+  await certificates.reread();
+  write('ca', '');
+  await certificates.reread();
+  expect(certificates.revokedCount).toBe(1);
+  writePair(first!);
+  write('ca', authority.certificate);
+  await certificates.reread();
+  expect(certificates.revokedCount).toBe(0);
+});
+
 test('a new pair is used once both of its files are there', async () => {
   const { certificates, said } = open();
   await certificates.reread();
