@@ -754,6 +754,17 @@ test('so is one that has very many keys, or leases, without values', async () =>
   expect(await range({ keysOnly: true, minModRevision: 60n })).toMatchObject({ count: '60' });
 });
 
+test('inner transactions cannot multiply a value to fill a large heap', async () => {
+  expect(await put('a', 'x'.repeat(80_000))).toHaveProperty('header');
+  const range = { request: { $case: 'requestRange' as const, value: { key: utf8('a') } } };
+  const inner = { request: { $case: 'requestTxn' as const, value: { success: Array<typeof range>(30).fill(range) } } };
+  const ask = (count: number): Promise<unknown> =>
+    client.call(KVService.txn, TxnRequest.fromPartial({ success: Array<typeof inner>(count).fill(inner) }));
+  expect(await ask(30)).toEqual({ code: 3, text: 'etcdserver: request is too large' });
+  // The control.
+  expect(await ask(1)).toMatchObject({ succeeded: true });
+});
+
 test('a range with more keys than one command may delete is deleted in parts', async () => {
   const large = await LocalStore.start();
   const peer = new Peer(large.address);

@@ -24,6 +24,8 @@ import { streamRange } from './range-stream.ts';
 
 /** Operations of one transaction, as in etcd. */
 const OPS_MAX = 128;
+/** Inner transactions can read one large value a thousand times, and an answer is encoded in one turn. */
+const NESTED_ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
 const DEFINITION = {
   ...KVService,
@@ -135,7 +137,8 @@ async function readTxn(store: ServedStore, request: TxnRequest, call: CallContex
       yield* permits.txn(request);
       // Inner transactions may name no key, and still make a long answer.
       if (hasInner) permits.identify();
-      return yield* txn(store.answerable(rows), head, request, undefined);
+      const limited = store.answerable(rows, hasInner ? { bytesMax: NESTED_ANSWER_BYTES_MAX } : {});
+      return yield* txn(limited, head, request, undefined);
     },
     { isDivisible },
   );

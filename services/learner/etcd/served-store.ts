@@ -231,8 +231,8 @@ export class ServedStore {
     });
   }
 
-  /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. Watches have turns of their own, not slices. */
-  answerable(rows: ReadableRows, isWatch = false): AnswerRows {
+  /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. Watches have turns of their own, not slices. `bytesMax`: a lower limit. */
+  answerable(rows: ReadableRows, { isWatch = false, bytesMax = Infinity } = {}): AnswerRows {
     const { answerBytesMax } = this.settings;
     let held = 0;
     let keys = 0;
@@ -244,7 +244,7 @@ export class ServedStore {
         handedOn = held;
       }
       if (Math.max(held, keys * HEAP_BYTES.key) > answerBytesMax / LONG_READS_MAX) this.#large.add(rows);
-      if (held > answerBytesMax) throw new Refusal('request is too large');
+      if (held > Math.min(answerBytesMax, bytesMax)) throw new Refusal('request is too large');
     };
     return {
       hold: (bytes = 0) => {

@@ -239,7 +239,7 @@ class WatchStream {
       take: (events, revision, rows) => {
         const open = this.#open.get(key);
         if (open !== undefined) open.isFresh = true;
-        const previous = prevKv ? this.#store.answerable(rows, true) : undefined;
+        const previous = prevKv ? this.#store.answerable(rows, { isWatch: true }) : undefined;
         const answers = (): WatchResponse[] => {
           const sent = events.map((event) => toSent(event, previous));
           return partsOf(sent, revision, fragment).map(({ upTo, ...part }) =>
