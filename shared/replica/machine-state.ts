@@ -153,6 +153,9 @@ function isGenerator(given: unknown): given is Generator<void, unknown> {
   return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
 }
 
+/** To pass over so many rows takes about as long as to read one. */
+const PASSED_PER_ROW = 10;
+
 type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass' | 'effort'>;
 
 /**
@@ -186,6 +189,7 @@ export class LogRows implements ReadableRows {
   pass(from: Uint8Array, below: Uint8Array, most: number): Passed {
     const [first, end] = [from, below].map((key) => keys.machine(this.#log, boundOf(key))) as [Uint8Array, Uint8Array];
     const { count, next } = this.#buffer.pass(first, end, most);
+    this.#buffer.effort.count += Math.ceil(count / PASSED_PER_ROW);
     return { count, next: next?.subarray(PREFIX_BYTES) };
   }
 

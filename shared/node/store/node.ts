@@ -89,10 +89,10 @@ const READERS_MIN = 4;
 const ROUND_MS = 500;
 /** A divisible large read is refused once it has kept those of other callers waiting for so long. */
 const LARGE_MS_MAX = 5_000;
-/** The turns of the one large read. Others wait for it, so it must not wait behind all other reads of its caller. */
-const LARGE = 'the large read';
-const SECOND_TRY = 'the second try';
-/** While others wait, it pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
+/** In place of a caller's line: the one large read and the one second try have a step in every turn, because others wait for their end. */
+const NO_LINE = Symbol('no line');
+type Line = string | typeof NO_LINE;
+/** While others wait, the large read pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
 const HURRIED = { steps: 32, ms: 30 };
 
 /** These end a read that then begins again. No caller gets them. */
@@ -106,6 +106,8 @@ const ALL_SNAPSHOTS_MAX = 64;
 interface CommonTurns {
   readonly snapshots: ReadPlaces;
   readonly large: Turns;
+  /** Reads at many stores delay everything else no more than those at one. */
+  readonly steps: Turns;
   /** Of reads that took too long, and were not large. */
   readonly secondTries: Turns;
   /** The reads that wait for a quorum, or for what it has named. */
@@ -121,6 +123,7 @@ function commonTurnsOf({ learner: { store, waiting }, soon, clock }: StoreNodePo
   const turns = commonTurns.get(store) ?? {
     snapshots: new ReadPlaces(ALL_SNAPSHOTS_MAX),
     large: new Turns(1),
+    steps: new Turns(1),
     secondTries: new Turns(1),
     // A read of a created store takes two places.
     readers: new Shares(waiting.limit / 2),
@@ -156,7 +159,7 @@ export class StoreNode {
   #swept = { place: '', at: 0 };
   /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. Undefined once all is swept. */
   #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
-  /** Callers with long reads have their turns one after the other: many reads delay everything else no more than one does. */
+  /** Callers have their turns one after the other. Only one at a time goes on to the line of the learner, so a busy store cannot fill that. */
   readonly #steps = new Turns(1);
   readonly #snapshots = new ReadPlaces(LONG_READS_MAX);
   readonly #common: CommonTurns;
@@ -350,20 +353,22 @@ export class StoreNode {
    * with turns of its own, and waits for that without a snapshot.
    */
   #readAgain<T>(work: Work<T>, caller: string, sharing: Sharing, isLarge: boolean): Promise<T> {
-    const [turns, line] = isLarge ? [this.#common.large, LARGE] : [this.#common.secondTries, SECOND_TRY];
+    const turns = isLarge ? this.#common.large : this.#common.secondTries;
+    // Otherwise those who have left would pile up behind a long one.
+    turns.sweep();
     const read = (run: Steps<T>, rows: ReadableRows, whyTooLong: WhyEnded): Promise<T> => {
       const whyEnded: WhyEnded = () => sharing.whyAbandoned?.() ?? whyTooLong();
       return isLarge
         ? this.#readLarge(run, caller, sharing, whyEnded)
-        : this.#readLong(run, { rows, caller, line }, sharing, whyEnded);
+        : this.#readLong(run, { rows, caller, line: NO_LINE }, sharing, whyEnded);
     };
-    return turns.run(caller, () => this.#withSnapshot(work, line, sharing, read), sharing.whyAbandoned);
+    return turns.run(caller, () => this.#withSnapshot(work, NO_LINE, sharing, read), sharing.whyAbandoned);
   }
 
   /** `line`: in whose turns it goes on while it is not large. */
   async #readLong<T>(
     run: Steps<T>,
-    { rows, caller, line }: { rows: ReadableRows; caller: string; line: string },
+    { rows, caller, line }: { rows: ReadableRows; caller: string; line: Line },
     sharing: Sharing,
     whyEnded: WhyEnded,
   ): Promise<T> {
@@ -379,7 +384,7 @@ export class StoreNode {
   /** `line`: in whose turn it begins. */
   async #withSnapshot<T>(
     work: Work<T>,
-    line: string,
+    line: Line,
     sharing: Sharing,
     read: (run: Steps<T>, rows: ReadableRows, whyTooLong: WhyEnded) => Promise<T>,
   ): Promise<T> {
@@ -397,7 +402,7 @@ export class StoreNode {
   }
 
   async #readLarge<T>(run: Steps<T>, caller: string, sharing: Sharing, whyEnded: WhyEnded): Promise<T> {
-    await this.#inTurn(LARGE, whyEnded);
+    await this.#inTurn(NO_LINE, whyEnded);
     const { clock } = this.#ports;
     let aloneAt = clock.now();
     let turn = { steps: 0, began: aloneAt };
@@ -414,7 +419,7 @@ export class StoreNode {
           `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
         );
       if (!isAlone && ++turn.steps < HURRIED.steps && clock.now() - turn.began < HURRIED.ms) continue;
-      await this.#inTurn(LARGE, whyEnded);
+      await this.#inTurn(NO_LINE, whyEnded);
       turn = { steps: 0, began: clock.now() };
     }
   }
@@ -423,19 +428,20 @@ export class StoreNode {
    * Waits for the turn of a read, and throws if it is not to go on. It waits before its first step, too: a read that ends hands its place on
    * at once, and if many ended in their first step, nothing else would have a turn between them.
    */
-  async #inTurn(caller: string, whyEnded: WhyEnded | undefined): Promise<void> {
-    await this.#pause(caller);
+  async #inTurn(line: Line, whyEnded: WhyEnded | undefined): Promise<void> {
+    if (line === NO_LINE) await new Promise<void>(this.#ports.soon);
+    else await this.#steps.run(line, () => this.#pause(line, this.#common.steps));
     const error = whyEnded?.();
     if (error !== undefined) throw error;
   }
 
   /** Waits for the next turn of a caller whose work comes in pieces. */
   turn(caller: string): Promise<void> {
-    return this.#pause(caller);
+    return this.#pause(caller, this.#steps);
   }
 
   /** Lets others have their turn. */
-  #pause(caller: string, turns = this.#steps): Promise<void> {
+  #pause(caller: string, turns: Turns): Promise<void> {
     return turns.run(caller, () => new Promise(this.#ports.soon));
   }
 

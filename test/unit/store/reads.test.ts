@@ -13,7 +13,9 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
 import type { Sharing } from '../../../shared/node/store/node.ts';
+import { Effort } from '../../../shared/replica/changes.ts';
 import { Damage } from '../../../shared/replica/damage.ts';
+import { LogRows } from '../../../shared/replica/machine-state.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
@@ -498,6 +500,115 @@ test.each([
   let ops: RequestOp[] = [];
   for (let i = 0; i < 10; i++) ops = isChain ? [inner(get, ...ops)] : [...ops, inner(get)];
   expect([...txn(store.rows, store.head, of(ops), undefined)]).toHaveLength(pauses);
+});
+
+test.each([
+  ['a transaction pauses for the deleted keys that its counts pass over', 10_000, true],
+  ['control: not if they are few', 10, false],
+])('%s', (_, rows, doesPause) => {
+  const store = new TestStore();
+  // As many keys as deletions, so each count is 0.
+  const pass = () => ({ count: rows, next: undefined });
+  const passing = new LogRows({ get: () => undefined, range: () => [], pass, effort: new Effort() }, 'store', 1);
+  const value = RangeRequest.create({ key: utf8('a'), rangeEnd: utf8('b'), countOnly: true });
+  const success = Array<RequestOp>(40).fill({ request: { $case: 'requestRange', value } });
+  const pauses = [...txn(passing, store.head, { compare: [], success, failure: [] }, undefined)];
+  expect(pauses.length > 0).toBe(doesPause);
+});
+
+describe('the turns of long reads', () => {
+  /** Each of `greedy` reads without an end at the store that is named with it. Counts their steps, and the turns, while `measured` runs. */
+  async function beside(
+    greedy: readonly (readonly [string, number])[],
+    measured: (node: StoreNode) => Promise<unknown>,
+  ) {
+    const { learner, nodes } = await tenStores();
+    const state = { open: 0, steps: 0, turns: 0, isOver: false };
+    learner.store.snapshotOf = () => {
+      state.open++;
+      return { rows: new TestStore().rows, failed: (error) => error, close: () => undefined };
+    };
+    function* endless(): Generator<void, void> {
+      for (; !state.isOver; state.steps++) yield;
+    }
+    const reads = greedy.map(([caller, store]) => nodes[store]!.read(true, 1_000, endless, caller));
+    await until(() => state.open === greedy.length);
+    state.steps = 0;
+    const count = (): NodeJS.Immediate => setImmediate(() => ([state.turns, timer] = [state.turns + 1, count()]));
+    let timer = count();
+    await measured(nodes[0]!);
+    clearImmediate(timer);
+    state.isOver = true;
+    await Promise.all(reads);
+    return state;
+  }
+  function* hundredSteps(): Generator<void, void> {
+    for (let step = 0; step < 100; step++) yield;
+  }
+  const sharing: Sharing = { inTurn: (_caller, run) => run(), isLarge: () => false };
+  const nine = <T>(make: (at: number) => T): T[] => Array.from({ length: 9 }, (_, at) => make(at + 1));
+
+  test('reads at many stores take one step in a turn together', async () => {
+    const hundredTurns = async (): Promise<void> => {
+      for (let turn = 0; turn < 100; turn++) await nextTurn();
+    };
+    const { steps } = await beside(
+      nine((at) => ['greedy', at] as const),
+      hundredTurns,
+    );
+    expect(Math.round(steps / 100)).toBe(1);
+  });
+
+  test.each([
+    ['one caller at many stores takes as many turns as another caller', nine((at) => ['greedy', at] as const), 2],
+    ['so do all callers of one other store', nine((at) => [String(at), 1] as const), 2],
+    ['control: at its own store, each caller does', nine((at) => [String(at), 0] as const), 10],
+  ])('%s', async (_, greedy, turnsPerStep) => {
+    const { turns } = await beside(greedy, (node) => node.read(true, 1_000, hundredSteps, 'other'));
+    expect(Math.round(turns / 100)).toBe(turnsPerStep);
+  });
+
+  test.each([
+    ['a second try', false, 1],
+    ['the large read', true, 0],
+  ])('%s has a step in every turn, however many others read', async (_, isLarge, failures) => {
+    let left = failures;
+    const whyTooLong = (): Error | undefined => (left-- > 0 ? new Error('too long') : undefined);
+    const { turns } = await beside(
+      nine((at) => [String(at), 0] as const),
+      (node) => node.read(true, 1_000, hundredSteps, 'other', { ...sharing, isLarge: () => isLarge, whyTooLong }),
+    );
+    expect(Math.round(turns / 100)).toBe(1);
+  });
+
+  test('a read whose caller has left gives up its place in the line for second tries when the next one comes', async () => {
+    const { learner, nodes } = await tenStores();
+    learner.store.snapshotOf = () => ({ rows: new TestStore().rows, failed: (error) => error, close: () => undefined });
+    const state = { firstTries: 0, isOver: false, hasLeft: false };
+    function* endless(): Generator<void, void> {
+      while (!state.isOver) yield;
+    }
+    const read = async (caller: string): Promise<string> => {
+      let hasFailed = false;
+      const whyTooLong = (): Error | undefined => {
+        if (hasFailed) return undefined;
+        [hasFailed, state.firstTries] = [true, state.firstTries + 1];
+        return new Error('too long');
+      };
+      const whyAbandoned = () => (caller === 'leaves' && state.hasLeft ? new Error('has left') : undefined);
+      return nodes[0]!
+        .read(true, 1_000, endless, caller, { ...sharing, whyTooLong, whyAbandoned })
+        .then(() => 'answered', String);
+    };
+    const [first, leaves] = [read('first'), read('leaves')];
+    await until(() => state.firstTries === 2);
+    state.hasLeft = true;
+    const next = read('next');
+    await until(() => state.firstTries === 3);
+    const end = await Promise.race([leaves, nextTurn('still waits')]);
+    state.isOver = true;
+    expect([end, await first, await next]).toEqual(['Error: has left', 'answered', 'answered']);
+  });
 });
 
 describe('while long reads have all places', () => {
