@@ -89,7 +89,9 @@ const READERS_MIN = 4;
 const ROUND_MS = 500;
 /** A divisible large read is refused once it has kept those of other callers waiting for so long. */
 const LARGE_MS_MAX = 5_000;
-/** In place of a caller's line: the one large read and the one second try have a step in every turn, because others wait for their end. */
+/** The turns of the one large read while it hurries. Others wait for it, so it must not wait behind all other reads of its caller. */
+const LARGE = 'the large read';
+/** In place of a line: a step in every turn. Only for the one second try, and for the one large read while it does not hurry. */
 const NO_LINE = Symbol('no line');
 type Line = string | typeof NO_LINE;
 /** While others wait, the large read pauses only after this many steps or milliseconds. With one step a turn, other calls could draw it out. */
@@ -106,7 +108,7 @@ const ALL_SNAPSHOTS_MAX = 64;
 interface CommonTurns {
   readonly snapshots: ReadPlaces;
   readonly large: Turns;
-  /** Reads at many stores delay everything else no more than those at one. */
+  /** Callers with long reads have their turns one after the other: many reads, at any stores, delay everything else no more than one does. */
   readonly steps: Turns;
   /** Of reads that took too long, and were not large. */
   readonly secondTries: Turns;
@@ -159,8 +161,8 @@ export class StoreNode {
   #swept = { place: '', at: 0 };
   /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. Undefined once all is swept. */
   #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
-  /** Callers have their turns one after the other. Only one at a time goes on to the line of the learner, so a busy store cannot fill that. */
-  readonly #steps = new Turns(1);
+  /** For `turn`. */
+  readonly #pieces = new Turns(1);
   readonly #snapshots = new ReadPlaces(LONG_READS_MAX);
   readonly #common: CommonTurns;
   readonly #beginnings = new Turns(BEGINNINGS_MAX);
@@ -419,7 +421,7 @@ export class StoreNode {
           `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
         );
       if (!isAlone && ++turn.steps < HURRIED.steps && clock.now() - turn.began < HURRIED.ms) continue;
-      await this.#inTurn(NO_LINE, whyEnded);
+      await this.#inTurn(isAlone ? NO_LINE : LARGE, whyEnded);
       turn = { steps: 0, began: clock.now() };
     }
   }
@@ -430,14 +432,14 @@ export class StoreNode {
    */
   async #inTurn(line: Line, whyEnded: WhyEnded | undefined): Promise<void> {
     if (line === NO_LINE) await new Promise<void>(this.#ports.soon);
-    else await this.#steps.run(line, () => this.#pause(line, this.#common.steps));
+    else await this.#pause(line, this.#common.steps);
     const error = whyEnded?.();
     if (error !== undefined) throw error;
   }
 
   /** Waits for the next turn of a caller whose work comes in pieces. */
   turn(caller: string): Promise<void> {
-    return this.#pause(caller, this.#steps);
+    return this.#pause(caller, this.#pieces);
   }
 
   /** Lets others have their turn. */

@@ -560,17 +560,42 @@ describe('the turns of long reads', () => {
   });
 
   test.each([
-    ['one caller at many stores takes as many turns as another caller', nine((at) => ['greedy', at] as const), 2],
-    ['so do all callers of one other store', nine((at) => [String(at), 1] as const), 2],
-    ['control: at its own store, each caller does', nine((at) => [String(at), 0] as const), 10],
+    ['one caller at many stores has as many steps as another caller', nine((at) => ['greedy', at - 1] as const), 2],
+    ['control: each of many callers has', nine((at) => [String(at), at - 1] as const), 10],
   ])('%s', async (_, greedy, turnsPerStep) => {
     const { turns } = await beside(greedy, (node) => node.read(true, 1_000, hundredSteps, 'other'));
     expect(Math.round(turns / 100)).toBe(turnsPerStep);
   });
 
+  test('watches do not wait in the line of reads', async () => {
+    const { turns } = await beside(
+      nine((at) => [String(at), 0] as const),
+      async (node) => {
+        for (let step = 0; step < 100; step++) await node.turn('other');
+      },
+    );
+    expect(Math.round(turns / 100)).toBe(1);
+  });
+
+  test('a large read that hurries waits in line between its bursts', async () => {
+    const { steps } = await beside(
+      nine((at) => [String(at), 0] as const),
+      (node) => {
+        function* work(): Generator<void, void> {
+          for (let step = 0; step < 3_200; step++) yield;
+        }
+        return Promise.race(
+          ['a', 'b'].map((caller) => node.read(true, 1_000, work, caller, { ...sharing, isLarge: () => true })),
+        );
+      },
+    );
+    // At least 99 bursts, and a step of each of the nine before each.
+    expect(steps).toBeGreaterThanOrEqual(99 * 9);
+  });
+
   test.each([
     ['a second try', false, 1],
-    ['the large read', true, 0],
+    ['a large read for which nobody waits', true, 0],
   ])('%s has a step in every turn, however many others read', async (_, isLarge, failures) => {
     let left = failures;
     const whyTooLong = (): Error | undefined => (left-- > 0 ? new Error('too long') : undefined);
