@@ -84,6 +84,18 @@ const FLOODS: readonly (readonly [string, Buffer])[] = [
   ['a large unfinished request', Buffer.concat([open(1, Bytes.give.path), begin(1, 3 * MIB), pieces(128, 16_384)])],
   ['a request in pieces of one byte', Buffer.concat([open(1, Bytes.give.path), begin(1, MIB), pieces(5_000, 1)])],
   ['messages that the role does not read', Buffer.concat([open(1, Bytes.ignore.path), pieces(5_000, 5)])],
+  ['thousands of empty messages in one piece', Buffer.concat([open(1, Bytes.give.path), pieces(1, 16_380)])],
+  [
+    'a whole request in a call that stays open',
+    Buffer.concat([
+      open(1, Bytes.give.path),
+      begin(1, 600_000),
+      pieces(40, 15_000),
+      open(3, Bytes.give.path),
+      begin(3, MIB),
+      times(40, () => frame(FRAME.data, 0, 3, Buffer.alloc(15_000))),
+    ]),
+  ],
   ['an answer that is not read', Buffer.concat([open(1, Bytes.give.path), request(1, uint32(2 * MIB))])],
 ];
 
@@ -115,6 +127,33 @@ test('messages that were read, and calls that have ended, no longer count', asyn
   }
   expect(client.isClosed).toBe(false);
   await answers(client);
+});
+
+test.each([
+  ['a caller that reads nothing from its socket loses it, with the answers that wait there', 8 * MIB, true],
+  ['control: within the limit, it gets them later', 128 * MIB, false],
+])('%s', async (_, limit, isEnded) => {
+  const { connect, said, seen } = await start({ 'requests.size.max': limit });
+  const client = await connect();
+  let received = 0;
+  client.socket
+    .removeAllListeners('data')
+    .on('data', (bytes: Buffer) => (received += bytes.length))
+    .pause();
+  const window = uint32(1024 * MIB);
+  client.send(
+    frame(FRAME.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), window])),
+    frame(FRAME.window, 0, 0, window),
+  );
+  client.send(times(16, (stream) => Buffer.concat([open(stream, Bytes.give.path), request(stream, uint32(3 * MIB))])));
+  await until(() => seen.given === 16 && said.length > Number(isEnded));
+  if (!isEnded) client.socket.resume();
+  await until(() => {
+    // Without reading, only a write shows that the other end is gone.
+    client.send(frame(FRAME.window, 0, 0, uint32(1)));
+    return client.isClosed || received > 48 * MIB;
+  });
+  expect(client.isClosed).toBe(isEnded);
 });
 
 test('a connection beyond connections.max is closed, and those before it stay', async () => {

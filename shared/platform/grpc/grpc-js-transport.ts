@@ -1,5 +1,6 @@
 /** The server of grpc-js behind a port that `serve` knows. */
 import type { Http2Server, Settings } from 'node:http2';
+import type { Socket } from 'node:net';
 import { Server, ServerCredentials, ServerInterceptingCall, status } from '@grpc/grpc-js';
 import type { ServerInterceptor } from '@grpc/grpc-js';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
@@ -19,7 +20,7 @@ export function grpcJsTransport({
 }: TransportOptions): Transport {
   log.warn(
     {},
-    'with grpc.server grpc-js, whoever reaches this port can shut out the other callers of this role, also members: use grpc.server synod unless you trust the whole network',
+    'with grpc.server grpc-js, whoever reaches this port can shut out the other callers of this role, also members, and may be able to fill its memory: use grpc.server synod unless you trust the whole network',
   );
   // The room divides calls and memory by its servers, also if it does not see their connections.
   const connections: never[] = [];
@@ -83,7 +84,12 @@ function openConnections(server: Server, bytes: number): void {
 function limitConnections(server: Server, max: number, kept: KeptSessions): void {
   for (const listening of (server as unknown as Inner).http2Servers.keys()) {
     listening.maxConnections = max;
-    listening.on('session', kept.add.bind(kept));
+    // Node makes the session in a listener of its own.
+    listening.prependListener('connection', (socket: Socket) => {
+      listening.once('session', (session) => {
+        kept.add(session, socket);
+      });
+    });
   }
 }
 

@@ -49,7 +49,7 @@ function limitPieces(stream: ClientHttp2Stream): void {
   let keptBytes = 0;
   let lastRead: ArrayBufferLike | undefined;
   stream.on('data', (piece: Buffer) => {
-    if (framing.endsMessage(piece)) {
+    if (framing.endsIn(piece) > 0) {
       keptBytes = 0;
       lastRead = undefined;
       return;
@@ -65,12 +65,12 @@ export class Framing {
   #prefixRead = 0;
   #left = 0;
 
-  /** Whether a message ends in this piece. */
-  endsMessage(piece: Buffer): boolean {
+  /** How many messages end in this piece. */
+  endsIn(piece: Buffer): number {
     // Most pieces are one whole message.
     const length = piece.length - PREFIX_BYTES;
-    if (this.#prefixRead === 0 && length >= 0 && piece.readUInt32BE(1) === length) return true;
-    let hasEnded = false;
+    if (this.#prefixRead === 0 && length >= 0 && piece.readUInt32BE(1) === length) return 1;
+    let ends = 0;
     for (let at = 0; at < piece.length;) {
       if (this.#prefixRead < PREFIX_BYTES) {
         if (this.#prefixRead++ > 0) this.#left = this.#left * 256 + piece.readUInt8(at);
@@ -82,8 +82,8 @@ export class Framing {
       }
       if (this.#prefixRead < PREFIX_BYTES || this.#left > 0) continue;
       this.#prefixRead = 0;
-      hasEnded = true;
+      ends++;
     }
-    return hasEnded;
+    return ends;
   }
 }

@@ -1,5 +1,9 @@
-/** Bounds the memory that callers keep at a server of grpc-js, which has no limit for all of its connections together. */
+/**
+ * Estimates the memory that callers keep at a server of grpc-js, which has no limit for all of its connections together. It sees only the
+ * streams: not what decoding adds, nor the messages that wait for a handler.
+ */
 import type { Http2Session, Http2Stream } from 'node:http2';
+import type { Socket } from 'node:net';
 import { inOrderOfGivingWay } from '../../grpc-server/giving-way.ts';
 import type { Load } from '../../grpc-server/giving-way.ts';
 import { bytesOf } from '../../grpc-server/relief.ts';
@@ -10,6 +14,7 @@ import { Framing } from './guarded-session.ts';
 const CALL_BYTES = 8 * 1024;
 const FIELD_BYTES = 128;
 const PIECE_BYTES = 512;
+const MESSAGE_BYTES = 1024;
 /** Header fields are strings, so they fill the heap, which is smaller than the memory for buffers. */
 const HEADER_WEIGHT = 4;
 /** The sum is taken whenever this part of the limit has arrived. Answers arrive nowhere, so a timer takes it as well. */
@@ -18,10 +23,16 @@ const LOOK_MS = 100;
 /** Node frees what an ended connection held only after this turn. Once that is this part of the limit, nothing more may arrive in the turn. */
 const ENDED_PART = 1 / 2;
 
+interface KeptSession {
+  readonly socket: Socket;
+  readonly address: string;
+  readonly calls: Set<KeptCall>;
+}
+
 interface KeptCall {
   readonly session: Http2Session;
   readonly stream: Http2Stream;
-  /** For the call itself, and for the pieces of requests that it has not passed on. */
+  /** For the call itself, its latest whole request, and the pieces that came after that. */
   bytes: number;
 }
 
@@ -29,7 +40,7 @@ interface KeptCall {
 export class KeptSessions {
   readonly #bytesMax: number;
   readonly #log: Log;
-  readonly #sessions = new Map<Http2Session, { readonly address: string; readonly calls: Set<KeptCall> }>();
+  readonly #sessions = new Map<Http2Session, KeptSession>();
   #timer: NodeJS.Timeout | undefined;
   #arrivedBytes = 0;
   #endedBytes = 0;
@@ -39,12 +50,12 @@ export class KeptSessions {
     this.#log = log;
   }
 
-  /** Call it when the session begins. */
-  add(session: Http2Session): void {
+  /** Call it when the session begins. `socket`: the real one, because that of the session cannot be destroyed. */
+  add(session: Http2Session, socket: Socket): void {
     const calls = new Set<KeptCall>();
-    this.#sessions.set(session, { address: session.socket.remoteAddress ?? '', calls });
+    this.#sessions.set(session, { socket, address: socket.remoteAddress ?? '', calls });
     this.#timer ??= setInterval(this.#look.bind(this), LOOK_MS).unref();
-    session.once('close', () => {
+    socket.once('close', () => {
       this.#forget(session);
     });
     session.on('stream', (stream: Http2Stream, _headers: unknown, _flags: unknown, fields: readonly string[]) => {
@@ -67,7 +78,7 @@ export class KeptSessions {
     this.#timer = undefined;
   }
 
-  /** A piece counts from its arrival, also while the stream is paused, until a later one ends a message. */
+  /** A piece counts from its arrival, also while the stream is paused. A whole message counts until the next one ends: grpc-js keeps it while it waits for the end of the call. */
   #countPieces(call: KeptCall): void {
     const { stream } = call;
     const push = stream.push.bind(stream);
@@ -80,13 +91,14 @@ export class KeptSessions {
       return !stream.destroyed && push(copy);
     };
     const framing = new Framing();
-    let takenBytes = 0;
+    let [wholeBytes, takenBytes] = [0, 0];
     stream.on('data', (piece: Buffer) => {
-      if (framing.endsMessage(piece)) {
-        call.bytes -= takenBytes;
-        takenBytes = 0;
-      }
       takenBytes += PIECE_BYTES + piece.length;
+      const messageBytes = MESSAGE_BYTES * framing.endsIn(piece);
+      if (messageBytes === 0) return;
+      call.bytes -= wholeBytes;
+      [wholeBytes, takenBytes] = [takenBytes + messageBytes, 0];
+      this.#count(call, messageBytes);
     });
   }
 
@@ -121,10 +133,12 @@ export class KeptSessions {
   }
 
   #end(session: Http2Session, why: string): void {
-    const peer = this.#sessions.get(session)?.address;
-    if (peer === undefined) return;
-    this.#log.warn({ peer, why }, 'a connection was refused or ended: requests.size.max');
+    const kept = this.#sessions.get(session);
+    if (kept === undefined) return;
+    this.#log.warn({ peer: kept.address, why }, 'a connection was refused or ended: requests.size.max');
     this.#forget(session);
     session.destroy();
+    // The session would wait for the caller to read what was sent.
+    kept.socket.destroy();
   }
 }

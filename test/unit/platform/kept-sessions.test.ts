@@ -1,6 +1,7 @@
 /** Goal: a flood on many connections cannot outrun the freeing of those that were ended. Method: sessions that the test drives itself. */
 import { EventEmitter } from 'node:events';
 import type { Http2Session } from 'node:http2';
+import { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
@@ -8,7 +9,7 @@ import { KeptSessions } from '../../../shared/platform/grpc/kept-sessions.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 class Session extends EventEmitter {
-  readonly socket = { remoteAddress: '127.0.0.1' };
+  readonly socket = new Socket();
   isEnded = false;
 
   call(): void {
@@ -26,10 +27,10 @@ test.each([
 ])('%s', async (_, isLater, isEnded) => {
   const kept = new KeptSessions(1024 * 1024, silentLog);
   const [first, next] = [new Session(), new Session()];
-  for (const session of [first, next]) kept.add(session as unknown as Http2Session);
+  for (const session of [first, next]) kept.add(session as unknown as Http2Session, session.socket);
   for (let calls = 0; calls < 1_000 && !first.isEnded; calls++) first.call();
   if (isLater) await nextTurn();
   next.call();
-  next.emit('close');
+  next.socket.destroy();
   expect([first.isEnded, next.isEnded]).toEqual([true, isEnded]);
 });
