@@ -146,7 +146,7 @@ test.each([
     frame(FRAME.window, 0, 0, window),
   );
   client.send(times(16, (stream) => Buffer.concat([open(stream, Bytes.give.path), request(stream, uint32(3 * MIB))])));
-  await until(() => seen.given === 16 && said.length > Number(isEnded));
+  await until(() => (isEnded ? said.some((text) => text.includes('requests.size.max')) : seen.given === 16));
   if (!isEnded) client.socket.resume();
   await until(() => {
     // Without reading, only a write shows that the other end is gone.
