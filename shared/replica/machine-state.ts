@@ -153,7 +153,7 @@ function isGenerator(given: unknown): given is Generator<void, unknown> {
   return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
 }
 
-/** To pass over so many rows takes about as long as to read one. */
+/** So many rows that are passed over count as one that is read: passing is cheaper, but must lead to a pause, too. */
 const PASSED_PER_ROW = 10;
 
 type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass' | 'effort'>;

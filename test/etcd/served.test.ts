@@ -754,7 +754,7 @@ test('so is one that has very many keys, or leases, without values', async () =>
   expect(await range({ keysOnly: true, minModRevision: 60n })).toMatchObject({ count: '60' });
 });
 
-test('inner transactions cannot multiply a value to fill a large heap', async () => {
+test('inner transactions that read more than 64 MiB are refused', async () => {
   expect(await put('a', 'x'.repeat(80_000))).toHaveProperty('header');
   const range = { request: { $case: 'requestRange' as const, value: { key: utf8('a') } } };
   const inner = { request: { $case: 'requestTxn' as const, value: { success: Array<typeof range>(30).fill(range) } } };

@@ -1,4 +1,4 @@
-/** Goal: callers cannot fill the memory of a role through the server of grpc-js. Method: raw frames on loopback, with a small limit. */
+/** Goal: the server of grpc-js ends the connections of known floods, and keeps the others. Method: raw frames on loopback, with a small limit. */
 import { afterEach, expect, test } from '@jest/globals';
 import { FLAG, FRAME } from '../../shared/grpc-server/frames.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';

@@ -231,7 +231,7 @@ export class ServedStore {
     });
   }
 
-  /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. Watches have turns of their own, not slices. `bytesMax`: a lower limit. */
+  /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. Watches have turns of their own, not slices. `bytesMax` applies if it is below `answerBytesMax`. */
   answerable(rows: ReadableRows, { isWatch = false, bytesMax = Infinity } = {}): AnswerRows {
     const { answerBytesMax } = this.settings;
     let held = 0;

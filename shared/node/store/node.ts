@@ -108,7 +108,7 @@ const ALL_SNAPSHOTS_MAX = 64;
 interface CommonTurns {
   readonly snapshots: ReadPlaces;
   readonly large: Turns;
-  /** Callers with long reads have their turns one after the other: many reads, at any stores, delay everything else no more than one does. */
+  /** Callers with long reads have their turns one after the other: all reads in this line, of all stores, share one step in each turn. */
   readonly steps: Turns;
   /** Of reads that took too long, and were not large. */
   readonly secondTries: Turns;
@@ -161,7 +161,7 @@ export class StoreNode {
   #swept = { place: '', at: 0 };
   /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. Undefined once all is swept. */
   #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
-  /** For `turn`. */
+  /** The line of `turn`, in which watches wait. It is apart from that of long reads. */
   readonly #pieces = new Turns(1);
   readonly #snapshots = new ReadPlaces(LONG_READS_MAX);
   readonly #common: CommonTurns;

@@ -33,8 +33,10 @@ export function grpcJsTransport({
     },
     listen: async (host, port) => {
       const bound = await bind(server, `${host.includes(':') ? `[${host}]` : host}:${String(port)}`);
-      openConnections(server, connectionWindowBytes);
-      limitConnections(server, connectionLimits(limits['connections.max']).connectionsMax, kept);
+      for (const listening of (server as unknown as Inner).http2Servers.keys()) {
+        listening.maxConnections = connectionLimits(limits['connections.max']).connectionsMax;
+        prepareSessions(listening, connectionWindowBytes, kept);
+      }
       room?.servers.add(connections);
       return bound;
     },
@@ -73,24 +75,15 @@ function openWindow(server: Server, bytes: number): void {
   commonServerOptions.settings = { ...commonServerOptions.settings, initialWindowSize: bytes };
 }
 
-function openConnections(server: Server, bytes: number): void {
-  for (const listening of (server as unknown as Inner).http2Servers.keys())
-    listening.on('session', (session) => {
-      session.setLocalWindowSize(bytes);
+function prepareSessions(listening: Http2Server, windowBytes: number, kept: KeptSessions): void {
+  // Node makes the session in a listener of its own, and a session hides its real socket.
+  listening.prependListener('connection', (socket: Socket) => {
+    listening.once('session', (session) => {
+      session.setLocalWindowSize(windowBytes);
       outliveStreams(session);
+      kept.add(session, socket);
     });
-}
-
-function limitConnections(server: Server, max: number, kept: KeptSessions): void {
-  for (const listening of (server as unknown as Inner).http2Servers.keys()) {
-    listening.maxConnections = max;
-    // Node makes the session in a listener of its own.
-    listening.prependListener('connection', (socket: Socket) => {
-      listening.once('session', (session) => {
-        kept.add(session, socket);
-      });
-    });
-  }
+  });
 }
 
 function bind(server: Server, address: string): Promise<number> {

@@ -17,10 +17,10 @@ const PIECE_BYTES = 512;
 const MESSAGE_BYTES = 1024;
 /** Header fields are strings, so they fill the heap, which is smaller than the memory for buffers. */
 const HEADER_WEIGHT = 4;
-/** The sum is taken whenever this part of the limit has arrived. Answers arrive nowhere, so a timer takes it as well. */
+/** The sum is taken whenever this part of the limit has arrived. Answers can grow while nothing arrives, so a timer takes it as well. */
 const LOOK_PART = 1 / 16;
 const LOOK_MS = 100;
-/** Node frees what an ended connection held only after this turn. Once that is this part of the limit, nothing more may arrive in the turn. */
+/** Node frees what an ended connection held only after this turn. If that exceeds this part of the limit, every connection that sends in the same turn is ended, too. */
 const ENDED_PART = 1 / 2;
 
 interface KeptSession {
@@ -36,7 +36,7 @@ interface KeptCall {
   bytes: number;
 }
 
-/** Counts open calls, unfinished and unread requests, and unread answers. Beyond the limit, the address with most loses its largest connections. */
+/** Counts open calls, the requests that their streams still hold, and unread answers. Beyond the limit, the address with most loses its largest connections. */
 export class KeptSessions {
   readonly #bytesMax: number;
   readonly #log: Log;

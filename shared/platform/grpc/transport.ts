@@ -45,7 +45,7 @@ export interface TransportOptions {
   /** What may arrive on a stream, and on a connection, before this side has to answer. */
   readonly streamWindowBytes: number;
   readonly connectionWindowBytes: number;
-  /** What callers may use, by the names of the settings. That of grpc-js keeps only to `connections.max` and `requests.size.max`. */
+  /** What callers may use, by the names of the settings. The server of grpc-js keeps only to `connections.max` and `requests.size.max`. */
   readonly limits: Partial<LimitSettings>;
   readonly log: Log;
   /** Certificates; undefined: no TLS. */

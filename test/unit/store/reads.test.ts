@@ -561,7 +561,7 @@ describe('the turns of long reads', () => {
 
   test.each([
     ['one caller at many stores has as many steps as another caller', nine((at) => ['greedy', at - 1] as const), 2],
-    ['control: each of many callers has', nine((at) => [String(at), at - 1] as const), 10],
+    ['control: nine callers have nine times as many', nine((at) => [String(at), at - 1] as const), 10],
   ])('%s', async (_, greedy, turnsPerStep) => {
     const { turns } = await beside(greedy, (node) => node.read(true, 1_000, hundredSteps, 'other'));
     expect(Math.round(turns / 100)).toBe(turnsPerStep);
