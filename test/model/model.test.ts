@@ -2,10 +2,9 @@
 // machines, in a process of its own; then the count of a public model, and mistakes that must be found.
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { makeCopy, ROOT } from './copy.ts';
+import { makeCopy } from './copy.ts';
 import { PLANTED_IN_MODEL } from './planted.ts';
 import type { Comparison } from './known.ts';
 import type { Report } from './run.ts';
@@ -115,10 +114,5 @@ describe('a planted fault is found (negative control)', () => {
     } finally {
       copy.remove();
     }
-  });
-
-  test('every fault has its text once in the source', () => {
-    for (const { file, find } of PLANTED_IN_MODEL)
-      expect(readFileSync(join(ROOT, file), 'utf8').split(find)).toHaveLength(2);
   });
 });

@@ -34,11 +34,6 @@ describe('planted faults', () => {
     expect(result.chosen).toBeGreaterThan(1_000);
   }, 600_000);
 
-  test('an edit that does not fit the source is an error, not a fault that is never found', async () => {
-    const fault = { name: 'nothing', file: 'shared/paxos/ballot.ts', find: 'this stands nowhere', replace: '' };
-    await expect(planter.plant(fault, 1)).rejects.toThrow('does not stand in');
-  });
-
   test.each(PLANTED_FAULTS.filter((fault) => fault.isSeldom !== true).map((fault) => [fault.name, fault] as const))(
     'finds: %s',
     async (_name, fault) => {

@@ -3,16 +3,10 @@
  * runs over a copy that has the edit; a simulator that cannot find them proves nothing.
  */
 import { PLANTED_IN_CHANGES } from './changes/planted.ts';
+import type { Fault } from './sources.ts';
 import { PLANTED_IN_STORE } from './store/planted.ts';
 
-export interface PlantedFault {
-  readonly name: string;
-  readonly file: string;
-  /** Exactly as it stands in the source, once. */
-  readonly find: string;
-  readonly replace: string;
-  /** Another edit, of the same file where it names none. */
-  readonly also?: { readonly file?: string; readonly find: string; readonly replace: string };
+export interface PlantedFault extends Fault {
   /** It takes many seeds: looked for by `npm run sim -- --planted` alone. */
   readonly isSeldom?: true;
   /** Only the seeds that this flag selects can find it. */
@@ -22,146 +16,123 @@ export interface PlantedFault {
 export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a promise is not durable',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: "this.#persist({ kind: 'promise', log: log.name, ballot, lead });",
     replace: '',
   },
   {
     name: 'want of a file for the next segment of the journal ends the acceptor',
-    file: 'shared/ports/disk.ts',
     find: "'ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'",
     replace: "'ENOSPC', 'EDQUOT'",
   },
   {
     name: 'a vote is not durable',
-    file: 'shared/wire/codec/record.ts',
     find: 'export function encodeRecord(record: AcceptorRecord): Buffer {',
     replace:
       "export function encodeRecord(record: AcceptorRecord): Buffer {\n  if (record.kind === 'vote') record = { kind: 'floor', log: record.log, floor: 0 };",
   },
   {
     name: 'promising by set membership instead of order: any ballot not seen before is promised',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'if (compareBallots(ballot, log.promised) < 0 || compareBallots(ballot, log.voted) < 0)',
     replace: 'if (false as boolean)',
   },
   {
     name: 'a vote below the promise',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: "if (compareBallots(ballot, log.promised) < 0) return refuse('ballot', log);",
     replace: '',
   },
   {
     name: 'a new leader begins at the watermark and does not propose again what phase 1 found above it',
-    file: 'shared/paxos/proposer/leadership.ts',
     find: 'const next = Math.max(phase1.highest + 1, start);',
     replace: 'const next = start;',
   },
   {
     name: 'counters without proposer id: ballots are compared by round alone',
-    file: 'shared/paxos/ballot.ts',
     find: 'if (a.round !== b.round) return a.round - b.round;',
     replace: 'return a.round - b.round;',
   },
   {
     name: 'a ballot without its incarnation: every start of a proposer draws the same',
-    file: 'test/sim/proposer.ts',
     find: 'incarnation: hex(this.prng, 16)',
     replace: "incarnation: hex(this.prng, 16).replace(/./g, '0')",
     isSeldom: true,
   },
   {
     name: 'a phase-2 quorum one too small',
-    file: 'shared/paxos/quorum/quorum.ts',
     find: 'isPhase2: (members) => phase2[members] === 1,',
     replace: 'isPhase2: (members) => ids.some((_, i) => phase2[members | (1 << i)] === 1),',
   },
   {
     name: 'a phase-1 quorum one too small',
-    file: 'shared/paxos/quorum/quorum.ts',
     find: 'isPhase1: (members) => phase1[members] === 1,',
     replace: 'isPhase1: (members) => ids.some((_, i) => phase1[members | (1 << i)] === 1),',
   },
   {
     name: 'a phase-2 quorum of a grid that is a row, and nobody looks whether they meet',
-    file: 'shared/paxos/quorum/quorum.ts',
     find: 'phase2: (members) => columnMasks.some((column) => (members & column) === column),',
     replace: 'phase2: (members) => columnMasks.every((column) => (members & column) !== 0),',
     also: { find: '  refuseMisses(ids, family, tables);\n', replace: '' },
   },
   {
     name: 'weighted acceptors are counted as one each, and nobody looks whether they meet',
-    file: 'shared/paxos/quorum/quorum.ts',
     find: 'each.reduce((sum, weight, position) => sum + ((members >> position) & 1) * weight, 0);',
     replace: 'Math.round(bitCount(members) * (each.reduce((sum, weight) => sum + weight, 0) / ids.length));',
     also: { find: '  refuseMisses(ids, family, tables);\n', replace: '' },
   },
   {
     name: 'a leader takes promises of a phase-2 quorum for those of a phase-1 quorum',
-    file: 'shared/paxos/phase1.ts',
     find: 'return this.#quorum.isPhase1(this.#complete);',
     replace: 'return this.#quorum.isPhase2(this.#complete);',
     also: { find: 'this.#quorum.isPhase1(quorum)', replace: 'this.#quorum.isPhase2(quorum)' },
   },
   {
     name: 'the value choice ignores the votes of phase 1',
-    file: 'shared/paxos/phase1.ts',
     find: 'for (const { first, vote } of report.votes) merge(found, acceptor, first, vote, from, to);',
     replace: '',
   },
   {
     name: 'the value choice takes the lowest ballot',
-    file: 'shared/paxos/phase1.ts',
     find: 'if (order !== 0) return order > 0 ? mine : old;',
     replace: 'if (order !== 0) return order < 0 ? mine : old;',
     isSeldom: true,
   },
   {
     name: 'accepted messages are counted without the acceptor’s id',
-    file: 'shared/paxos/proposer/flights.ts',
     find: 'flight.voters |= 1 << acceptor;',
     replace: 'flight.voters = (flight.voters << 1) | 1;',
   },
   {
     name: 'one bad log ends the proposer that leads it',
-    file: 'shared/paxos/proposer/proposer.ts',
     find: 'if (!(error instanceof BrokenLog) || log === undefined) throw error;',
     replace: 'if (!(error instanceof BrokenLog) || log !== undefined) throw error;',
   },
   {
     name: 'one bad log ends the learner',
-    file: 'shared/replica/store.ts',
     find: 'if (halt !== undefined) this.#stop(entry, halt);',
     replace: 'if (halt !== undefined) this.onFailed(new Error(halt));',
   },
   {
     name: 'a learner counts votes without their ballot',
-    file: 'shared/paxos/learner.ts',
     find: 'const mine = tallies.find((t) => sameBallot(t.ballot, votes.ballot) && t.identity === identity);',
     replace: 'const mine = tallies[0];',
   },
   {
     name: 'messages leave before the sync, duplicates included',
-    file: 'shared/node/acceptor/node.ts',
     find: 'held !== undefined && held.position <= synced;',
     replace: 'held !== undefined;',
   },
   {
     name: 'a promise does not carry the floor and the watermark',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'highest: log.highest,\n        watermark: log.watermark,\n        floor: log.floor,\n      },\n    });\n  }\n\n  #onAccept',
     replace: 'highest: log.highest,\n        watermark: 0,\n        floor: 0,\n      },\n    });\n  }\n\n  #onAccept',
   },
   {
     name: 'a new leader’s session table lacks what it proposed again',
-    file: 'shared/paxos/proposer/flights.ts',
     find: 'if (slot >= from) admission.feed(slot, value);',
     // The bytes of a no-op.
     replace: 'if (slot >= from) admission.feed(slot, Uint8Array.of(8, 1));',
   },
   {
     name: 'a proposer takes an answer to its earlier start for its own',
-    file: 'shared/paxos/proposer/forwarding.ts',
     find: 'if (message.incarnation !== this.#ctx.self.incarnation) return undefined;',
     replace: '',
     // Each start begins with a random id, which would hide it.
@@ -170,62 +141,52 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: '>= for > in R1: a promise of the same round is given again to another proposer',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'if (compareBallots(ballot, log.promised) < 0 || compareBallots(ballot, log.voted) < 0)',
     replace: 'if (ballot.round < log.promised.round || compareBallots(ballot, log.voted) < 0)',
   },
   {
     name: 'a torn tail is cut one record early',
-    file: 'shared/journal/open.ts',
     find: 'const entries = again ? entriesOf(end.last.bytes, 0, end.last.header) : [];',
     replace: "const entries = again && end.tail !== 'torn' ? entriesOf(end.last.bytes, 0, end.last.header) : [];",
   },
   {
     name: 'the last write is kept without being written again (R6)',
-    file: 'shared/journal/open.ts',
     find: "end.tail === 'clean' ? await keepTail",
     replace: "end.tail !== 'torn' ? await keepTail",
   },
   {
     name: 'a failed sync is tried again',
-    file: 'shared/journal/journal.ts',
     find: 'await segment.file.sync();\n      segment.end += size;',
     replace: 'await segment.file.sync().catch(() => segment.file.sync());\n      segment.end += size;',
   },
   {
     name: 'a record is read without its checksum',
-    file: 'shared/journal/record.ts',
     find: 'return crc32(bytes.subarray(at + HEADER, end), seedFor(header.type, seed)) === header.payloadCrc;',
     replace: 'return end <= bytes.length;',
   },
   {
     name: 'a trim takes a segment that is still needed',
-    file: 'shared/journal/journal.ts',
     find: 'if (i > 0 && segment.hasHead && segment.first <= below) keep = i;',
     replace: 'if (i > 0 && segment.hasHead && segment.first <= below + 40) keep = i;',
   },
   {
     name: 'a floor is not durable before votes are dropped',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: "this.#persist({ kind: 'floor', log: log.name, floor });\n    setFloor(log, floor);",
     replace: 'setFloor(log, floor);',
   },
   {
     name: 'an ended log is forgotten with the segments that spoke of it',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'yield* this.#ended.head();',
     replace: '',
   },
   {
     name: 'an acceptor that was away keeps an ended log',
-    file: 'shared/node/learner/node.ts',
     find: 'if (this.ended.has(message.log)) this.ended.remind(acceptor, message.log);\n        else this.applier.heard(acceptor, message);',
     replace: 'if (!this.ended.has(message.log)) this.applier.heard(acceptor, message);',
     isSeldom: true,
   },
   {
     name: 'a duplicate is acknowledged before the sync of the first',
-    file: 'shared/node/acceptor/node.ts',
     find: 'this.#held.push({ position: this.#journal.newest, effect, cause: this.#trace?.cause ?? 0 });',
     replace: `
         if (effect.kind === 'reply' && effect.message.kind === 'accepted') {
@@ -238,7 +199,6 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a session table is lost in a snapshot',
-    file: 'shared/machine/session.ts',
     find: 'to.varint(count).raw(window.done());',
     replace: 'to.varint(0);',
     also: {
@@ -248,144 +208,121 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'two values under one number are not told apart',
-    file: 'shared/machine/sessions.ts',
     find: 'sum !== NO_SUM && sum !== sumOf(value)',
     replace: 'false',
   },
   {
     name: 'a leader does not look whether it knows a proposal',
-    file: 'shared/node/proposer/admission.ts',
     find: '      return known;\n    },\n    feed',
     replace: '      return NEW;\n    },\n    feed',
   },
   {
     name: 'a refusal of what was sent before says that it had no effect',
-    file: 'shared/paxos/proposer/proposals.ts',
     find: 'const wasSent = proposal.sent || proposal.retry;',
     replace: 'const wasSent = false as boolean;',
   },
   {
     name: 'a read joins a question that was on its way before it came',
-    file: 'shared/node/learner/tips.ts',
     find: 'of.gathering.add(reader);',
     replace: '(of.asked?.readers ?? of.gathering).add(reader);',
     isSeldom: true,
   },
   {
     name: 'a read asks one acceptor, not a quorum',
-    file: 'shared/node/learner/tips.ts',
     find: 'if (!this.#options.quorum.isPhase1(question.answered)) return;',
     replace: '',
   },
   {
     name: 'what was chosen while a copy broke off is not learned again',
-    file: 'shared/node/learner/applier.ts',
-    find: 'this.#inbox.handleNow({',
-    replace: 'if (isReplaced) this.#inbox.handleNow({',
+    find: 'this.#inbox.handleNow({ kind: isReplaced',
+    replace: 'if (isReplaced) this.#inbox.handleNow({ kind: isReplaced',
   },
   {
     name: 'a copy that breaks off keeps its log for itself',
-    file: 'shared/node/learner/applier.ts',
     find: '      this.#resume(log, isReplaced);',
     replace: '      if (isReplaced) this.#resume(log, isReplaced);',
   },
   {
     name: 'slots count as held before they are flushed',
-    file: 'shared/replica/saver.ts',
     find: "await this.#try(buffer.flush(), 'synced');",
     replace: '',
   },
   {
     name: 'a copy lacks the rows of the state machine',
-    file: 'shared/replica/copies.ts',
     find: 'batch === undefined ? CONTENT_KINDS :',
     replace: 'batch === undefined ? CONTENT_KINDS.slice(0, 3) :',
   },
   {
     name: 'entries are dropped that the learner needs to load the log',
-    file: 'shared/replica/dropping.ts',
     find: 'return entry.next - (entry.next % this.#ports.block);',
     replace: 'return entry.next;',
   },
   {
     name: 'a command that is chosen twice is executed twice',
-    file: 'shared/replica/log-state.ts',
-    find: "entry.kind === 'command' && applied.kind === 'applied'",
-    replace: "entry.kind === 'command' && applied.kind !== 'refused'",
+    find: "this.machine !== undefined && entry.kind === 'command' && applied.kind === 'applied'",
+    replace: "this.machine !== undefined && entry.kind === 'command' && applied.kind !== 'refused'",
     isSeldom: true,
   },
   {
     name: 'a state machine draws a random number',
-    file: 'shared/machine/counters.ts',
     find: 'const next = value + command.by;',
     replace: 'const next = value + command.by + Math.floor(Math.random() * 2);',
   },
   {
     name: 'a command that waits for its end is saved as applied',
-    file: 'shared/replica/log-state.ts',
     find: 'if (result === undefined) report(slot);',
     replace: 'if (result === undefined) report(slot + 1);',
   },
   {
     name: 'session rows on disk keep sessions that have expired',
-    file: 'shared/replica/log-state.ts',
     find: 'if (number < this.saved) this.expired.add(client);',
     replace: '',
   },
   {
     name: 'a digest at the end of a log is compared with the one at the last checkpoint',
-    file: 'shared/node/learner/comparison.ts',
     find: 'const mine = this.#digestAt(log, slot);',
     replace: 'const mine = this.#digestAt(log, slot - (slot % this.#ports.store.checkpointSlots));',
   },
   {
     name: 'the gap below a false watermark is not filled by a leader',
-    file: 'shared/paxos/proposer/leader-finishing.ts',
     find: 'if (free.length > 0 && !this.#phase1.hasAll) return WAITS;',
     replace: 'if (free.length > 0) return WAITS;',
   },
   {
     name: 'the gap below a false watermark gets a second value from a leader that no longer has its first',
-    file: 'shared/paxos/proposer/leader-finishing.ts',
     find: 'if (unkept.some((gap) => finished.slots.within(gap.from, gap.to).length > 0))',
     replace: 'if (false)',
     isSeldom: true,
   },
   {
     name: 'the gap below a false watermark may have any size',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: ' || skipsTooFar(log, first, end)',
     replace: '',
   },
   {
     name: 'a leader begins below what its promises report',
-    file: 'shared/paxos/proposer/leadership.ts',
     find: 'const start = phase1.watermark;',
     replace: 'const start = Math.max(0, phase1.watermark - 1);',
   },
   {
     name: 'a leader uses its ballot again after it stepped down',
-    file: 'shared/paxos/proposer/leader.ts',
     find: 'const ballot = freshBallot(this.#ctx, this.log, this.#heardRounds);\n    const override',
     replace:
       'const ballot = (this.ballotOnce ??= freshBallot(this.#ctx, this.log, this.#heardRounds));\n    const override',
   },
   {
     name: 'a round heard in one log raises all others',
-    file: 'shared/paxos/proposer/rounds.ts',
     find: 'return this.#last.get(log) ?? this.#forgotten;',
     replace: 'return Math.max(this.#forgotten, ...this.#last.values());',
   },
   {
     name: 'a disk that is older than it once was speaks',
-    file: 'shared/paxos/membership/introduction.ts',
     find: 'if (sameStart(own, remembered)) return undefined;\n  if (remembered.start > own.start)',
     replace: 'if (own.start > 0) return undefined;\n  if (remembered.start > own.start)',
     isSeldom: true,
   },
   {
     name: 'a session that expired is opened again under its client id',
-    file: 'test/sim/client.ts',
     find: 'client: hex(this.#ids, 32),',
     replace: 'client: this.#id,',
     also: {
@@ -395,69 +332,58 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a proposer that is sent back to who forwards asks again at once',
-    file: 'shared/paxos/proposer/routing.ts',
     find: 'if (candidacy.pause(backoffMs(this.#ctx, candidacy.failures))) return;',
     replace: '',
   },
   {
     name: 'a fast quorum one too small',
-    file: 'shared/paxos/quorum/quorum.ts',
     find: 'isFast: (members) => fast[members] === 1,',
     replace: 'isFast: (members) => ids.some((_, i) => fast[members | (1 << i)] === 1),',
   },
   {
     name: 'plurality choice: the value with the most votes, whatever their ballots',
-    file: 'shared/paxos/phase1.ts',
     find: 'if (order !== 0) return order > 0 ? mine : old;',
     replace: 'if (order !== 0) return mine.values.length > old.values.length ? mine : old;',
   },
   {
     name: 'a recovery ignores fast votes',
-    file: 'shared/paxos/phase1.ts',
     find: 'for (const { first, vote } of report.votes) merge(',
     replace: 'for (const { first, vote } of report.votes) if (!isFast(vote.ballot)) merge(',
   },
   {
     name: 'a recovery takes any fast vote, not the one that may be chosen',
-    file: 'shared/paxos/phase1.ts',
     find: 'return (possible[0] ?? [...values].sort(byVotes)[0])?.batch;',
     replace: 'return [...values].sort((a, b) => byVotes(b, a))[0]?.batch;',
   },
   {
     name: 'history (a): fast votes of others are taken for promises, and a value is sent without phase 1',
-    file: 'shared/paxos/proposer/round.ts',
     find: '    sendTo(ctx, undefined, this.#message(ballot, this.#from));\n  }',
     replace:
       "    sendTo(ctx, undefined, this.#message(ballot, this.#from));\n    if (this.task.kind === 'decree' && this.log.startsWith('fast')) {\n      const flight = { ballot, first: 0, batch: Batch.of([this.task.entry()]), voters: 0, sentAt: ctx.now, since: ctx.now };\n      this.#phase = { kind: 'accepting', ballot, flights: [flight], since: ctx.now, no: 0, full: 0 };\n      this.#accept(undefined, flight);\n    }\n  }",
   },
   {
     name: 'history (c): a learner takes the value from one acceptor and the votes from others',
-    file: 'shared/paxos/learner.ts',
     find: 'sameBallot(t.ballot, votes.ballot) && t.identity === identity)',
     replace: 'sameBallot(t.ballot, votes.ballot))',
     also: { find: 'mine.batch.equals(batch),', replace: 'true,' },
   },
   {
     name: 'history (d): values are told apart without their clients, and two are told that theirs is chosen',
-    file: 'shared/paxos/identity.ts',
     find: 'return sha256Half(value);',
     replace: 'return sha256Half(value.subarray(20));',
   },
   {
     name: 'an acceptor gives a second vote at a fast ballot',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'if (!value.batch.equals(batch.slice(from - first, to - first))) {',
     replace: 'if (!isFast(ballot) && !value.batch.equals(batch.slice(from - first, to - first))) {',
   },
   {
     name: 'a proposer counts a classic quorum of fast votes',
-    file: 'shared/paxos/fast/votes.ts',
     find: 'if (this.#quorum.isFast(voters)) return [identity, value];',
     replace: 'if (this.#quorum.isPhase2(voters)) return [identity, value];',
   },
   {
     name: 'history (b): a recovery of one slot is taken for a licence for the next',
-    file: 'shared/paxos/fast/opener.ts',
     find: '    this.#accept(undefined, first, value);\n  }\n\n  /** R8',
     replace:
       '    this.#accept(undefined, first, value);\n    this.#accept(undefined, first + 1, value);\n  }\n\n  /** R8',
@@ -465,7 +391,6 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a coordinated recovery counts the votes of fewer than a phase-1 quorum',
-    file: 'shared/paxos/fast/opener.ts',
     find: 'if (slot.sent !== undefined || !quorum.isPhase1(slot.votes.voters)) return;',
     replace: 'if (slot.sent !== undefined || slot.votes.voters === 0) return;',
     also: {
@@ -475,13 +400,11 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a loser takes the slot that it lost for its own',
-    file: 'shared/paxos/fast/log.ts',
     find: 'if (other !== undefined) return this.#lost(flight, other);',
     replace: 'if (other !== undefined) return this.#won(flight);',
   },
   {
     name: 'Any is sent where it is not free: slots above are voted, and not known to be chosen',
-    file: 'shared/paxos/fast/opener.ts',
     find: "if (highest + 1 > from) return this.#close('slots below are not finished');",
     replace: '',
     isSeldom: true,

@@ -3,28 +3,17 @@
  * a process of its own until one of them fails.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import ts from 'typescript';
 import { FIRST_SEEDS } from './first-seeds.ts';
 import type { PlantedFault } from './planted.ts';
+import { plant, ROOT, sourcesFrom, type Sources } from './sources.ts';
 import type { runPlan } from './world.ts';
 
-const FOLDERS = [
-  ...['base', 'paxos', 'machine', 'ports', 'replica', 'store', 'node', 'wire', 'journal'].map(
-    (room) => `shared/${room}`,
-  ),
-  'test/linear/store',
-  'test/sim',
-];
-const FILES = [
-  'shared/platform/seal.ts',
-  'services/acceptor/restore.ts',
-  'services/embedded/memory-disk.ts',
-  'services/embedded/memory-learner-store.ts',
-  ...['prng', 'silent-log'].map((name) => `test/support/${name}.ts`),
-];
+/** What runs in a copy. */
+export const simulatorSources = (): Sources => sourcesFrom('test/sim/main.ts', 'test/sim/worker.ts');
 
 /** How a planted fault was found. */
 export interface Found {
@@ -37,15 +26,8 @@ export interface Found {
   readonly violation: string | undefined;
 }
 
-/** The root of the repository, above the sources and above what is built of them. */
-function rootOf(): string {
-  let folder = import.meta.dirname;
-  while (!existsSync(join(folder, 'package.json'))) folder = dirname(folder);
-  return folder;
-}
-
 export class Planter {
-  readonly #root = rootOf();
+  readonly #sources = simulatorSources();
   readonly #work: string;
   readonly #running = new Set<ChildProcess>();
   readonly #onExit = (): void => {
@@ -56,10 +38,9 @@ export class Planter {
   constructor() {
     process.once('exit', this.#onExit);
     // Inside the repository, so that packages resolve.
-    mkdirSync(join(this.#root, 'dist'), { recursive: true });
-    this.#work = mkdtempSync(join(this.#root, 'dist', 'planted-'));
-    for (const file of [...FOLDERS.flatMap((folder) => this.#sources(folder)), ...FILES])
-      this.#write(this.clean, file, this.#read(file));
+    mkdirSync(join(ROOT, 'dist'), { recursive: true });
+    this.#work = mkdtempSync(join(ROOT, 'dist', 'planted-'));
+    write(this.clean, this.#sources);
   }
 
   get clean(): string {
@@ -92,19 +73,9 @@ export class Planter {
 
   #copyWith(fault: PlantedFault): string {
     const folder = join(this.#work, fault.name.replace(/\W+/g, '-'));
-    const texts = new Map<string, string>();
-    for (const edit of [fault, ...(fault.also === undefined ? [] : [fault.also])]) {
-      const file = edit.file ?? fault.file;
-      const text = texts.get(file) ?? this.#read(file);
-      if (text.split(edit.find).length !== 2)
-        throw new Error(`the planted fault "${fault.name}" does not stand in ${file}, once`);
-      texts.set(
-        file,
-        text.replace(edit.find, () => edit.replace),
-      );
-    }
+    const changed = plant(this.#sources, fault);
     cpSync(this.clean, folder, { recursive: true });
-    for (const [file, text] of texts) this.#write(folder, file, text);
+    write(folder, changed);
     return folder;
   }
 
@@ -139,18 +110,10 @@ export class Planter {
       });
     });
   }
+}
 
-  #sources(folder: string): string[] {
-    return readdirSync(join(this.#root, folder), { recursive: true, encoding: 'utf8' })
-      .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
-      .map((name) => join(folder, name));
-  }
-
-  #read(file: string): string {
-    return readFileSync(join(this.#root, file), 'utf8');
-  }
-
-  #write(folder: string, file: string, text: string): void {
+function write(folder: string, sources: Sources): void {
+  for (const [file, text] of sources) {
     const target = join(folder, file.replace(/\.ts$/, '.js'));
     mkdirSync(dirname(target), { recursive: true });
     writeFileSync(target, transpile(text));

@@ -1,22 +1,35 @@
-// Goal: a change that moves the place of a planted fault fails at once, not an hour into the long tests.
+// Goal: a change to the text of a planted fault fails at once, not in the night; the move of its file does not.
 import { describe, expect, test } from '@jest/globals';
+import { modelSources } from '../model/copy.ts';
 import { PLANTED_IN_MODEL } from '../model/planted.ts';
 import { PLANTED_FAULTS } from '../sim/planted.ts';
-import type { PlantedFault } from '../sim/planted.ts';
-import { ROOT, textOf } from './source.ts';
+import { simulatorSources } from '../sim/planting.ts';
+import { plant } from '../sim/sources.ts';
 
-function fits(fault: PlantedFault): boolean {
-  const edits = fault.also === undefined ? [fault] : [fault, fault.also];
-  return edits.every(({ file = fault.file, find }) => textOf(ROOT, file).split(find).length === 2);
-}
+describe.each([
+  ['the simulator', simulatorSources(), PLANTED_FAULTS],
+  ['the model checker', modelSources(), PLANTED_IN_MODEL],
+])('a planted fault of %s changes its source', (_, sources, faults) => {
+  test.each(faults.map((fault) => [fault.name, fault] as const))('%s', (_, fault) => {
+    const changed = [...plant(sources, fault)].filter(([file, text]) => text !== sources.get(file));
+    expect(changed).not.toEqual([]);
+  });
+});
 
-describe('planted faults', () => {
-  test('each edit finds its text in the source exactly once', () => {
-    const misfits = [...PLANTED_FAULTS, ...PLANTED_IN_MODEL].filter((fault) => !fits(fault));
-    expect(misfits.map(({ name }) => name)).toEqual([]);
+describe('an edit', () => {
+  const sources = new Map([
+    ['moved/here.ts', 'once twice'],
+    ['other.ts', 'twice'],
+  ]);
+
+  test('finds its file by its text', () => {
+    expect([...plant(sources, { name: 'x', find: 'once', replace: '$&' })]).toEqual([['moved/here.ts', '$& twice']]);
   });
 
-  test.each(['this stands nowhere', 'export'])('negative control: an edit of "%s" does not fit', (find) => {
-    expect(fits({ name: 'control', file: 'shared/paxos/ballot.ts', find, replace: '' })).toBe(false);
+  test.each([
+    ['nowhere', 'not 0 times'],
+    ['twice', 'not 2 times'],
+  ])('of a text that stands %s is an error', (find, error) => {
+    expect(() => plant(sources, { name: 'x', find, replace: '' })).toThrow(error);
   });
 });

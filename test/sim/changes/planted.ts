@@ -5,106 +5,85 @@
  */
 import type { PlantedFault } from '../planted.ts';
 
-const CONFIGURATIONS = 'shared/node/configurations/configurations.ts';
-const SOURCES = 'shared/node/configurations/sources.ts';
-const GATE = 'shared/node/configurations/gate.ts';
-const CHANGES = 'shared/node/configurations/changes.ts';
-
 export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   {
     name: 'change 1: a member that is not complete hands over what it has closed',
-    file: CONFIGURATIONS,
     find: 'each <= stored && this.#isComplete(each)',
     replace: 'each <= stored && (each < number || this.#isComplete(each))',
   },
   {
     name: 'change 2: an acceptor hands over, and goes on answering',
-    file: CONFIGURATIONS,
     find: 'part !== undefined && number > 1 && stored >= number',
     replace: 'part !== undefined && number > 1',
   },
   {
     name: 'change 3: a phase-1 quorum of closed acceptors is enough to inherit',
-    file: SOURCES,
     find: 'hasBothQuorums(this.#quorum, setOf(positions))',
     replace: 'this.#quorum.isPhase1(setOf(positions))',
   },
   {
     name: 'change 4: a read is answered before the log is inherited',
-    file: GATE,
     find: 'return event.message.id === PROBE.id ? undefined : event.message.log;',
     replace: 'return undefined;',
   },
   {
     name: 'change 5: an inherited value without a vote is not passed on',
-    file: 'shared/paxos/acceptor/inheritance.ts',
     find: 'phase1.onPromised(position, page);',
     replace: 'phase1.onPromised(position, { ...page, votes: page.votes.filter(({ ballot }) => ballot.round >= 0) });',
   },
   {
     name: 'change 6: a leader goes on with its Accepts in the next configuration',
-    file: 'shared/paxos/proposer/proposer.ts',
     find: '[this.#leaders, this.#decrees, this.#fast, this.#finishing, this.#probe]',
     replace: '[this.#decrees, this.#fast, this.#finishing, this.#probe]',
   },
   {
     name: 'change 7: an inherited value is told to learners as a vote',
-    file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'page.ranges.filter((each) => !isInherited(each.value.ballot))',
     replace: 'page.ranges',
   },
   {
     name: 'change 9: old votes are judged by the new quorum system',
-    file: SOURCES,
     find: 'undefined : quorumOf(previous);',
     replace: 'undefined : quorumOf(own);',
   },
   {
     name: 'change 11: a vote for the successor of another configuration',
-    file: CONFIGURATIONS,
     find: 'present?.id !== id ||\n        (successor?.previous ?? id) !== id ||',
     replace: 'present === undefined ||',
     also: { find: '(successor?.number ?? present.number + 1) !== present.number + 1', replace: 'false as boolean' },
   },
   {
     name: 'change 12: a successor is proposed although its members do not answer',
-    file: CHANGES,
     find: 'if (isThere && hasBothQuorums(quorum, setOf(answers))) return;',
     replace: 'return;',
   },
   {
     name: 'change 13: learners remember the starts of an acceptor from one configuration to the next',
-    file: 'shared/replica/known-acceptors.ts',
     find: '    this.#acceptors.clear();\n',
     replace: '',
   },
   {
     name: 'change 14: a start takes the acceptors from its settings',
-    file: CONFIGURATIONS,
     find: 'const places = own?.members ?? this.listed;',
     replace: "const places = own === undefined || this.#life === 'opening' ? this.listed : own.members;",
   },
   {
     name: 'change 15: empty acceptors form a cluster that learners remember',
-    file: 'shared/node/configurations/founding.ts',
     find: '(await this.#ports.askLearners?.())',
     replace: 'undefined',
   },
   {
     name: 'change: an empty acceptor that has heard an objection takes over a first roster',
-    file: CONFIGURATIONS,
     find: 'if (!isDoubted) await this.#checkFounding(core, introduction);',
     replace: '',
   },
   {
     name: 'change: a member that is not complete votes on a successor',
-    file: CONFIGURATIONS,
     find: 'if (!this.#canVote)',
     replace: 'if (this.silentBecause !== undefined)',
   },
   {
     name: 'change: phase 1 on the successor ignores the votes that it finds',
-    file: CHANGES,
     find: 'highestVote(await this.#ask(present, ballot)) ?? wanted',
     replace: '(await this.#ask(present, ballot), wanted)',
   },

@@ -1,62 +1,49 @@
 /** Planted faults of the store. Most are mistakes that a release of etcd had; the number is that of the issue there. */
 import type { PlantedFault } from '../planted.ts';
 
-const WATCHES = 'shared/node/store/watches.ts';
-const NODE = 'shared/node/store/node.ts';
-const LEASES = 'shared/store/leases.ts';
-
 export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   {
     name: 'a watch hears of progress ahead of its events (etcd 15220)',
-    file: WATCHES,
     find: 'if (watch === undefined || !this.#synced.has(watch)) return undefined;',
     replace: 'if (watch === undefined) return undefined;',
   },
   {
     name: 'a watch that begins later hears of what was before (etcd 20221)',
-    file: WATCHES,
     find: 'const watch: Watch = { watcher, from, next,',
     replace: 'const watch: Watch = { watcher, from, next: Math.min(next, revision + 1),',
   },
   {
     name: 'a watch at a learner that is behind goes back in time (etcd 15271)',
-    file: WATCHES,
     find: 'return watch.from <= revision ? revision : undefined;',
     replace: 'return revision;',
   },
   {
     name: 'a watch whose caller is slow loses events (etcd 17529)',
-    file: WATCHES,
     find: 'if (watch.isFull) return compared;',
     replace: 'if (watch.isFull) watch.next = Math.max(next, upTo + 1);\n    if (watch.isFull) return compared;',
   },
   {
     name: 'a watch from now on has the last event once more (etcd 17247)',
-    file: WATCHES,
     find: 'const next = from === 0 ? revision + 1 : from;',
     replace: 'const next = from === 0 ? revision : from;',
   },
   {
     name: 'a learner that is cut off answers linearizable reads (etcd 20418)',
-    file: NODE,
     find: 'await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);',
     replace: 'await this.ready();',
   },
   {
     name: 'a learner that was paused ends leases: two count the same time (etcd 15247)',
-    file: LEASES,
     find: 'this.isMoved = elapsedMs > 0 && clock === head.clock;',
     replace: 'this.isMoved = elapsedMs > 0;',
   },
   {
     name: 'learners differ, because one has more time than another (etcd 14571)',
-    file: 'shared/store/compaction.ts',
     find: 'if (events.length === count ||',
     replace: 'if (events.length >= 1 + Math.random() * 9 ||',
   },
   {
     name: 'a lease ends though it was renewed',
-    file: LEASES,
     find: 'if (lease.deadline > head.clock) rows.set',
     replace: 'if (lease.deadline === 0) rows.set',
   },
