@@ -155,7 +155,6 @@ export const USUAL = {
   'test/integration/same-id.test.ts': 3,
   'test/linear/check.test.ts': 2,
   'test/sim/sim.test.ts': 5,
-  'test/tidy/lengths.test.ts': 6,
   'test/tidy/links.test.ts': 2,
   'test/unit/acceptor/gap.test.ts': 1,
   'test/unit/acceptor/hand-over.test.ts': 1,

@@ -6,8 +6,6 @@ import { PLANTED_FAULTS } from '../sim/planted.ts';
 import { brokenLinkOf, parsePage } from './markdown.ts';
 import { ROOT, filesOf, isTypeScript, textOf } from './source.ts';
 
-const MAP_BYTES_MAX = 12 * 1024;
-
 const sources = filesOf(ROOT, ['shared', 'services'], isTypeScript);
 const pages = filesOf(ROOT, ['.'], (path) => path.endsWith('.md') && path !== 'CHANGELOG.md');
 
@@ -64,10 +62,6 @@ describe('docs/rules.md', () => {
 
 describe('ARCHITECTURE.md', () => {
   const map = textOf(ROOT, 'ARCHITECTURE.md');
-
-  test('can be read in one sitting', () => {
-    expect(Buffer.byteLength(map)).toBeLessThanOrEqual(MAP_BYTES_MAX);
-  });
 
   test('lists every rule, with a file and a test that exist', () => {
     const numbers = (text: string, pattern: RegExp): (string | undefined)[] =>

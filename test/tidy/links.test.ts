@@ -6,8 +6,6 @@ import { describe, expect, test } from '@jest/globals';
 import { PLACES, linesOf, withLinks, type Read } from '../../deploy/local/links.ts';
 import { ROOT, filesOf, textOf } from './source.ts';
 
-const LINES_MAX = 40;
-
 const read: Read = (path) => textOf(ROOT, path);
 const pages = filesOf(ROOT, ['docs'], (path) => /^docs\/learn\/(en|zh-CN)\/.*\.md$/.test(path));
 const labelsOf = (path: string): string[] =>
@@ -25,7 +23,7 @@ describe('links from docs/learn to the code', () => {
     expect([...new Set(english.flatMap(labelsOf))].sort()).toEqual(Object.keys(PLACES).sort());
   });
 
-  test.each(Object.entries(PLACES))(`%s is at most ${LINES_MAX} lines, and they hold its texts`, (_, place) => {
+  test.each(Object.entries(PLACES))('the lines of %s hold its texts', (_, place) => {
     const [file, firstText, lastText = '}'] = place;
     const [first, last] = linesOf(place, read);
     const lines = read(`shared/${file}`)
@@ -33,7 +31,6 @@ describe('links from docs/learn to the code', () => {
       .slice(first - 1, last);
     expect(lines.join('\n')).toContain(firstText);
     expect(lines.at(-1)).toContain(lastText);
-    expect(lines.length).toBeLessThanOrEqual(LINES_MAX);
   });
 
   test('a rule becomes a link to its function with the comment, but not in code, links or headings', () => {

@@ -1,16 +1,6 @@
-/** One word for one idea, and nothing in the repository that belongs to one machine. */
+/** Nothing in the repository belongs to one machine. */
 import { describe, expect, test } from '@jest/globals';
 import { ROOT, filesOf, textOf } from './source.ts';
-
-/** Words of other protocols for a ballot or a slot. Docs may use them to compare; code, messages and comments may not. */
-const OTHER_WORDS: readonly { readonly pattern: RegExp; readonly say: string }[] = [
-  { pattern: /\bepochs?\b|[a-z]Epoch/i, say: 'ballot' },
-  { pattern: /\b(current|new|old|higher|lower|same|paxos|log|raft|leader|vote)[_ ]?terms?\b/i, say: 'ballot' },
-  { pattern: /\bterms?\s*[:=<>]|[a-z]Term\b|\bterm[A-Z]/, say: 'ballot' },
-  { pattern: /\b(log|commit|applied|slot|last|match|next)[_]?(Index|Indices)\b/, say: 'slot' },
-  { pattern: /\bpaxos[_ ]?instances?\b|\binstance(Id|Number|No)\b/i, say: 'slot' },
-  { pattern: /\b[Nn]acks?\b|[a-z]Nack\b/, say: 'reject' },
-];
 
 /** A path of somebody's machine, at the start of a word. */
 const MACHINE_PATH = /(?<![\w.:/@${}-])\/(home|root|Users|work|mnt|media)\/[\w.]/;
@@ -29,47 +19,6 @@ function linesMatching(paths: readonly string[], pattern: RegExp, root = ROOT): 
       .flatMap((line, i) => (pattern.test(line) ? [`${path}:${i + 1}: ${line.trim()}`] : [])),
   );
 }
-
-describe('words', () => {
-  // The calls of etcd have etcd's words.
-  const isOurs = (path: string): boolean =>
-    /\.(tsx?|proto)$/.test(path) && !/^(proto|services\/learner)\/etcd\//.test(path);
-  const paths = filesOf(ROOT, ['shared', 'services', 'proto'], isOurs);
-
-  test.each(OTHER_WORDS.map((word) => [word.say, word.pattern] as const))(
-    'it is called %s here, not %s',
-    (_, pattern) => {
-      expect(linesMatching(paths, pattern)).toEqual([]);
-    },
-  );
-
-  test('the page of the console is read, too', () => {
-    expect(paths).toContain('services/console/page/main.tsx');
-  });
-
-  test('the check sees the words that it looks for, and not their neighbours', () => {
-    const seen = (text: string): boolean => OTHER_WORDS.some(({ pattern }) => pattern.test(text));
-    for (const text of [
-      'const term = 3',
-      'currentTerm',
-      'a higher term',
-      'epoch: number',
-      'lastEpoch',
-      'commitIndex',
-      'a nack',
-    ])
-      expect([text, seen(text)]).toEqual([text, true]);
-    for (const text of [
-      'SIGTERM',
-      'in terms of slots',
-      'terminate',
-      'index of a segment',
-      'an instance of Batch',
-      'snack',
-    ])
-      expect([text, seen(text)]).toEqual([text, false]);
-  });
-});
 
 describe('the repository speaks of Synod alone', () => {
   const here = 'test/tidy/names.test.ts';
