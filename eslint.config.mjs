@@ -166,5 +166,14 @@ export default defineConfig(
       '@typescript-eslint/no-empty-function': 'off',
     },
   },
+  {
+    // Tests need no type annotations, so no rule asks for types there. The tools beside them are source.
+    files: ['test/**/*.ts'],
+    ignores: ['test/{bench,chaos,counts,linear,model,sim}/**/!(*.test).ts'],
+    extends: [tseslint.configs.disableTypeChecked],
+    languageOptions: { parserOptions: { projectService: true } },
+    // An expectation that nobody awaits cannot fail its test.
+    rules: { '@typescript-eslint/no-floating-promises': 'error' },
+  },
   { files: ['**/*.mjs'], languageOptions: { globals: SCRIPT_GLOBALS } },
 );

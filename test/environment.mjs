@@ -1,29 +1,15 @@
 /**
- * Node as jest gives it to tests, and four things about each file:
+ * Node as jest gives it to tests, and two things about each file:
  * - Time never decides a test. `testTimeout` of jest.config.mjs ends one that hangs; a file may ask for more time, not for less.
  * - The shell does not decide one either: its umask, its proxies, its colours and its settings for a real cluster do not count.
- * - It counts the processes that a file starts, of which its kind allows so many (files.mjs).
- * - Where SYNOD_TEST_SECONDS names a file, it writes there what each took: processor time, children included.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { ChildProcess } from 'node:child_process';
-import { appendFileSync, readFileSync } from 'node:fs';
-import { relative } from 'node:path';
 import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
-import { processesMax } from './files.mjs';
-
-/** Processor time of this process and of its children that have ended, in seconds. Linux counts in hundredths. */
-function processorSeconds() {
-  const text = readFileSync('/proc/self/stat', 'utf8');
-  // Counted from behind the name, which may hold spaces: utime, stime, cutime and cstime.
-  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  return fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks) / 100, 0);
-}
 
 /** Variables that steer the tests themselves. */
 const OF_TESTS =
-  /^SYNOD_((TEST|SIM|FUZZ|HOSTILE|E2E|CHAOS)_.*|CHROMIUM|CONSOLE_KEYS|CONTROL_PLANE|ETCD_STEPS|GRPC_SERVER|INTEROP|PYTHON)$/;
+  /^SYNOD_((TEST|SIM|FUZZ|HOSTILE|E2E|CHAOS)_.*|CHROMIUM|CONSOLE_KEYS|CONTROL_PLANE|ETCD_STEPS|INTEROP|PYTHON)$/;
 // SYNOD_ENDPOINTS, for one, would send the commands of the tests to a real cluster.
 for (const name of Object.keys(process.env))
   if (/^(SYNOD|ETCDCTL)_/.test(name) && !OF_TESTS.test(name)) Reflect.deleteProperty(process.env, name);
@@ -45,9 +31,6 @@ const FAST_GLOBALS = `const {
   Reflect, RegExp, Set, String, Symbol, Uint8Array, Uint16Array, Uint32Array, WeakMap, WeakSet, globalThis,
 } = this;`;
 
-const SECONDS_FILE = process.env.SYNOD_TEST_SECONDS;
-const spawn = ChildProcess.prototype.spawn;
-
 /**
  * Jest makes an AsyncLocalStorage for each file and never disables it. Node 20 visits all that are enabled for every promise, so
  * each file would slow down those after it. They are noted here, and disabled when their file ends.
@@ -59,26 +42,17 @@ AsyncLocalStorage.prototype.run = function (...args) {
   return run.apply(this, args);
 };
 
-export default class CountingEnvironment extends TestEnvironment {
-  #file;
-  #began = SECONDS_FILE === undefined ? 0 : processorSeconds();
-  #processes = 0;
+export default class Environment extends TestEnvironment {
   #timeoutMs;
 
   constructor(config, context) {
     super(config, context);
     this.#timeoutMs = config.projectConfig.testTimeout;
-    this.#file = relative(config.projectConfig.rootDir, context.testPath).replaceAll('\\', '/');
   }
 
   async setup() {
     await super.setup();
     runInContext(FAST_GLOBALS, this.context);
-    const count = () => this.#processes++;
-    ChildProcess.prototype.spawn = function (...args) {
-      count();
-      return spawn.apply(this, args);
-    };
   }
 
   handleTestEvent({ name }, state) {
@@ -92,19 +66,8 @@ export default class CountingEnvironment extends TestEnvironment {
   }
 
   async teardown() {
-    ChildProcess.prototype.spawn = spawn;
     await super.teardown();
     for (const storage of storages) storage.disable();
     storages.clear();
-    if (SECONDS_FILE !== undefined) {
-      const seconds = (processorSeconds() - this.#began).toFixed(1);
-      appendFileSync(SECONDS_FILE, `  '${this.#file}': ${seconds}, // ${this.#processes} processes\n`);
-    }
-    const max = processesMax(this.#file);
-    if (this.#processes > max)
-      throw new Error(
-        `${this.#file} started ${this.#processes} processes, and a file of its kind starts at most ${max}. ` +
-          'Share a cluster between its tests, or list it in test/files.mjs as a long one.',
-      );
   }
 }

@@ -1,12 +1,17 @@
 /**
- * `npm test`: installs and builds what is missing, then runs the tests that everybody runs; `--long` runs the others, `--quick` those
- * that take seconds. Whoever names files gets these, whatever they take. All other arguments go to jest.
+ * `npm test`: installs and builds what is missing, then runs the tests of one tier, which is the quick one unless `--long` or `--nightly`
+ * comes first. Whoever names files gets these, of any tier. All other arguments go to jest.
  */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { ROOT, become, prepare } from './prepare.mjs';
 
+/** These need nothing but Node. */
+const QUICK_FOLDERS = ['integration', 'linear', 'tidy', 'trace', 'unit', 'wire'];
+
 const given = process.argv.slice(2);
-const kind = given[0] === '--long' ? 'long' : given[0] === '--quick' ? 'quick' : 'usual';
-const args = kind === 'usual' ? given : given.slice(1);
+const tier = { '--long': 'long', '--nightly': 'nightly' }[given[0]] ?? 'quick';
+const args = tier === 'quick' ? given : given.slice(1);
 
 await prepare();
 become([
@@ -19,17 +24,21 @@ become([
   ...(await files()),
 ]);
 
-/** The files of this kind, as arguments; none where the arguments name some. Says how long they take. */
+/** The files of the tier, as arguments; none where the arguments name some. */
 async function files() {
-  // Packages, so that they are there only now.
+  // A package, so it is there only now.
   const { buildArgv } = await import('jest-cli');
-  const { testFiles, secondsOf } = await import('../../test/files.mjs');
   const { _: named, testPathPatterns = [] } = await buildArgv(args);
   if (named.length > 0 || testPathPatterns.length > 0) return [];
-  const chosen = testFiles(ROOT, kind);
-  const minutes = Math.ceil(chosen.reduce((sum, file) => sum + secondsOf(file), 0) / 60 / 2);
-  process.stderr.write(
-    `${chosen.length} test files, about ${minutes} minute${minutes === 1 ? '' : 's'} on two cores that do nothing else …\n`,
+  const chosen = readdirSync(join(ROOT, 'test'), { recursive: true }).filter(
+    (path) => path.endsWith('.test.ts') && tierOf(path) === tier,
   );
-  return ['--runTestsByPath', ...chosen];
+  return ['--runTestsByPath', ...chosen.map((path) => join('test', path))];
+}
+
+/** The folder alone decides. `path` is below test/. */
+function tierOf(path) {
+  const folders = path.split(/[/\\]/).slice(0, -1);
+  if (folders.includes('nightly')) return 'nightly';
+  return QUICK_FOLDERS.includes(folders[0]) ? 'quick' : 'long';
 }

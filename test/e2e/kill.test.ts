@@ -11,7 +11,7 @@ import { Load, audit, readAll } from './load.ts';
 
 jest.setTimeout(120_000 * FACTOR);
 
-/** test/e2e/crash-loop does it time and again. */
+/** test/e2e/nightly/crash-loop does it time and again. */
 const CYCLES = FACTOR;
 /** Proposals that must be acknowledged before, during and after each fault. */
 const MORE = 50;

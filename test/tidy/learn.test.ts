@@ -93,7 +93,7 @@ describe('what pages name', () => {
       ['npm run model -- --fault "a vote is green"', 'a vote is green'],
       ['npm run model -- --world flat', 'flat'],
       ['npm test -- test/unit/paxoz', 'test/unit/paxoz'],
-      ['npm test -- test/sim/planted -t "a vote is green"', 'a vote is green'],
+      ['npm test -- test/sim/nightly/planted -t "a vote is green"', 'a vote is green'],
       ['npx synodctl put x', 'synodctl put'],
       ['npx synodctl fault burn x', 'synodctl fault burn'],
       ['npx synodctl log --lag x', '--lag'],

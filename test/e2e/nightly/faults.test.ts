@@ -4,13 +4,13 @@
  * Method: real processes under load, partitions and delays through the command line, then every learner is read.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { processIo } from '../../services/cli/io.ts';
-import { clientHeader } from '../../shared/client/client.ts';
-import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { synodctl as inProcess } from '../etcd/synodctl.ts';
-import { Harness, built, eventually, synodctl } from './cluster.ts';
-import type { Ended } from './cluster.ts';
-import { Load, audit } from './load.ts';
+import { processIo } from '../../../services/cli/io.ts';
+import { clientHeader } from '../../../shared/client/client.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { synodctl as inProcess } from '../../etcd/synodctl.ts';
+import { Harness, built, eventually, synodctl } from '../cluster.ts';
+import type { Ended } from '../cluster.ts';
+import { Load, audit } from '../load.ts';
 
 jest.setTimeout(120_000);
 

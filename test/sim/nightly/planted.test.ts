@@ -1,9 +1,9 @@
 // Goal: the simulator can fail. Method: each planted fault is an edit of a copy of the shipped source; seeds run there in a process
 // of their own, and a violation is expected within the bound. `npm run sim -- --planted` looks longer, and prints the whole table.
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { FIRST_SEEDS } from './first-seeds.ts';
-import { PLANTED_FAULTS } from './planted.ts';
-import { Planter, rowOf } from './planting.ts';
+import { FIRST_SEEDS } from '../first-seeds.ts';
+import { PLANTED_FAULTS } from '../planted.ts';
+import { Planter, rowOf } from '../planting.ts';
 
 /**
  * Seeds for each fault here. Every change of the code draws the seeds anew, so this is many times what a fault needs on average. Those that

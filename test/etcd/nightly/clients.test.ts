@@ -7,18 +7,18 @@ import { spawn } from 'node:child_process';
 import { cpSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { storeLog } from '../../shared/store/log.ts';
-import { WatchCreateRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { built, eventually, Harness, scratch } from '../e2e/cluster.ts';
-import { describeWith, started } from '../examples/support.ts';
-import type { Started, Tools } from '../examples/support.ts';
-import { runOrThrow, tools } from '../interop/support.ts';
-import { utf8 } from '../support/store.ts';
-import { until } from '../support/until.ts';
-import { faultsOf } from './clients/judge.ts';
-import type { Change, Line } from './clients/judge.ts';
-import { etcdTools } from './etcd.ts';
-import { Peer } from './peer.ts';
+import { storeLog } from '../../../shared/store/log.ts';
+import { WatchCreateRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { built, eventually, Harness, scratch } from '../../e2e/cluster.ts';
+import { describeWith, started } from '../../examples/support.ts';
+import type { Started, Tools } from '../../examples/support.ts';
+import { runOrThrow, tools } from '../../interop/support.ts';
+import { utf8 } from '../../support/store.ts';
+import { until } from '../../support/until.ts';
+import { faultsOf } from '../clients/judge.ts';
+import type { Change, Line } from '../clients/judge.ts';
+import { etcdTools } from '../etcd.ts';
+import { Peer } from '../peer.ts';
 
 // Each client is fetched and compiled first.
 jest.setTimeout(900_000);
@@ -31,7 +31,7 @@ interface Client {
   readonly prepare: (folder: string) => Command;
 }
 
-const source = (name: string): string => join(import.meta.dirname, 'clients', name);
+const source = (name: string): string => join(import.meta.dirname, '../clients', name);
 
 const CLIENTS: Readonly<Record<string, Client>> = {
   'etcd3 for Node': {

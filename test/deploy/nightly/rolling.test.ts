@@ -6,21 +6,21 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { built, eventually } from '../e2e/cluster.ts';
-import { ROOT } from '../tidy/source.ts';
-import { ROLES } from './edges.ts';
-import type { Role } from './edges.ts';
-import { faultsOf, longestGapMs, parseLines } from './judge.ts';
-import { PodCluster, statefulSet } from './pod-cluster.ts';
-import { podsMissing } from './pod.ts';
-import type { Pod } from './pod.ts';
-import { ServiceAddress } from './service-address.ts';
+import { built, eventually } from '../../e2e/cluster.ts';
+import { ROOT } from '../../tidy/source.ts';
+import { ROLES } from '../edges.ts';
+import type { Role } from '../edges.ts';
+import { faultsOf, longestGapMs, parseLines } from '../judge.ts';
+import { PodCluster, statefulSet } from '../pod-cluster.ts';
+import { podsMissing } from '../pod.ts';
+import type { Pod } from '../pod.ts';
+import { ServiceAddress } from '../service-address.ts';
 
 /** Only for a run that hangs. */
 const PATIENCE_MS = 900_000;
 jest.setTimeout(2 * PATIENCE_MS);
 
-if (podsMissing !== undefined) process.stderr.write(`skipped: test/deploy/rolling: ${podsMissing}\n`);
+if (podsMissing !== undefined) process.stderr.write(`skipped: test/deploy/nightly/rolling: ${podsMissing}\n`);
 const described = podsMissing === undefined || process.env['CI'] !== undefined ? describe : describe.skip;
 
 /** As CoreDNS and the caches of nodes keep names in most clusters. */

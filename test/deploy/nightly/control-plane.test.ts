@@ -8,14 +8,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { IPersistentVolumeClaim, IPod } from 'kubernetes-models/v1';
-import { built, eventually } from '../e2e/cluster.ts';
-import { ControlPlane, planeMissing } from './control-plane.ts';
-import { Kubelet } from './kubelet.ts';
-import { objectsOf } from './kustomize.ts';
-import { Load } from './load.ts';
-import { PodCluster } from './pod-cluster.ts';
-import { podsMissing } from './pod.ts';
-import { ServiceAddress } from './service-address.ts';
+import { built, eventually } from '../../e2e/cluster.ts';
+import { ControlPlane, planeMissing } from '../control-plane.ts';
+import { Kubelet } from '../kubelet.ts';
+import { objectsOf } from '../kustomize.ts';
+import { Load } from '../load.ts';
+import { PodCluster } from '../pod-cluster.ts';
+import { podsMissing } from '../pod.ts';
+import { ServiceAddress } from '../service-address.ts';
 
 /** Only for a run that hangs. */
 const PATIENCE_MS = 240_000;
@@ -25,7 +25,7 @@ jest.setTimeout(4 * PATIENCE_MS);
 const isWanted = process.env['SYNOD_CONTROL_PLANE'] === '1';
 const missing = isWanted ? (podsMissing ?? planeMissing) : 'SYNOD_CONTROL_PLANE=1 is not set';
 if (isWanted && missing !== undefined) throw new Error(missing);
-if (missing !== undefined) process.stderr.write(`skipped: test/deploy/control-plane: ${missing}\n`);
+if (missing !== undefined) process.stderr.write(`skipped: test/deploy/nightly/control-plane: ${missing}\n`);
 
 const ZONE = 'topology.kubernetes.io/zone';
 const NODES = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];

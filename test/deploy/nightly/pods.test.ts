@@ -8,20 +8,20 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
-import { EXIT } from '../../shared/platform/lifecycle.ts';
-import { built, eventually } from '../e2e/cluster.ts';
-import { ROOT } from '../tidy/source.ts';
-import { ROLES, dialled } from './edges.ts';
-import { faultsOf, parseLines } from './judge.ts';
-import { nameOf } from './kustomize.ts';
-import { PodCluster, settingsOf, statefulSet } from './pod-cluster.ts';
-import type { StartOptions } from './pod-cluster.ts';
-import { podsMissing } from './pod.ts';
-import type { Executed, Pod } from './pod.ts';
+import { EXIT } from '../../../shared/platform/lifecycle.ts';
+import { built, eventually } from '../../e2e/cluster.ts';
+import { ROOT } from '../../tidy/source.ts';
+import { ROLES, dialled } from '../edges.ts';
+import { faultsOf, parseLines } from '../judge.ts';
+import { nameOf } from '../kustomize.ts';
+import { PodCluster, settingsOf, statefulSet } from '../pod-cluster.ts';
+import type { StartOptions } from '../pod-cluster.ts';
+import { podsMissing } from '../pod.ts';
+import type { Executed, Pod } from '../pod.ts';
 
 jest.setTimeout(180_000);
 
-if (podsMissing !== undefined) process.stderr.write(`skipped: test/deploy/pods: ${podsMissing}\n`);
+if (podsMissing !== undefined) process.stderr.write(`skipped: test/deploy/nightly/pods: ${podsMissing}\n`);
 const described = podsMissing === undefined || process.env['CI'] !== undefined ? describe : describe.skip;
 
 const KIND = join(ROOT, 'deploy', 'kubernetes', 'kind');

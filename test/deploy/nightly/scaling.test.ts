@@ -7,21 +7,21 @@ import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
-import { issue, makeAuthority } from '../../services/cli/cert/authority.ts';
-import type { Pair } from '../../services/cli/cert/authority.ts';
-import { built, eventually } from '../e2e/cluster.ts';
-import type { Role } from './edges.ts';
-import { kustomizeThat, missing, nameOf, parseObjects } from './kustomize.ts';
-import { DOMAIN, PodCluster, settingsOf, statefulSet } from './pod-cluster.ts';
-import { podsMissing } from './pod.ts';
-import type { Executed, Pod } from './pod.ts';
+import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
+import type { Pair } from '../../../services/cli/cert/authority.ts';
+import { built, eventually } from '../../e2e/cluster.ts';
+import type { Role } from '../edges.ts';
+import { kustomizeThat, missing, nameOf, parseObjects } from '../kustomize.ts';
+import { DOMAIN, PodCluster, settingsOf, statefulSet } from '../pod-cluster.ts';
+import { podsMissing } from '../pod.ts';
+import type { Executed, Pod } from '../pod.ts';
 
 /** Only for a run that hangs. */
 const PATIENCE_MS = 240_000;
 jest.setTimeout(2 * PATIENCE_MS);
 
 const lacking = podsMissing ?? missing;
-if (lacking !== undefined) process.stderr.write(`skipped: test/deploy/scaling: ${lacking}\n`);
+if (lacking !== undefined) process.stderr.write(`skipped: test/deploy/nightly/scaling: ${lacking}\n`);
 
 const CLUSTER = 'kind';
 const TOKEN = 'of-the-scaler';

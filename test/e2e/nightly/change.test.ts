@@ -6,11 +6,11 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
-import { claimPortBase } from '../../deploy/local/layout.ts';
-import { shellText } from '../../shared/view/text.ts';
-import { Harness, ROOT, built, eventually, main, runToEnd, scratch, synodctl } from './cluster.ts';
-import type { Ended } from './cluster.ts';
+import { filesFor, tlsVariables } from '../../../deploy/local/certificates.ts';
+import { claimPortBase } from '../../../deploy/local/layout.ts';
+import { shellText } from '../../../shared/view/text.ts';
+import { Harness, ROOT, built, eventually, main, runToEnd, scratch, synodctl } from '../cluster.ts';
+import type { Ended } from '../cluster.ts';
 
 jest.setTimeout(600_000);
 beforeAll(built);

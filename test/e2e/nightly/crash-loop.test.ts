@@ -4,9 +4,9 @@
  * clients were told. The seed replays who dies after how many answers, not what the machine makes of it.
  */
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { Prng } from '../support/prng.ts';
-import { FACTOR, Harness, built, eventually } from './cluster.ts';
-import { Load, audit } from './load.ts';
+import { Prng } from '../../support/prng.ts';
+import { FACTOR, Harness, built, eventually } from '../cluster.ts';
+import { Load, audit } from '../load.ts';
 
 jest.setTimeout(180_000 * FACTOR);
 

@@ -5,13 +5,13 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { listens } from '../../shared/platform/listens.ts';
-import { built, Harness, scratch } from '../e2e/cluster.ts';
-import { describeWith } from '../examples/support.ts';
-import { freePorts } from '../support/ports.ts';
-import { buildEtcd, Etcd, etcdTools } from './etcd.ts';
-import type { Programs } from './etcd.ts';
-import { synodctl } from './synodctl.ts';
+import { listens } from '../../../shared/platform/listens.ts';
+import { built, Harness, scratch } from '../../e2e/cluster.ts';
+import { describeWith } from '../../examples/support.ts';
+import { freePorts } from '../../support/ports.ts';
+import { buildEtcd, Etcd, etcdTools } from '../etcd.ts';
+import type { Programs } from '../etcd.ts';
+import { synodctl } from '../synodctl.ts';
 
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);

@@ -8,17 +8,17 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { acceptorSettings } from '../../services/acceptor/config.ts';
-import { consoleSettings } from '../../services/console/config.ts';
-import { learnerSettings } from '../../services/learner/config.ts';
-import { proposerSettings } from '../../services/proposer/config.ts';
-import { loadConfig } from '../../shared/platform/config/load.ts';
-import { hostPortText } from '../../shared/platform/config/values.ts';
-import { EXIT } from '../../shared/platform/lifecycle.ts';
-import { built, eventually } from '../e2e/cluster.ts';
-import { freePorts } from '../support/ports.ts';
-import { ROOT, textOf } from '../tidy/source.ts';
-import { ROLES } from './edges.ts';
+import { acceptorSettings } from '../../../services/acceptor/config.ts';
+import { consoleSettings } from '../../../services/console/config.ts';
+import { learnerSettings } from '../../../services/learner/config.ts';
+import { proposerSettings } from '../../../services/proposer/config.ts';
+import { loadConfig } from '../../../shared/platform/config/load.ts';
+import { hostPortText } from '../../../shared/platform/config/values.ts';
+import { EXIT } from '../../../shared/platform/lifecycle.ts';
+import { built, eventually } from '../../e2e/cluster.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ROOT, textOf } from '../../tidy/source.ts';
+import { ROLES } from '../edges.ts';
 
 jest.setTimeout(180_000);
 
