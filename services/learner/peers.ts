@@ -16,13 +16,13 @@ import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
-import { STORE_MACHINE } from '../../shared/store/machine.ts';
 import { bytesOf, hexOf, ID_BYTES, need, NOTHING, parse, refuse } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { PARTS_MAX } from '../../shared/wire/parts.ts';
+import { oldestVersion } from './versions.ts';
 import type { KeptVersions } from './versions.ts';
 
 export interface PeerLink {
@@ -43,8 +43,6 @@ const QUEUE_BYTES = 4 * 1024 * 1024;
 const STREAMS_MAX = 2;
 /** A learner whose last message is this recent is alive. Milliseconds. */
 const HEARD_MS = 2_000;
-/** For this long after it first calls the others, a learner assumes that those which it has never heard have version 1 of the store. Milliseconds. */
-const UNKNOWN_MS = 5_000;
 
 export class Peers {
   /** The other learners that are known now. */
@@ -59,8 +57,6 @@ export class Peers {
   readonly #time = new PeerTime(() => this.#host.clock.now());
   #isComparing = false;
   #isClosed = false;
-  /** When the streams were first opened. */
-  #calledAt: number | undefined;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. `origin`: as in `Header`. */
   constructor(
@@ -93,7 +89,6 @@ export class Peers {
 
   #openStreams(): void {
     if (this.#isClosed || !this.#knowsCluster) return;
-    this.#calledAt ??= this.#host.clock.now();
     for (const { stream } of this.links) stream.start();
   }
 
@@ -182,14 +177,12 @@ export class Peers {
   /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
   versionOf(machine: string): number {
     const own = this.#machines.get(machine)?.version ?? 1;
-    // Commands of a store's first version have no limits. They name their version, so an older learner that comes back only stops that log.
-    const isOverdue = this.#host.clock.now() - (this.#calledAt ?? Infinity) >= UNKNOWN_MS;
-    const unknown = machine === STORE_MACHINE && isOverdue ? own : 1;
+    const oldest = oldestVersion(machine);
     // Others may run that were not found yet.
-    if (this.links.length === 0 && !this.#directory.isSettled) return unknown;
-    const before = (id: number): number => (this.#kept.has(id, machine) ? this.#kept.of(id, machine) : unknown);
+    if (this.links.length === 0 && !this.#directory.isSettled) return oldest;
+    const before = (id: number): number => this.#kept.of(id, machine);
     const at = ({ id, machines }: PeerLink): number =>
-      machines.size === 0 ? before(id) : Math.max(1, machines.get(machine) ?? 1);
+      machines.size === 0 ? before(id) : Math.max(oldest, machines.get(machine) ?? 0);
     // DNS does not list a learner that waits for a machine to run on.
     const awaited = this.#directory.isSettled ? [] : this.#unlisted();
     return Math.min(own, ...this.links.map(at), ...awaited.map(before));
@@ -207,8 +200,7 @@ export class Peers {
     for (const machine of this.#machines.keys()) {
       const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;
       for (const { id, machines } of heard) {
-        // For the store it is simply the last one that was heard, so that version 1 is never a guess.
-        const reached = machine === STORE_MACHINE ? Infinity : Math.max(this.#kept.of(id, machine), ofAll);
+        const reached = Math.max(this.#kept.of(id, machine), ofAll);
         this.#kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
       }
     }

@@ -1,13 +1,27 @@
 /**
  * The versions of state machines that other learners had before this start. Without them, one learner that is down would set the others
- * back to version 1 when they restart. Except for the store, only a version that all learners had is kept,
- * because from that one none may go back.
+ * back to the oldest version when they restart. Only a version that all learners had is kept, because
+ * from that one none may go back.
  */
 import { ID_MAX } from '../../shared/platform/discovery/directory.ts';
 import { KeptList } from '../../shared/platform/kept-list.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
+import { STORE_MACHINE } from '../../shared/store/machine.ts';
 
 const FILE = 'versions.json';
+
+/** What every learner knows that can run beside this one. These stay when a machine gets a new version, so that learners can be upgraded one by one. */
+const OLDEST: ReadonlyMap<string, number> = new Map([
+  ['counters', 2],
+  ['retention', 8],
+  ['stores', 3],
+  [STORE_MACHINE, 9],
+]);
+
+/** The version of a state machine at a learner that was never heard. */
+export function oldestVersion(machine: string): number {
+  return OLDEST.get(machine) ?? 1;
+}
 
 /** Version 0: the learner lacked the machine. */
 type Row = readonly [learner: number, machine: string, version: number];
@@ -24,11 +38,7 @@ export class KeptVersions {
   }
 
   of(learner: number, machine: string): number {
-    return Math.max(1, this.#get(learner, machine) ?? 1);
-  }
-
-  has(learner: number, machine: string): boolean {
-    return this.#get(learner, machine) !== undefined;
+    return Math.max(oldestVersion(machine), this.#get(learner, machine) ?? 0);
   }
 
   /** Whether the learner had no such machine when it was last heard. */

@@ -10,19 +10,10 @@
  * A store has a number, which names its log and is never used again, and a port. A store that comes after a deleted one begins above the
  * revisions of that one: clients that watched the old store hear so, instead of waiting for revisions that were long ago.
  */
-import { allLogsMax, LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
-import {
-  decodeJson,
-  encodeJson,
-  encodeText,
-  notUpgraded,
-  parseObject,
-  refusal,
-  requireFields,
-  wholeNumber,
-} from './json.ts';
-import { countWith, forLog, lateness, seenIn } from './seen.ts';
+import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';
+import { countWith, lateness, seenIn } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 
@@ -83,8 +74,6 @@ export interface StoresList {
 /** Between the ports of two stores, so that learners on one host can have adjacent ones. */
 export const PORT_STEP = 10;
 const STORES_MAX = 1_000;
-/** Each number that is skipped belongs to a log, present or ended. Only a faulty member names more, and could use up the numbers. */
-const SKIPPED_MAX = allLogsMax() + LIMITS.endedLogsMax;
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
 
@@ -101,14 +90,12 @@ interface Past {
 const PAST_KEY = encodeText('~');
 
 export const stores: StateMachine = {
-  // Learners without it count as ones that understand version 1. Version 3 knows "seen".
   version: 3,
 
-  check(bytes, version) {
+  check(bytes) {
     requireFields(bytes, ['create', ...LIMIT_FIELDS, 'seen'], ['set', ...LIMIT_FIELDS, 'seen'], ['delete', 'seen']);
     const command = readCommand(bytes);
-    if (version < 2) throw notUpgraded('stores cannot be changed');
-    return encodeJson(forLog(command, version >= 3));
+    return encodeJson({ ...command, seen: command.seen ?? null });
   },
 
   apply(bytes, rows) {
@@ -152,10 +139,6 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const ports = new Set([...entriesIn(rows)].map(({ port }) => port));
   if (ports.size >= STORES_MAX)
     return { refused: `there are ${String(STORES_MAX)} stores (the limit): delete one first` };
-  if (used - past.last > SKIPPED_MAX)
-    return {
-      refused: `the numbers of stores up to ${String(used)} cannot have been used: the last one is ${String(past.last)}`,
-    };
   let port = PORT_STEP;
   while (ports.has(port)) port += PORT_STEP;
   const number = Math.max(past.last, used) + 1;

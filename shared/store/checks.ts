@@ -38,7 +38,7 @@ export function checkTxn(request: TxnRequest, opsMax: number): void {
 }
 
 /** Throws a Refusal if a branch would put a key twice, or put and delete it. */
-export function requireDistinctKeys({ success, failure }: TxnRequest): void {
+function requireDistinctKeys({ success, failure }: TxnRequest): void {
   for (const ops of [success, failure]) if (ops.length > 1 || ops[0]?.request?.$case === 'requestTxn') changesOf(ops);
 }
 

@@ -45,7 +45,6 @@ export const REFUSALS = {
   'invalid auth management': 'INVALID_ARGUMENT',
   'revision of auth store is old': 'INVALID_ARGUMENT',
   // Limits that etcd does not have.
-  'not all learners are known to be upgraded': 'FAILED_PRECONDITION',
   'too many leases': 'RESOURCE_EXHAUSTED',
   'too many users, roles and permissions': 'RESOURCE_EXHAUSTED',
 } as const satisfies Readonly<Record<string, Code>>;

@@ -51,7 +51,7 @@ export class Clock {
   constructor(head: Head, { clock, elapsedMs }: Advance) {
     this.#head = head;
     this.isMoved = elapsedMs > 0 && clock === head.clock;
-    if (this.isMoved) head.clock = onClock(head.clock + Math.min(elapsedMs, head.stepMax));
+    if (this.isMoved) head.clock += Math.min(elapsedMs, head.stepMax);
   }
 
   /** When a lease is over that lives so many seconds from now on. */
@@ -59,9 +59,9 @@ export class Clock {
     const head = this.#head;
     const ms = ttl * 1_000;
     head.stepMax = Math.min(head.stepMax, stepFor(ms));
-    if (this.isMoved) return onClock(head.clock + ms);
+    if (this.isMoved) return head.clock + ms;
     head.unmoved++;
-    return onClock(head.clock + head.stepMax + ms);
+    return head.clock + head.stepMax + ms;
   }
 
   /** Ends the leases whose time is over, the oldest first. To be called last, so that a renewal in the same command comes first. */
@@ -216,9 +216,4 @@ function dueUpTo(rows: ReadableRows, clock: number): { readonly key: Uint8Array;
 
 function stepFor(leftMs: number): number {
   return Math.max(STEP_MS, Math.floor(leftMs / STEP_PART));
-}
-
-/** The nearest time that can be stored: the command of a faulty member may hold any numbers. */
-function onClock(ms: number): number {
-  return Math.min(Math.max(0, ms), Number.MAX_SAFE_INTEGER);
 }

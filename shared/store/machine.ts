@@ -15,13 +15,11 @@ import { Refusal } from './errors.ts';
 import { readHead, writeHead } from './head.ts';
 import type { Head } from './head.ts';
 import { Clock, grant, renew, revoke } from './leases.ts';
-import { Lists } from './lists.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
 import { Permits, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
-import { decodeCommand, requireSound } from './sound.ts';
 import { atOnce } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { deleteRange, put, txn } from './txn.ts';
@@ -50,13 +48,13 @@ import { Writing } from './writing.ts';
  * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`). Version 7 sweeps the
  * history that `begin` compacts. Version 8 limits the searches for keys of leases that the rights of a request take (`rights.ts`).
  */
-export const STORE_VERSION = 8;
+export const STORE_VERSION = 9;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
 export const STORE_MACHINE = 'store.*';
 
 /** Requests between two pauses. */
 const PAUSE = 200;
-/** Work between two pauses. The budget does not limit it: a faulty member can name any budget. */
+/** Work between two pauses. No budget limits the first request of a costly command. */
 const PAUSE_WORK = 50_000;
 /** Clients may raise alarms for any member, so somebody has to stop them. */
 const ALARMS_MAX = 100;
@@ -70,22 +68,19 @@ export const store: StateMachine = {
 
   *apply(bytes, rows) {
     const command = readCommand(bytes);
-    yield* requireSound(command);
     if (command.version >= 2) yield* beginCounting(rows);
     const head = readHead(rows);
-    head.round = Math.max(head.round, Math.min(Number(command.round), Number.MAX_SAFE_INTEGER));
+    head.round = Math.max(head.round, Number(command.round));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
     const { version } = command;
     const work = new Work(rows, version >= 3 ? command.budget : undefined);
     const answers = new Answers(version, work);
     const state: State = { version, rows: work.rows, head, clock, work, answers, permits: undefined };
     const results: Result[] = [];
-    const lists = new Lists(rows);
     let pauseAt = PAUSE_WORK;
     for (const request of command.requests) {
-      const result = yield* one(state, request, results.length);
-      results.push(result);
-      const isLong = lists.check(request, result) || answers.isTimeToPause() || work.read >= pauseAt;
+      results.push(yield* one(state, request, results.length));
+      const isLong = answers.isTimeToPause() || work.read >= pauseAt;
       if (!isLong && results.length % PAUSE !== 0 && rows.isTimeToPause?.() !== true) continue;
       pauseAt = work.read + PAUSE_WORK;
       yield;
@@ -102,7 +97,7 @@ export const store: StateMachine = {
 };
 
 function readCommand(bytes: Uint8Array): Command {
-  const command = decodeCommand(bytes);
+  const command = Command.decode(bytes);
   if (command.version === 0 || command.version > STORE_VERSION)
     throw new SynodError(
       'INVALID_ARGUMENT',

@@ -7,13 +7,12 @@ import { Member } from '../wire/gen-store/etcd/rpc.ts';
 import type { MemberUpdateRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { KIND, rowKeys } from './rows.ts';
-import { LAST_MEMBER_VERSION } from './versions.ts';
 
 /** Clients may add members that never start, so somebody has to stop them. */
 const UNSTARTED_MAX = 100;
 
-/** Of one member. Every list of members carries them. */
-export const URLS_MAX = 16;
+/** From this version of commands on, the last member is not removed. */
+const LAST_MEMBER_VERSION = 5;
 
 /** In the order of their ids. */
 export function membersOf(rows: ReadableRows): Member[] {
@@ -60,7 +59,7 @@ export function promoteMember(rows: WritableRows, id: bigint): void {
 }
 
 /** One member stays that has started and has no mark: clients take their endpoints from those. */
-export function requireNotLast(rows: ReadableRows, id: bigint): void {
+function requireNotLast(rows: ReadableRows, id: bigint): void {
   const started = membersOf(rows).filter((member) => isStarted(member) && !member.isLearner);
   if (started.length === 1 && started[0]?.ID === id)
     throw new Refusal('re-configuration failed due to not enough started members');

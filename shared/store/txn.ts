@@ -48,16 +48,7 @@ interface Branch {
 type Past = ReadonlyMap<RangeRequest, RangeResponse>;
 
 /** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
-export const PAST_FIRST_VERSION = 6;
-
-/** Whether any range within it names a revision. */
-export function readsPast({ success, failure }: TxnRequest): boolean {
-  return [...success, ...failure].some(({ request }) =>
-    request?.$case === 'requestTxn'
-      ? readsPast(request.value)
-      : request?.$case === 'requestRange' && request.value.revision > 0n,
-  );
-}
+const PAST_FIRST_VERSION = 6;
 
 /** A transaction in which nothing writes, in whatever depth. etcd sends inner ones through its log, where a mere reader could hold up all writes. */
 export function isReadOnly({ success, failure }: TxnRequest): boolean {

@@ -1,11 +1,8 @@
 /** Goal: members are added, taken over, promoted, updated and removed as in etcd. Method: a store on a log in memory, called by JSON. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { OwnMember } from '../../services/learner/etcd/own-member.ts';
-import { store as machine } from '../../shared/store/machine.ts';
 import { membersOf } from '../../shared/store/members.ts';
-import { versionFor } from '../../shared/store/versions.ts';
 import { Member } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestStore } from '../support/store.ts';
 import { LocalStore } from './local-store.ts';
@@ -160,7 +157,7 @@ test('of two removals at once, one is refused if no member would be left', async
   expect(names()).toEqual(['learner-1']);
 });
 
-test('a command of an earlier version removes the last member, as it does at earlier learners', () => {
+test('a stored command of version 4 removes the last member', () => {
   const rows = new TestStore();
   rows.run({ $case: 'publish', value: Member.fromPartial({ ID: 1n, name: 'learner-1' }) });
   const request = { $case: 'memberRemove', value: { ID: 1n } } as const;
@@ -216,23 +213,6 @@ test('where there are users, only root changes members, and learners still take 
   await add('http://c:1');
   await learner(3).publish('http://c:1');
   expect(names()).toEqual(['learner-3']);
-});
-
-test('only commands about members have versions above 3, and none has while a learner lacks them', async () => {
-  const applied = jest.spyOn(machine, 'apply');
-  const versions = (): number[] => applied.mock.calls.map(([bytes]) => Command.decode(bytes).version);
-  const version = jest.spyOn(store.node, 'version', 'get').mockReturnValue(3);
-  for (const call of ['add', 'update', 'promote'])
-    expect(await member(call, { ID: '7', peerURLs: ['http://c:1'] })).toMatchObject(
-      refusal(9, 'not all learners are known to be upgraded'),
-    );
-  expect(versionFor({ request: { $case: 'memberRemove', value: { ID: 7n } } }, 4)).toBe(0);
-  version.mockRestore();
-  await learner(1).publish('http://a:1');
-  const ID = await add('http://c:1');
-  await learner(3).publish('http://c:1');
-  await member('remove', { ID });
-  expect(versions()).toEqual([3, 4, 4, 5]);
 });
 
 test('the list of members, which may be long, is read in the turn of its caller', async () => {

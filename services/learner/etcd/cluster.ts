@@ -6,13 +6,14 @@ import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
-import { membersOf, requireNotLast, URLS_MAX } from '../../../shared/store/members.ts';
-import { MEMBERS_VERSION } from '../../../shared/store/versions.ts';
+import { membersOf } from '../../../shared/store/members.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { Change, ServedStore } from './served-store.ts';
 
+/** Of one member. Every list of members carries them. */
+const URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
 /** As in etcd: a host and a port, and no path. */
 const PEER_URL = /^(?:http|unix)s?:\/\/[^\s/?#]+:\d+$/;
@@ -28,8 +29,6 @@ export function clusterService(
   // As in etcd, these answers name no revision.
   const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
   const change = async (call: CallContext, request: Change): Promise<MemberListResponse> => {
-    await store.requireRoot(call);
-    if (store.node.version < MEMBERS_VERSION) throw new Refusal('not all learners are known to be upgraded');
     await store.change(call, request);
     return store.lookAfterChange(call, answer);
   };
@@ -48,15 +47,7 @@ export function clusterService(
       const member: Member = { ID, name: '', peerURLs: readUrls(peerURLs), clientURLs: [], isLearner };
       return { ...(await change(call, { $case: 'memberAdd', value: member })), member };
     },
-    memberRemove: async (value, call) => {
-      // The log checks this only once all learners are upgraded.
-      await store.look(call, false, (rows, _head, permits) => {
-        permits.manage();
-        requireNotLast(rows, value.ID);
-      });
-      await store.change(call, { $case: 'memberRemove', value });
-      return store.lookAfterChange(call, answer);
-    },
+    memberRemove: (value, call) => change(call, { $case: 'memberRemove', value }),
     memberUpdate: ({ ID, peerURLs }, call) =>
       change(call, { $case: 'memberUpdate', value: { ID, peerURLs: readUrls(peerURLs) } }),
     memberPromote: (value, call) => change(call, { $case: 'memberPromote', value }),

@@ -12,7 +12,6 @@ import { readHead } from '../../store/head.ts';
 import type { Head } from '../../store/head.ts';
 import { nextDue } from '../../store/leases.ts';
 import type { Steps } from '../../store/steps.ts';
-import { SWEPT_EVENTS_MAX } from '../../store/sound.ts';
 import type { Request, Result } from '../../wire/gen-store/synod/store/v1/store.ts';
 import { isShort } from '../../replica/rows.ts';
 import { everyMs } from '../every.ts';
@@ -77,7 +76,7 @@ const TURN_MS = 100;
 /** Those before it may do no work for this store. A learner that waited longer would lose time: the clock counts only `stepMax` at once. */
 const TURNS_MAX = 3;
 /** Events of one sweep. Writes wait for it, so it grows only while each compaction leaves more to sweep than the one before. */
-const SWEPT_EVENTS = { min: 1_000, max: SWEPT_EVENTS_MAX };
+const SWEPT_EVENTS = { min: 1_000, max: 16_000 };
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
 /** Reads of one store that have a snapshot, or wait for one of those that all stores of the learner share. */
@@ -257,11 +256,6 @@ export class StoreNode {
   /** Throws, with the reason, if the store's log is stopped here. */
   requireUnstopped(): void {
     this.#ports.learner.stopped.require(this.log);
-  }
-
-  /** The version of commands that all learners understand. */
-  get version(): number {
-    return this.#ports.version();
   }
 
   /** Resolves once the condition holds. Rejects with DEADLINE_EXCEEDED after `timeoutMs`. */

@@ -15,8 +15,6 @@ import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Advance } from '../../store/leases.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
-import { SEARCHES_VERSION } from '../../store/rights.ts';
-import { maySearch, MEMBERS_VERSION, versionFor } from '../../store/versions.ts';
 import { opsIn } from '../../store/work.ts';
 import { encoded } from '../../wire/encoded.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
@@ -89,11 +87,6 @@ interface Waiting {
   /** The bytes that it counts as; never fewer than it has. */
   readonly weight: number;
   readonly isRenewal: boolean;
-  readonly isRevocation: boolean;
-  /** Its command must name at least this version. */
-  readonly needs: number;
-  /** Whether its rights may take searches for keys of leases. */
-  readonly searches: boolean;
   /** When it entered its queue. */
   readonly queuedAt: number;
   readonly whyAbandoned: (() => Error | undefined) | undefined;
@@ -136,10 +129,10 @@ class Queue {
   }
 
   /**
-   * As many requests as fit into one value by their weights; the first always does. `version`: that of their command. A caller is passed
-   * over if its next request would take them above `bytesMax`.
+   * As many requests as fit into one value by their weights; the first always does. A caller is passed over
+   * if its next request would take them above `bytesMax`.
    */
-  take(version: number, bytesMax = Infinity, onPassedOver?: () => void): Waiting[] {
+  take(bytesMax = Infinity, onPassedOver?: () => void): Waiting[] {
     const batch: Waiting[] = [];
     let [size, bytes] = [0, 0];
     for (const [caller, own] of this.#waiting) {
@@ -156,8 +149,6 @@ class Queue {
       // The caller goes to the end of the line, which this loop reaches as well.
       this.#waiting.delete(caller);
       if (own.length > 0) this.#waiting.set(caller, own);
-      // Version 1 does not count the keys of revoked leases, and those of many might not fit into memory.
-      if (next.isRevocation && version < 2) break;
     }
     return batch;
   }
@@ -204,15 +195,10 @@ export class Proposals {
     }
     return new Promise((resolve, reject) => {
       const isRenewal = request.request?.$case === 'leaseKeepAlive';
-      const isRevocation = request.request?.$case === 'leaseRevoke';
-      const [needs, queuedAt] = [versionFor(whole, this.#ports.version()), this.#ports.clock.now()];
-      const searches = maySearch(whole);
+      const queuedAt = this.#ports.clock.now();
       // A renewal must not wait behind a large request of its caller that has no turn.
       const line = isRenewal ? `renewals of ${caller}` : caller;
-      this.#ordinary.push(
-        { caller, bytes, weight, isRenewal, isRevocation, needs, searches, queuedAt, whyAbandoned, resolve, reject },
-        line,
-      );
+      this.#ordinary.push({ caller, bytes, weight, isRenewal, queuedAt, whyAbandoned, resolve, reject }, line);
       this.#schedule();
     });
   }
@@ -242,7 +228,7 @@ export class Proposals {
       const hasWaited = hasTurn && waiting.delete(this.#schedule);
       if (this.#ordinary.inFlight >= IN_FLIGHT_MAX && !hasWaited) break;
       const room = hasTurn ? Infinity : PASSING_BYTES_MAX - this.#bytesSent.passing;
-      const batch = this.#ordinary.take(this.#ports.version(), room, () => waiting.add(this.#schedule));
+      const batch = this.#ordinary.take(room, () => waiting.add(this.#schedule));
       if (batch.length === 0) break;
       const wanted = batch.filter((each) => this.#isWanted(each));
       const turn = hasRoom ? 'inTurn' : 'extra';
@@ -304,7 +290,7 @@ export class Proposals {
   #sendCostly(): void {
     const since = this.#ports.clock.now() - WAIT_MS;
     const batch: Waiting[] = [];
-    for (const each of this.#costly.take(this.#ports.version())) {
+    for (const each of this.#costly.take()) {
       if (!this.#isWanted(each)) continue;
       if (each.queuedAt >= since) batch.push(each);
       else {
@@ -353,7 +339,7 @@ export class Proposals {
     const proposed = clock.now();
     const { clock: from, elapsedMs, until } = { ...time.advance(proposed), ...given };
     const head = Command.encode({
-      version: versionOf(batch, isCostly, version()),
+      version: version(),
       clock: BigInt(from),
       elapsedMs: BigInt(elapsedMs),
       round: BigInt(round()),
@@ -371,13 +357,6 @@ export class Proposals {
     if (now > 0n) time.moved(Number(now), until);
     return results;
   }
-}
-
-/** `known`: the version that all learners know. */
-function versionOf(batch: readonly Waiting[], costly: boolean, known: number): number {
-  const limitsSearches = costly && batch[0]?.searches === true && known >= SEARCHES_VERSION;
-  const least = limitsSearches ? SEARCHES_VERSION : Math.min(known, MEMBERS_VERSION - 1);
-  return batch.reduce((most, { needs }) => Math.max(most, needs), least);
 }
 
 /** In an ordinary command each caller has work of its own, so that nobody can have the requests of others put off. */

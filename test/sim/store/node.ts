@@ -59,8 +59,7 @@ export class SimStore {
       },
       propose,
       others,
-      // As during an update: one learner has not heard that all know the newest version.
-      version: () => (id === 1 ? 1 : STORE_VERSION),
+      version: () => STORE_VERSION,
     });
     this.#node = node;
     learner.onCommand = (log) => {

@@ -481,8 +481,8 @@ describe('a log that was ended', () => {
 });
 
 describe('the stores', () => {
-  const check = (command: object, version = 2): string =>
-    Buffer.from(stores.check(Buffer.from(JSON.stringify(command)), version)).toString();
+  const check = (command: object): string =>
+    Buffer.from(stores.check(Buffer.from(JSON.stringify(command)), 3)).toString();
 
   test('have numbers that are never used again, and the first port that is free', async () => {
     const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => stores });
@@ -553,9 +553,8 @@ describe('the stores', () => {
     });
   });
 
-  test('refuse what they do not understand, and wait until all learners know them', () => {
-    expect(check({ create: 'a' })).toBe('{"create":"a"}');
-    expect(() => check({ create: 'a' }, 1)).toThrow(/a learner runs an earlier version of Synod/);
+  test('refuse what they do not understand', () => {
+    expect(check({ create: 'a' })).toBe('{"create":"a","seen":null}');
     expect(() => check({ create: 'A b' })).toThrow(/cannot be the name of a store/);
     // Only a learner knows how far the revisions went.
     expect(() => check({ delete: 'a', revision: 5 })).toThrow(/"revision" is not known here, only "delete"/);

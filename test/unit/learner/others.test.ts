@@ -23,7 +23,7 @@ import { silentLog } from '../../support/silent-log.ts';
 
 const MACHINES = new Map([
   ['seats', { version: 2 } as StateMachine],
-  [STORE_MACHINE, { version: 6 } as StateMachine],
+  [STORE_MACHINE, { version: 10 } as StateMachine],
 ]);
 const NOTHING = (): undefined => undefined;
 
@@ -113,14 +113,14 @@ describe('a learner on an empty disk, until an acceptor has welcomed it,', () =>
     expect(called(empty, late)).toEqual([[], [], []]);
   });
 
-  test('asks for no copy, takes no command, and does not give up waiting for the versions of the others', () => {
+  test('asks for no copy, and takes no command', () => {
     const { peers, runFor } = learner([2], true, undefined, null);
     runFor(60_000);
     expect(peers.reachable()).toEqual([]);
     expect(() => peers.requireEverywhere('seats')).toThrow('no acceptor has welcomed learner 1');
     peers.startComparing();
     peers.requireEverywhere('seats');
-    expect([peers.reachable(), peers.versionOf(STORE_MACHINE)]).toEqual([[2], 1]);
+    expect(peers.reachable()).toEqual([2]);
   });
 });
 
@@ -136,30 +136,18 @@ test('a learner that moved, and does not run yet, is no older than it was', () =
 test.each([
   ['that is down', [2, 3], true],
   ['that DNS may still name', [], false],
-])('an unknown learner %s leaves stores without their limits only at the start', (_, others, isSettled) => {
-  const versionsAfter = (ms: number): number[] => {
-    const { peers, runFor } = learner(others, isSettled);
-    runFor(ms);
-    return [STORE_MACHINE, 'seats'].map((machine) => peers.versionOf(machine));
-  };
-  expect([versionsAfter(4_999), versionsAfter(5_000)]).toEqual([
-    [1, 1],
-    [6, 1],
-  ]);
+])('an unknown learner %s has the oldest versions that can run beside this one', (_, others, isSettled) => {
+  const { peers } = learner(others, isSettled);
+  expect([STORE_MACHINE, 'seats'].map((machine) => peers.versionOf(machine))).toEqual([9, 1]);
 });
 
-test.each([1, 3, 6])(
-  'a learner that was heard with version %i of the store keeps it while it is down',
-  async (version) => {
-    const first = learner([2, 3], false);
-    first.peers.links[0]!.machines = new Map([[STORE_MACHINE, version]]);
-    first.peers.keepVersions();
-    await first.kept.close();
-    const { peers, runFor } = learner([2, 3]);
-    runFor(60_000);
-    expect(peers.versionOf(STORE_MACHINE)).toBe(version);
-  },
-);
+test('a version of the store that was kept before the whole cluster was upgraded does not count', () => {
+  writeFileSync(join(folder, 'versions.json'), JSON.stringify([[2, STORE_MACHINE, 8]]));
+  const { peers } = learner([2]);
+  expect(peers.versionOf(STORE_MACHINE)).toBe(9);
+  peers.links[0]!.machines = new Map([[STORE_MACHINE, 10]]);
+  expect(peers.versionOf(STORE_MACHINE)).toBe(10);
+});
 
 test('a learner that names version 0 counts as version 1, since no machine could apply a command of version 0', () => {
   const { peers } = learner([2]);

@@ -2,11 +2,6 @@
 import { expect, test } from '@jest/globals';
 import { ByteReader, ByteWriter, varintSize } from '../../../shared/machine/bytes.ts';
 import { Session } from '../../../shared/machine/session.ts';
-import type { WritableRows } from '../../../shared/machine/state-machine.ts';
-import { readHead, writeHead } from '../../../shared/store/head.ts';
-import { leaseOf } from '../../../shared/store/leases.ts';
-import { store, STORE_VERSION } from '../../../shared/store/machine.ts';
-import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 
@@ -28,28 +23,4 @@ test.each([
   const to = new ByteWriter().raw(new Uint8Array(16));
   for (const n of numbers) to.varint(n);
   expect(() => Session.read(new ByteReader(to.done(), 'it'), 1_024)).toThrow('it holds a session');
-});
-
-const grant = (TTL: bigint) => ({ request: { $case: 'leaseGrant', value: { ID: 1n, TTL } } }) as const;
-
-test.each<[string, number, Command]>([
-  ['a round of 2^53', 0, Command.fromPartial({ round: 2n ** 53n })],
-  [
-    'a first revision of 2^53 − 1',
-    0,
-    Command.fromPartial({ requests: [{ request: { $case: 'begin', value: BigInt(MAX) } }] }),
-  ],
-  ['a negative time to live', 0, Command.fromPartial({ requests: [grant(-1_000n)] })],
-  ['a lease at the end of the clock', MAX - 1, Command.fromPartial({ requests: [grant(1_000n)] })],
-  ['an advance at the end of the clock', MAX - 1, Command.fromPartial({ clock: BigInt(MAX - 1), elapsedMs: 100n })],
-])('a store can be read after a command with %s', (_, clock, command) => {
-  const kept = new Map<string, Uint8Array>();
-  const rows = {
-    get: (key: Uint8Array) => kept.get(key.join()),
-    set: (key: Uint8Array, value: Uint8Array) => kept.set(key.join(), value.slice()),
-    range: () => [],
-  } as unknown as WritableRows;
-  writeHead(rows, { ...readHead(rows), clock });
-  Array.from<unknown>(store.apply(Command.encode({ ...command, version: STORE_VERSION }).finish(), rows));
-  expect(() => [readHead(rows), leaseOf(rows, 1n)]).not.toThrow();
 });

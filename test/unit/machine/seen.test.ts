@@ -4,7 +4,6 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
-import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
@@ -40,22 +39,10 @@ async function start(machine: StateMachine) {
   return { store, list, execute, send };
 }
 
-describe('numbers that a faulty learner settles for a store', () => {
-  const unchecked: StateMachine = { ...stores, check: (bytes) => bytes };
-
-  test('cannot use up the numbers of stores', async () => {
-    const { execute } = await start(unchecked);
-    expect(await execute({ create: 'a', used: 2 ** 53 - 1 })).toEqual({ refused: expect.stringContaining('cannot') });
-    // The control: so many logs can exist.
-    expect(await execute({ create: 'a', used: 1_000_000 })).toMatchObject({ store: { number: 1_000_001 } });
-  });
-
-  test('leave later stores a first revision that they can reach', async () => {
-    const { execute } = await start(unchecked);
-    await execute({ create: 'a' });
-    await execute({ delete: 'a', revision: 2 ** 53 - 1 });
-    expect(await execute({ create: 'b' })).toMatchObject({ store: { from: LIMITS.firstRevisionMax } });
-  });
+test('a stored command for a store that names no state leaves the rows as they always were', async () => {
+  const { execute, list } = await start({ ...stores, check: (bytes) => bytes });
+  expect(await execute({ create: 'a' })).toEqual({ store: { name: 'a', number: 2, port: 10, from: 1 } });
+  expect(list().changes).toBe(0);
 });
 
 describe('a late command for a store', () => {
@@ -134,10 +121,7 @@ describe.each([{ keep: 'x', slots: 1 }, { trim: 'x', below: 5 }, { end: 'x' }])(
   });
 });
 
-test.each([
-  [stores, { create: 'a' }, 2, { store: { name: 'a', number: 2, port: 10, from: 1 } }],
-  [retention, { keep: 'x', slots: 1 }, 3, { below: 0, slots: 1 }],
-])(
+test.each([[retention, { keep: 'x', slots: 1 }, 3, { below: 0, slots: 1 }]])(
   'while a learner runs the earlier version, commands and rows stay as it knows them',
   async (machine, command, version, result) => {
     expect(decodeJson(machine.check(encodeJson({ ...command, seen: 0 }), version))).toEqual(command);

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { useNativeSha256 } from '../../../shared/base/sha256.ts';
-import { versionFor } from '../../../shared/store/versions.ts';
 import { boundsOf, keyAfterRows } from '../../../shared/store/reading.ts';
 import { KIND } from '../../../shared/store/rows.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -50,12 +49,4 @@ test('too many long keys are not deleted at once, neither as a range, nor by a t
   store.advance(1_000);
   store.advance(1_000);
   expect(left(store)).toBe(1);
-});
-
-test('only the put of a long key names version 6, once all learners know it', () => {
-  const failure = [{ request: { $case: 'requestPut', value: { key: keyOf(0, 257) } } } as const];
-  const success = [{ request: { $case: 'requestTxn', value: { failure } } } as const];
-  const nested = Request.fromPartial({ request: { $case: 'txn', value: { success } } });
-  expect([put(keyOf(0, 256)), put(keyOf(0, 257)), nested].map((each) => versionFor(each, 6))).toEqual([0, 6, 6]);
-  expect(versionFor(nested, 5)).toBe(0);
 });

@@ -7,6 +7,7 @@ import { describe, expect, test } from '@jest/globals';
 import { Proposals } from '../../../shared/node/store/proposals.ts';
 import type { CommonCommands } from '../../../shared/node/store/proposals.ts';
 import { Timekeeper } from '../../../shared/node/store/timekeeper.ts';
+import { STORE_VERSION } from '../../../shared/store/machine.ts';
 import { PutRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -19,7 +20,7 @@ function txnOf(ops: number, key = Uint8Array.of(1)): Partial<Request> {
   return { request: { $case: 'txn', value } };
 }
 
-function setUp(version = 2): {
+function setUp(): {
   /** Returns how many of the requests were taken. */
   offer: (count: number, request: Partial<Request>, caller: string) => number;
   /** Lets all commands fail. Returns how many requests each had. */
@@ -37,7 +38,7 @@ function setUp(version = 2): {
       return Promise.resolve(undefined);
     },
     time: new Timekeeper(),
-    version: () => version,
+    version: () => STORE_VERSION,
     round: () => 0,
   });
   return {
@@ -71,15 +72,6 @@ describe('the requests that wait for a command', () => {
     expect(await drain()).toEqual([8, 8, 4]);
   });
 
-  test.each([
-    [1, [1, 1, 1]],
-    [2, [3]],
-  ])('share a command with other revocations only if its version counts their keys: %i', async (version, sent) => {
-    const { offer, drain } = setUp(version);
-    offer(3, { request: { $case: 'leaseRevoke', value: { ID: 1n } } }, 'a');
-    expect(await drain()).toEqual(sent);
-  });
-
   test('include all that one caller may have of transactions like those of Kubernetes', () => {
     expect(setUp().offer(5_000, txnOf(3), 'a')).toBe(5_000);
   });
@@ -101,7 +93,7 @@ describe('the commands of many stores', () => {
     const clock = new ManualClock();
     const open = (store: string): Proposals =>
       new Proposals({
-        ...{ clock, time: new Timekeeper(), version: () => 2, round: () => 0 },
+        ...{ clock, time: new Timekeeper(), version: () => STORE_VERSION, round: () => 0 },
         soon: (callback) => void due.push(callback),
         execute: () => new Promise((resolve) => flying.push({ store, end: () => resolve(undefined) })),
         ...(common && { common }),

@@ -368,13 +368,12 @@ describe('a transaction whose leases get keys while it is on its way', () => {
   }
 
   const request = txn({ success: leases.map((lease) => op('requestPut', `0/new${lease}`, { lease })) });
-  const versionsOf = (log: Uint8Array[]): number[] => log.map((command) => Command.decode(command).version);
 
   test.each([
-    ['is refused without an effect above the limit of searches', 250, STORE_VERSION, 'request is too large', [3, 8]],
-    ['control: is carried out with as many as a learner lets through', 249, STORE_VERSION, '', [3, 8]],
-    ['control: is carried out as before while a learner knows only version 7', 250, 7, '', [3, 3]],
-  ])('%s', async (_, ranges, version, error, versions) => {
+    ['is refused without an effect above the limit of searches', 250, STORE_VERSION, 'request is too large'],
+    ['control: is carried out with as many as a learner lets through', 249, STORE_VERSION, ''],
+    ['control: is carried out in commands of version 7', 250, 7, ''],
+  ])('%s', async (_, ranges, version, error) => {
     const { store, as } = setUp();
     const learner = new Learner(store, version);
     const answer = learner.submit(as(request), 'a');
@@ -382,7 +381,6 @@ describe('a transaction whose leases get keys while it is on its way', () => {
     const { revision } = store.head;
     await learner.workUntil(answer);
     expect([await answer, store.head.revision - revision]).toEqual([error, error === '' ? 1 : 0]);
-    expect(versionsOf(store.log.slice(-2))).toEqual(versions);
   });
 
   test('has a limit of its own in its command, and none in a command of version 7', () => {
@@ -394,19 +392,5 @@ describe('a transaction whose leases get keys while it is on its way', () => {
     expect(errorsOf({ requests: renewals })).toEqual(new Set(['']));
     expect(errorsOf({ requests: [as(request)] })).toEqual(new Set(['request is too large']));
     expect(errorsOf({ version: 7, requests: [as(request)] })).toEqual(new Set(['']));
-  });
-
-  test('needs version 8 only if it is costly, names a lease, and comes from a user other than root', async () => {
-    const { store, as } = setUp();
-    store.apply({ requests: [as(put('0/big', { value: new Uint8Array(1_400_000) }))] });
-    const costly = (lease: bigint): Request => {
-      const inner = { request: { $case: 'requestTxn', value: { failure: [op('requestPut', '0/a', { lease })] } } };
-      return txn({ success: [...times(3, () => op('requestRange', '0/big')), inner] });
-    };
-    const learner = new Learner(store);
-    const before = store.log.length;
-    for (const each of [as(put('0/a', { lease: 1n })), as(costly(0n)), as(costly(1n), 'root'), as(costly(1n))])
-      await learner.workUntil(learner.submit(each, 'a'));
-    expect(versionsOf(store.log.slice(before))).toEqual([3, 3, 3, 3, 3, 3, 8]);
   });
 });
