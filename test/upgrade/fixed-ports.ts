@@ -1,0 +1,41 @@
+/**
+ * Reserves ports that Linux also gives to outgoing connections. Each is made the local end of a connection to ourselves: the system then
+ * gives it to no other connection, while a server can still listen on it, because Node binds with SO_REUSEADDR.
+ */
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import type { EventEmitter } from 'node:events';
+import type { Server, Socket } from 'node:net';
+import { eventually } from '../e2e/cluster.ts';
+
+const HOST = '127.0.0.1';
+
+/** Waits for ports that are in use. Listening on `lock` makes two runs of a test take turns. Resolves with the release. */
+export async function reservePorts(lock: number, ports: readonly number[]): Promise<() => void> {
+  const server = await whenFree<Server>(lock, 'listening', () =>
+    createServer((socket) => socket.on('error', () => undefined)).listen(lock, HOST),
+  );
+  const sockets: Socket[] = [];
+  for (const localPort of ports)
+    sockets.push(
+      await whenFree(localPort, 'connect', () => connect({ host: HOST, port: lock, localAddress: HOST, localPort })),
+    );
+  return () => {
+    // A reset leaves nothing in TIME_WAIT for the next run.
+    for (const socket of sockets) socket.resetAndDestroy();
+    server.close();
+  };
+}
+
+function whenFree<T extends EventEmitter>(port: number, event: string, open: () => T): Promise<T> {
+  return eventually(`port ${port} is free`, async () => {
+    const opened = open();
+    try {
+      await once(opened, event);
+      return opened;
+    } catch (error) {
+      if (!['EADDRINUSE', 'EADDRNOTAVAIL'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      return undefined;
+    }
+  });
+}

@@ -1,0 +1,40 @@
+/** The files of `released`, unpacked and run by this build. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { startCluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../deploy/local/cluster.ts';
+import { ROOT, main, scratch } from '../e2e/cluster.ts';
+
+export const released = (name: string): string => join(ROOT, 'test/upgrade/released', name);
+
+export class Folder {
+  readonly path: string;
+  readonly data: string;
+  readonly #remove: () => void;
+  #cluster: Cluster | undefined;
+
+  constructor(archive: string) {
+    ({ path: this.path, remove: this.#remove } = scratch());
+    this.data = join(this.path, 'data');
+    execFileSync('tar', ['-xzf', released(archive), '--no-same-owner', '-C', this.path]);
+  }
+
+  /** Stops the cluster first, if it runs. A member that ends stays down, so that a crash fails the test. */
+  async start(portBase: number | 'free' = 'free'): Promise<Cluster> {
+    await this.#cluster?.stop();
+    this.#cluster = await startCluster({
+      data: this.data,
+      portBase,
+      restart: false,
+      roleCommand: (role) => ({ command: process.execPath, arguments: [main(role)] }),
+    });
+    // Each one by name: a start goes on without a member that refuses its folder.
+    await this.#cluster.ready(this.#cluster.members);
+    return this.#cluster;
+  }
+
+  async remove(): Promise<void> {
+    await this.#cluster?.stop();
+    this.#remove();
+  }
+}

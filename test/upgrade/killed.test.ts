@@ -1,0 +1,58 @@
+/**
+ * Goal: commands that 0.2.0 chose and did not bring to a learner's disk have the same results in this build, whatever their version.
+ * Method: real processes on a copy of a folder that was killed under load, against what 0.2.0 itself made of it (make.ts).
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import type { Cluster } from '../../deploy/local/cluster.ts';
+import { storeLog } from '../../shared/store/log.ts';
+import { built } from '../e2e/cluster.ts';
+import { Folder } from './folder.ts';
+import { Gateway } from './gateway.ts';
+import { lostWrites, statesAt } from './state.ts';
+import type { Expected } from './state.ts';
+import { unappliedIn } from './unapplied.ts';
+
+let folder: Folder;
+let expected: Expected;
+
+beforeAll(async () => {
+  await built();
+  folder = new Folder('0.2.0-killed.tgz');
+  expected = JSON.parse(readFileSync(join(folder.path, 'expected.json'), 'utf8')) as Expected;
+});
+afterAll(() => folder.remove());
+
+test('the journals hold chosen commands of every version beyond the learners, which stand at different slots', async () => {
+  const { versions, undecided, positions } = await unappliedIn(folder.data);
+  // 0.2.0 proposes no others: only `cluster restore` writes version 7, and applies it to the learners' disks itself.
+  expect({ versions, undecided }).toEqual({ versions: [1, 3, 4, 5, 6, 8], undecided: 0 });
+  const [first, second] = positions.map((next) => next.get(storeLog(1)));
+  expect(second).toBeGreaterThan(0);
+  expect(first).toBeGreaterThan(second!);
+});
+
+describe('opened by this build', () => {
+  let cluster: Cluster;
+  beforeAll(async () => {
+    cluster = await folder.start();
+  });
+
+  test.each([1, 2])('learner %i answers as 0.2.0 does, with every acknowledged write', async (learner) => {
+    const states = await statesAt(cluster, learner);
+    expect(states).toEqual(expected.states);
+    expect(expected.acknowledged.length).toBeGreaterThan(300);
+    expect(lostWrites(expected.acknowledged, states[0]!)).toEqual([]);
+  });
+
+  test('new writes survive a restart', async () => {
+    const ann = await (await Gateway.of(cluster, 2)).as('ann', 'annpw');
+    const write = { key: 'ann/new', value: 'key', revision: expected.states[0]!.revision + 1 };
+    expect(await ann.put(write.key, write.value)).toBe(write.revision);
+    const before = await statesAt(cluster, 1);
+    expect(lostWrites([...expected.acknowledged, write], before[0]!)).toEqual([]);
+    cluster = await folder.start();
+    for (const learner of [1, 2]) expect(await statesAt(cluster, learner)).toEqual(before);
+  });
+});

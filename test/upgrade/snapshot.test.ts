@@ -1,0 +1,40 @@
+/**
+ * Goal: a snapshot file of 0.2.0 restores whole.
+ * Method: synodctl restores it into a new cluster of real processes, which is compared with what 0.2.0 answered when it was saved (make.ts).
+ */
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { Harness, built, synodctl } from '../e2e/cluster.ts';
+import { released } from './folder.ts';
+import { Gateway } from './gateway.ts';
+import { contentsOf } from './state.ts';
+import type { Contents } from './state.ts';
+
+let harness: Harness;
+
+beforeAll(async () => {
+  await built();
+  harness = await Harness.start();
+});
+afterAll(() => harness.stop());
+
+/** A restore gives keys new revisions. */
+function withoutRevisions({ keys, ...rest }: Contents): object {
+  return { ...rest, keys: keys.map(({ key, value, lease }) => ({ key, value, lease })) };
+}
+
+test('a snapshot of 0.2.0 brings back its keys, leases, users and roles', async () => {
+  const { cluster } = harness;
+  const saved = JSON.parse(readFileSync(released('0.2.0.snapshot.json'), 'utf8')) as Contents;
+  const { code, out, err } = await synodctl(cluster.portBase, [
+    'snapshot',
+    'restore',
+    released('0.2.0.snapshot'),
+    '--json',
+  ]);
+  expect({ code, err }).toEqual({ code: 0, err: '' });
+  // Login was on, but the file has no passwords: the restore names the users who need one.
+  expect(JSON.parse(out)).toMatchObject({ refused: [], users: ['ann', 'root'] });
+  for (const learner of [1, 2])
+    expect(withoutRevisions(await contentsOf(await Gateway.of(cluster, learner)))).toEqual(withoutRevisions(saved));
+});

@@ -1,0 +1,62 @@
+/** The commands of stores that the acceptors of a stopped cluster have chosen, and that are on no learner's disk. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { dumpJournal } from '../../shared/journal/index.ts';
+import { decodeEntry } from '../../shared/machine/entry.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
+import { formatBallot } from '../../shared/paxos/ballot.ts';
+import { readFolder } from '../../shared/platform/disk.ts';
+import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
+import { readLogs } from '../../shared/replica/head.ts';
+import { decodeRecord } from '../../shared/wire/codec/record.ts';
+import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+
+export interface Unapplied {
+  /** Of the chosen commands, ascending, each once. */
+  readonly versions: readonly number[];
+  /** Votes without a majority. With one of these, what a start recovers would depend on who answers first. */
+  readonly undecided: number;
+  /** For each learner, the first slot of each log that its disk lacks. */
+  readonly positions: readonly ReadonlyMap<string, number>[];
+}
+
+interface Vote {
+  readonly value: Uint8Array;
+  readonly voters: Set<string>;
+}
+
+export async function unappliedIn(data: string): Promise<Unapplied> {
+  const foldersOf = (role: string): string[] =>
+    readdirSync(data).flatMap((name) => (name.startsWith(`${role}-`) ? join(data, name) : []));
+  const positions = await Promise.all(foldersOf('learner').map(positionsIn));
+  const acceptors = foldersOf('acceptor');
+  const votes = new Map<string, Vote>();
+  for (const acceptor of acceptors)
+    await dumpJournal(readFolder(acceptor), (item) => {
+      const record = item.kind === 'entry' ? decodeRecord(item.bytes) : undefined;
+      if (record?.kind !== 'vote' || !isStoreLog(record.log)) return;
+      for (const [at, value] of record.batch.values().entries()) {
+        const slot = record.first + at;
+        if (positions.some((next) => slot < (next.get(record.log) ?? 0))) continue;
+        const key = `${record.log} ${slot} ${formatBallot(record.ballot)}`;
+        const vote = votes.get(key) ?? { value: Uint8Array.from(value), voters: new Set() };
+        votes.set(key, vote);
+        vote.voters.add(acceptor);
+      }
+    });
+  const chosen = [...votes.values()].filter(({ voters }) => voters.size > acceptors.length / 2);
+  const versions = chosen.flatMap(({ value }) => {
+    const entry = decodeEntry(value);
+    return entry.kind === 'command' ? Command.decode(entry.payload).version : [];
+  });
+  return { versions: [...new Set(versions)].sort((a, b) => a - b), undecided: votes.size - chosen.length, positions };
+}
+
+async function positionsIn(folder: string): Promise<Map<string, number>> {
+  const rows = new LmdbRows({ folder, isReadOnly: true });
+  try {
+    return new Map([...readLogs(rows).logs].map(([log, { next }]) => [log, next]));
+  } finally {
+    await rows.close();
+  }
+}
