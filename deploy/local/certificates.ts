@@ -9,7 +9,6 @@ import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
 import { serialLine } from '../../shared/platform/tls/revoked.ts';
-import { requireFile } from '../../shared/platform/whole-file.ts';
 import type { Member } from './layout.ts';
 
 /** The people and programs that use the cluster, each with other rights. */
@@ -30,10 +29,6 @@ export async function certify(
   const { issue, makeAuthority } = await import('../../services/cli/cert/authority.ts');
   const dir = join(folder, 'tls');
   const names = [...members.map(nameOf), ...PEOPLE];
-  // Roles and `synodctl` wait for a pipe, since a shell may hand over a key in one.
-  if (existsSync(`${dir}/`))
-    for (const name of [AUTHORITY, ...names])
-      for (const kind of ['crt', 'key'] as const) requireFile(fileOf(dir, name, kind));
   if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
     writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
   const pairs = new Map<string, Pair>();

@@ -212,7 +212,7 @@ class LocalCluster implements Cluster {
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
     this.#hasRun = true;
-    noteRun(this.#options.data, this.#say);
+    noteRun(this.#options.data);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes)
       if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));

@@ -10,22 +10,14 @@
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes, randomInt } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
-import {
-  inodeOf,
-  isThere,
-  readWhole,
-  removeFile,
-  requireFile,
-  syncFolder,
-  writeWhole,
-} from '../../shared/platform/whole-file.ts';
+import { inodeOf, isThere, removeFile, syncFolder, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -38,7 +30,6 @@ import type { Member, Shape } from './layout.ts';
 
 /** It marks the new cluster, not the old one, so that a lost file errs on the safe side. */
 const NEVER_READY = 'never-ready';
-const SHORT_BYTES_MAX = 64 * 1024;
 /** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
@@ -87,7 +78,7 @@ async function takeFolder(
   portBase: number,
 ): Promise<ClaimedFolder> {
   makeFolder(folder);
-  // Checked first: the note names the pid, and earlier versions hold no socket.
+  // Checked first: the note names the pid.
   refuseRunning(folder);
   const lock = await lockFolder(folder);
   try {
@@ -117,7 +108,7 @@ async function takeFolder(
 /** The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by another. */
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
-  const kept = existsSync(file) ? shortText(file).trim() : '';
+  const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
   if (kept.split(',').every(isSecret)) return kept;
   const secret = randomBytes(32).toString('hex');
   writeWhole(file, `${secret}\n`);
@@ -156,35 +147,21 @@ export function isGone(folder: string, inode: string | undefined, { data }: Memb
   }
 }
 
-/** Call it when the cluster is ready. Never fails: the cluster runs all the same, `say` gets a warning, and the next start tries again. */
-export function noteRun(folder: string, say: (line: string) => void): void {
-  try {
-    if (hasRun(folder)) return;
-    removeFile(join(folder, NEVER_READY));
-    syncFolder(folder);
-  } catch (error) {
-    // If only the sync has failed, there is nothing that a person could do.
-    if (hasRun(folder)) return;
-    say(
-      `Warning: ${join(folder, NEVER_READY)} marks this cluster as new, and cannot be removed (${messageOf(error)}). Remove it: otherwise the next start takes empty data folders for a new cluster with the same id.`,
-    );
-  }
+/** Call it when the cluster is ready. Throws the errors of the system. */
+export function noteRun(folder: string): void {
+  if (hasRun(folder)) return;
+  removeFile(join(folder, NEVER_READY));
+  syncFolder(folder);
 }
 
 /** The id in cluster.json; undefined if it cannot be read. `claimFolder` says why. */
 export function clusterIdIn(folder: string): string | undefined {
   try {
-    const kept: unknown = JSON.parse(readWhole(join(folder, 'cluster.json')).toString());
+    const kept: unknown = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
     return isKept(kept) ? kept.cluster : undefined;
   } catch {
     return undefined;
   }
-}
-
-/** The text of a file that Synod writes with a few bytes; empty if it is far larger, and so is damaged. Errors as `readWhole`. */
-function shortText(file: string): string {
-  requireFile(file);
-  return statSync(file).size > SHORT_BYTES_MAX ? '' : readFileSync(file, 'utf8');
 }
 
 function lockOf(folder: string): string {
@@ -218,7 +195,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   }
   let kept: unknown;
   try {
-    kept = JSON.parse(readWhole(file).toString());
+    kept = JSON.parse(readFileSync(file, 'utf8'));
   } catch (error) {
     refuse(
       `has a cluster.json that cannot be read (${messageOf(error)}); put back a good copy or choose another with --data.`,
@@ -282,15 +259,14 @@ function noteOwner(folder: string, portBase: number): () => void {
   const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)} ${inodeOf(folder) ?? '?'}\n`;
   writeWhole(file, note);
   return () => {
-    // If somebody has removed the socket, another supervisor may have taken the folder.
-    if (existsSync(file) && shortText(file) === note) removeFile(file);
+    removeFile(file);
   };
 }
 
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {
   let text: string;
   try {
-    text = shortText(lock);
+    text = readFileSync(lock, 'utf8');
   } catch (error) {
     // What is wrong with the folder itself is said when it is claimed.
     if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;

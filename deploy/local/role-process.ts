@@ -23,7 +23,6 @@ import { messageOf } from '../../shared/base/errors.ts';
 import { spareKind } from '../../shared/paxos/membership/refusals.ts';
 import { fullText, spaceIn } from '../../shared/platform/disk-error.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
-import { requireFile } from '../../shared/platform/whole-file.ts';
 import type { Member, Role } from './layout.ts';
 
 /** The command of a member, and its first arguments. */
@@ -237,7 +236,6 @@ export class RoleProcess {
   /** Rejects if the authorities cannot be read. */
   async #askWhyNotReady(): Promise<string | undefined> {
     const file = this.#options.ca;
-    if (file !== undefined) requireFile(file);
     const ca = file === undefined ? undefined : await readFile(file);
     return new Promise((resolve) => {
       const options = { agent: false, timeout: 2_000 } as const;
@@ -356,8 +354,7 @@ const END_BYTES = 64 * 1024;
 function readEnd(file: string, begin: number): string {
   let log: number | undefined;
   try {
-    // A pipe in its place must not be waited for.
-    log = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
+    log = openSync(file, 'r');
     const { size } = fstatSync(log);
     const from = Math.max(begin, size - END_BYTES);
     const bytes = Buffer.alloc(Math.max(0, size - from));

@@ -1,5 +1,4 @@
 /** An acceptor as a process runs it: its data folder, its core, its gRPC service, and when it is ready. */
-import { join } from 'node:path';
 import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { markRefused, requireUnrefused } from '../../shared/journal/index.ts';
@@ -19,7 +18,6 @@ import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/ho
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchDisk } from '../../shared/platform/watched.ts';
-import { isIrreplaceable } from '../../shared/platform/whole-file.ts';
 import type { Member } from '../../shared/platform/member.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -79,29 +77,14 @@ export interface Data {
 }
 
 /**
- * Opens the folder and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: another process
- * took the folder, or a segment was removed or replaced, and this one must end. `log` hears of small files that were removed.
+ * Opens the folder and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: the lock or
+ * a segment was removed or replaced, and this process must end.
  */
-export async function openData(
-  path: string,
-  onLost: (reason: string) => void = () => undefined,
-  log?: Pick<RolePorts['log'], 'error'>,
-): Promise<Data> {
+export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
   requireComplete(path);
   const folder = await openFolder(path);
-  const lock = await lockFolder(path, ({ message }) => {
-    onLost(message);
-  });
-  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost, {
-    names: /\b(identity(\.copy)?\.json|configurations|roster)$/,
-    onMissing: (file, failure) =>
-      log?.error(
-        { file, error: failure },
-        failure === undefined
-          ? 'somebody has removed a file of this acceptor, and it was written again. Keep other programs out of the data folder'
-          : 'somebody has removed a file of this acceptor, and it cannot be written. The acceptor goes on, but its next start may be refused. Put the same file back, never an older copy; or replace this acceptor before others restart (synodctl acceptor replace)',
-      ),
-  });
+  const lock = await lockFolder(path, onLost);
+  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost);
   return {
     disk,
     release: () =>
@@ -316,21 +299,14 @@ class AcceptorProcess implements RunningAcceptor {
             `the journal is open: ${verdict.kind}`,
           );
         },
-        isIrreplaceable: (name) => isIrreplaceable(join(config.data, name)),
         onUnmended: () => {
           log.warn(
             {},
-            'identity.json or its copy was damaged or missing, and cannot be replaced. Check the free space and the permissions of these files before the acceptors are changed; the next start mends what is left',
+            'identity.json or its copy was damaged or missing, and there is no space to replace it. Free some before the acceptors are changed; the next start mends what is left',
           );
         },
         onSpoiledReserve: (configuration) => {
           log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
-        },
-        onUndeleted: (configuration, error) => {
-          log.warn(
-            { configuration, error: messageOf(error) },
-            'a file of an obsolete journal cannot be deleted: nothing needs it, so you may delete it',
-          );
         },
         onJournalFailed: (error) => {
           this.#own?.silenceForEver();

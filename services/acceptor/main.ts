@@ -8,13 +8,9 @@ runRole({
   summary: 'an acceptor of a Synod cluster: it promises and votes, and keeps both in a journal.',
   settings: acceptorSettings,
   start: async (config, ports) => {
-    const data = await openData(
-      config.data,
-      (reason) => {
-        ports.onFatal(reason, undefined);
-      },
-      ports.log,
-    );
+    const data = await openData(config.data, (reason) => {
+      ports.onFatal(reason, undefined);
+    });
     const acceptor = await startAcceptor(config, data.disk, ports);
     return {
       address: acceptor.address,

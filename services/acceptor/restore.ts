@@ -3,7 +3,6 @@ import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
-  clearReserve,
   isSpoiledReserve,
   journalsOn,
   lostConfigurationsError,
@@ -12,13 +11,11 @@ import {
   openJournal,
   openStamp,
   partOf,
-  prefixOf,
   readConfigurations,
   readRoster,
   readStamp,
   removeBlanks,
   removePart,
-  STAMP_NAMES,
   withFileNames,
   writeConfigurations,
   writeRoster,
@@ -29,7 +26,7 @@ import type { Folder, Opened } from '../../shared/node/configurations/parts.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
-import { diskErrorCode, isProtected } from '../../shared/ports/disk.ts';
+import { diskErrorCode } from '../../shared/ports/disk.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 import { sealer } from '../../shared/platform/seal.ts';
@@ -54,12 +51,8 @@ export interface RestorePorts {
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
   readonly onSpoiledReserve?: (configuration: number) => void;
-  /** The journal of this configuration is obsolete, but one of its files may not be deleted. */
-  readonly onUndeleted?: (configuration: number, error: unknown) => void;
-  /** A copy of the stamp was damaged or missing, and there is no space, or no right, to write both again. */
+  /** A copy of the stamp was damaged or missing, and there is no space to write both again. */
   readonly onUnmended?: () => void;
-  /** Whether it is known that this file of the folder cannot be replaced. */
-  readonly isIrreplaceable?: (name: string) => boolean;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -93,11 +86,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
         });
-      const cleared = open().catch(async (error: unknown) => {
-        if (create && error instanceof SynodError && (await clearReserve(disk, saved, number))) return open();
-        throw error;
-      });
-      const mended = cleared.catch(async (error: unknown) => {
+      const part = await open().catch(async (error: unknown) => {
         if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
@@ -106,49 +95,19 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
         await removePart(disk, number);
         return open();
       });
-      const part = await forgottenIfRefused(mended, disk, number);
       const { key } = stamp;
       return key === undefined ? part : { ...part, seal: sealer(key, number) };
     },
     async sweep(known) {
-      for (const number of await journalsOn(disk))
-        if (isObsolete(known, number)) await removeObsolete(disk, number, ports);
+      for (const number of await journalsOn(disk)) if (isObsolete(known, number)) await removePart(disk, number);
     },
     async save(next) {
       await writeConfigurations(disk, next);
       saved = next;
       if (next.history.length > 0) stamp = await markChanged(disk, stamp);
     },
-    requireChangeable: () => {
-      requireMarkable(stamp, ports);
-    },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
-}
-
-function requireMarkable(stamp: Stamp, { isIrreplaceable }: RestorePorts): void {
-  const name = hasChanged(stamp) ? undefined : STAMP_NAMES.find((each) => isIrreplaceable?.(each) === true);
-  if (name === undefined) return;
-  const message = `its file ${name} is protected or mounted, and the first change of the acceptors must replace it: remove its attributes (chattr -ia), or unmount it`;
-  throw new SynodError('FAILED_PRECONDITION', message);
-}
-
-/** Nothing depends on an obsolete journal, so a file that is protected or mounted only costs its space. */
-async function removeObsolete(disk: Disk, number: number, ports: RestorePorts): Promise<void> {
-  await removePart(disk, number, (error) => {
-    if (!isProtected(error)) throw error;
-    ports.onUndeleted?.(number, error);
-  });
-}
-
-/** A person may have to move the files of a later journal away while the acceptor runs. */
-async function forgottenIfRefused(opening: Promise<Opened>, disk: Disk, number: number): Promise<Opened> {
-  try {
-    return await opening;
-  } catch (error) {
-    if (number > 1) disk.forget?.(prefixOf(number));
-    throw error;
-  }
 }
 
 /** A start may have to finish an interrupted write of the stamp. On a full disk, this deletes the blank segments and tries again. */
@@ -157,10 +116,6 @@ async function withRoom(disk: Disk, write: () => Promise<Stamp>): Promise<Stamp>
     try {
       return await write();
     } catch (error) {
-      if (isProtected(error)) {
-        const message = `this start may not read or replace identity.json or its copy (${messageOf(error)}). Check the owner, mode and attributes of the data folder and its files, and that nothing is mounted on them`;
-        throw new SynodError('FAILED_PRECONDITION', message, 'none', error);
-      }
       if (diskErrorCode(error) !== 'ENOSPC' && diskErrorCode(error) !== 'EDQUOT') throw error;
       if (isLast)
         throw new SynodError(

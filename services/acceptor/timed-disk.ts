@@ -34,7 +34,6 @@ export function timedDisk(
       return oldest === undefined ? 0 : clock.now() - oldest.began;
     },
     list: () => disk.list(),
-    forget: disk.forget,
     async open(name: string, mode: OpenMode): Promise<DiskFile> {
       const file = await disk.open(name, mode);
       const state = { live: segment(name) };

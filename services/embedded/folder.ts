@@ -1,12 +1,12 @@
 /** The folder of an embedded cluster: one file that says which cluster it is, and a folder for each acceptor and learner. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { commonSettings } from '../../shared/platform/config/common.ts';
 import { holdsData } from '../../shared/platform/make-folder.ts';
-import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
+import { writeWhole } from '../../shared/platform/whole-file.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
 import type { ClusterOptions } from './types.ts';
 
@@ -64,7 +64,7 @@ export function noteRun(folder: string, found: Identity): void {
 function requireData(folder: string, { acceptors, learners }: Identity): void {
   const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
     Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
-      (name) => !isThere(asFolder(join(folder, name))),
+      (name) => !isThere(join(folder, name)),
     );
   const [lostAcceptors, lostLearners] = [
     lostOf('acceptor', acceptors, holdsData),
@@ -87,15 +87,6 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
   );
 }
 
-/** Returns the path. Throws if something other than a folder has that name. */
-function asFolder(path: string): string {
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== false) return path;
-  throw new SynodError(
-    'FAILED_PRECONDITION',
-    `${path} is not a folder, but a member of the cluster keeps its data under that name. Move it away, and put the member's folder back if you have it`,
-  );
-}
-
 /** The small files beside a learner's store hold no values. */
 function hasStore(folder: string): boolean {
   return (statSync(join(folder, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
@@ -107,7 +98,7 @@ function write(folder: string, what: Identity): void {
 
 function read(file: string): Identity {
   try {
-    return identity.parse(JSON.parse(readWhole(file).toString()));
+    return identity.parse(JSON.parse(readFileSync(file, 'utf8')));
   } catch (error) {
     const why =
       error instanceof z.ZodError

@@ -142,13 +142,9 @@ export class Member {
   async #beginAcceptor(config: ReturnType<typeof acceptorSettings.parse>, ports: RolePorts): Promise<Run> {
     const { disk, release }: Data = this.#common.isInMemory
       ? { disk: this.#disk, release: () => Promise.resolve() }
-      : await openData(
-          config.data,
-          (reason) => {
-            ports.onFatal(reason, undefined);
-          },
-          ports.log,
-        );
+      : await openData(config.data, (reason) => {
+          ports.onFatal(reason, undefined);
+        });
     try {
       const acceptor = await startAcceptor(config, disk, ports);
       return {

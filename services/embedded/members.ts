@@ -99,7 +99,11 @@ export class Members {
 
   async #takeFolder(data: string, options: ClusterOptions, onLost: (error: SynodError) => void): Promise<Identity> {
     await openFolder(data);
-    this.#held.push(await lockFolder(data, onLost));
+    this.#held.push(
+      await lockFolder(data, (reason) => {
+        onLost(new SynodError('FAILED_PRECONDITION', reason));
+      }),
+    );
     return identityIn(data, options);
   }
 

@@ -15,7 +15,6 @@ import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchFile } from '../../shared/platform/watched.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
-import { storeIsReadable, tryStore } from '../../shared/platform/lmdb/trial.ts';
 import type { MachineOf } from '../../shared/machine/state-machine.ts';
 import type { Rows } from '../../shared/replica/rows.ts';
 import { LearnerStore } from '../../shared/replica/store.ts';
@@ -74,42 +73,30 @@ export class Data {
     }
     requireComplete(data);
     await openFolder(data);
-    const lock = await lockFolder(data, (error) => {
-      onFatal(error.message, error);
-    });
+    const onGone = (reason: string): void => {
+      onFatal(reason, undefined);
+    };
+    const lock = await lockFolder(data, onGone);
     const full: Full = { why: undefined };
     const onFull = (why: string | undefined): void => {
       full.why = why;
       if (why === undefined) log.info({}, 'the disk has space again: what waited is saved');
       else log.error({}, `${why}; nothing is saved until there is more`);
     };
-    let takeBack = (): void => undefined;
     try {
       const onUnnamed = (number: number): void => {
         const what = `log number ${String(number)} of the learner's store is damaged, and even its name cannot be read`;
         log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
       };
-      if (given === undefined) takeBack = await tryStore(data, log);
       const store =
         given ?? (await openLearnerStore({ folder: data, identity, machineOf, onFull, onUnnamed, ...memoryLimits() }));
       const file = given === undefined ? join(data, 'data.mdb') : undefined;
-      const unwatch =
-        file === undefined
-          ? () => undefined
-          : watchFile(file, (reason) => {
-              onFatal(reason, undefined);
-            });
+      const unwatch = file === undefined ? () => undefined : watchFile(file, onGone);
       return new Data(store, { release: () => lock.release().finally(unwatch) }, file, full, { folder: data, log });
     } catch (error) {
-      takeBack();
       await lock.release();
       throw error;
     }
-  }
-
-  /** All of the store was read, and nothing in it ended the process. */
-  checked(): void {
-    if (this.#file !== undefined) storeIsReadable(dirname(this.#file));
   }
 
   /** Call it now and then. It warns when the disk has become nearly full: large logs wait from then on, so it may never be full. */
@@ -145,7 +132,6 @@ export class Data {
   async close(): Promise<void> {
     // Values that wait for space are learned again by the next start.
     if (this.full === undefined) await this.store.close();
-    this.checked();
     await this.versions.close();
     await this.disputed.close();
     await this.#lock.release();

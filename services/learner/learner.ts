@@ -587,9 +587,6 @@ class LearnerProcess implements RunningLearner {
         onTransaction: (slots, ms) => {
           this.#counts.transaction(slots, ms);
         },
-        onChecked: () => {
-          this.#data.checked();
-        },
         onCopied: (outcome) => {
           this.#counts.copied(outcome);
         },

@@ -4,7 +4,6 @@ import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { MODULES } from '../../shared/platform/lifecycle.ts';
-import { requireFile } from '../../shared/platform/whole-file.ts';
 import { MACHINES } from '../../shared/machine/machines.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 
@@ -23,8 +22,6 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
   let exported: unknown;
   try {
     const path = realpathSync(file);
-    // The read of a pipe would hang, and the end of the process would wait for it.
-    requireFile(path);
     MODULES.add(path);
     ({ machines: exported } = (await import(pathToFileURL(path).href)) as { machines?: unknown });
   } catch (error) {

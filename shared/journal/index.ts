@@ -4,17 +4,7 @@ export type { JournalOptions } from './options.ts';
 export { JOURNAL_DEFAULTS } from './options.ts';
 export type { OpenedJournal } from './open.ts';
 export { lostJournalError, openJournal } from './open.ts';
-export {
-  isObsolete,
-  clearReserve,
-  isSpoiledReserve,
-  journalsOn,
-  partOf,
-  prefixOf,
-  removeBlanks,
-  removePart,
-  withFileNames,
-} from './parts.ts';
+export { isObsolete, isSpoiledReserve, journalsOn, partOf, removeBlanks, removePart, withFileNames } from './parts.ts';
 export type { RestoredAcceptor } from './restored.ts';
 export { writeRestored } from './restored.ts';
 export { markRefused, requireUnrefused } from './refused-file.ts';
@@ -29,7 +19,6 @@ export {
   lostStampError,
   markBegun,
   markChanged,
-  STAMP_NAMES,
   openStamp,
   readStamp,
 } from './stamp.ts';

@@ -11,16 +11,7 @@ import type { JournalOptions } from './options.ts';
 import { HEADER, recordBytes, SECTOR, writeRecord } from './record.ts';
 import { roomIn, spareBytes } from './room.ts';
 import type { Blank, Segment, Tail } from './segment.ts';
-import {
-  beginSegment,
-  BlankGone,
-  closedError,
-  discard,
-  dropSegment,
-  indexRecord,
-  MARK_RESERVE,
-  prepareBlank,
-} from './segment.ts';
+import { beginSegment, closedError, discard, dropSegment, indexRecord, MARK_RESERVE, prepareBlank } from './segment.ts';
 
 /** The next segment, preallocated while the current one fills up. */
 type Spare =
@@ -395,7 +386,7 @@ export class SegmentedJournal implements Journal {
     return buffer;
   }
 
-  /** Makes the spare segment the current one, with the owner's state in its head. If its file is gone, another one is prepared. */
+  /** Makes the spare segment the current one, with the owner's state in its head. */
   async #rotate(blank: Blank): Promise<void> {
     this.#spare = { kind: 'beginning' };
     const waiters = this.#waiters.splice(0);
@@ -418,8 +409,8 @@ export class SegmentedJournal implements Journal {
       this.#markWanted = false;
       this.#headWanted = false;
     } catch (error) {
-      this.#waiters.push(...waiters.splice(0));
-      if (!(error instanceof BlankGone)) throw error;
+      this.#waiters.push(...waiters);
+      throw error;
     }
     this.#spare = { kind: 'none' };
     for (const waiter of waiters) waiter.done();
@@ -430,7 +421,6 @@ export class SegmentedJournal implements Journal {
   async #rotateEarly(blank: Blank): Promise<void> {
     const before = this.#current();
     await this.#rotate(blank);
-    if (this.#current() === before) return;
     await before.file.truncate(before.end);
     await before.file.sync();
     before.size = before.end;

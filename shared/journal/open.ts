@@ -1,7 +1,7 @@
 /** Opens a journal: scans it, judges how it ends, and makes the last write durable if that is not certain (R6). */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
-import { isShortage, isProtected } from '../ports/disk.ts';
+import { isShortage } from '../ports/disk.ts';
 import type { Journal } from '../ports/journal.ts';
 import { SegmentedJournal } from './journal.ts';
 import type { JournalOptions } from './options.ts';
@@ -9,7 +9,7 @@ import { align, entriesOf, patternWord, recordBytes, seedOf, writeRecord } from 
 import type { Scanned } from './scan.ts';
 import { closeAll, readHead, scanJournal, tailVerdict } from './scan.ts';
 import type { Blank, Segment, Tail } from './segment.ts';
-import { beginSegment, BlankGone, fill, isTemporary, prepareBlank, removeIfThere } from './segment.ts';
+import { beginSegment, fill, isTemporary, prepareBlank } from './segment.ts';
 import type { Verdict } from './verdict.ts';
 import { ENTRIES_LOST, refusalError } from './verdict.ts';
 
@@ -24,8 +24,6 @@ export interface OpenedJournal {
 
 const SEGMENT_BYTES_MIN = 16 * 1024;
 const SEGMENT_BYTES_MAX = 1024 * 1024 * 1024;
-/** If somebody removes so many blank files in a row, no journal can be kept in the folder. */
-const BLANKS_MAX = 10;
 
 /**
  * Opens the journal in a folder, or creates one if `create` allows it. All its entries are durable when the promise resolves. Rejects
@@ -34,18 +32,8 @@ const BLANKS_MAX = 10;
  */
 export async function openJournal(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
   checkOptions(options);
-  for (let tries = 1; ; tries++) {
-    try {
-      return await openOnce(disk, options);
-    } catch (error) {
-      if (!(error instanceof BlankGone) || tries === BLANKS_MAX) throw error;
-    }
-  }
-}
-
-async function openOnce(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
   // A temporary file is never part of the journal.
-  for (const name of (await disk.list()).filter(isTemporary)) await removeIfThere(disk, name).catch(refuseIfDenied);
+  for (const name of (await disk.list()).filter(isTemporary)) await disk.remove(name);
   const scanned = await scanJournal(disk, 'write', options.identity, () => undefined);
   if (scanned === undefined) return create(disk, options);
   if (scanned.kind === 'refused') throw refusalError(scanned);
@@ -55,13 +43,6 @@ async function openOnce(disk: Disk, options: JournalOptions): Promise<OpenedJour
     await closeAll(scanned.segments);
     throw error;
   }
-}
-
-/** The next segment may need that name, so the journal cannot go on beside such a file. */
-function refuseIfDenied(error: unknown): never {
-  if (!isProtected(error)) throw error;
-  const message = `a temporary file of the journal cannot be deleted (${messageOf(error)}): nothing needs it, so allow its deletion`;
-  throw new SynodError('FAILED_PRECONDITION', message, 'none', error);
 }
 
 function checkOptions(options: JournalOptions): void {

@@ -6,8 +6,7 @@
  */
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
-import { isTemporary, removeIfThere, segmentNumber } from './segment.ts';
-import { isNoFile } from './small-file.ts';
+import { isTemporary, segmentNumber } from './segment.ts';
 import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
@@ -59,37 +58,9 @@ export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationSt
   return entries === 0 && verdict.kind === 'refused' && !['foreign', 'newer-format'].includes(verdict.damage);
 }
 
-/**
- * Takes strays out of the way of a journal that nobody has relied on, and says whether there were any. In a listed journal they may stand for a
- * file that is lost, so they stay. In case the list is an old copy, a roster or later segment with any content keeps them, too.
- */
-export async function clearReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
-  if (number === 1 || journals.some((journal) => journal.number === number)) return false;
-  const part = partOf(disk, number);
-  const strays: string[] = [];
-  for (const name of await part.list()) {
-    if (name !== 'roster' && segmentNumber(name) === undefined) continue;
-    if (await isStray(part, name)) strays.push(name);
-    else if (showsUse(name)) return false;
-  }
-  for (const name of strays) await part.remove(name);
-  return strays.length > 0;
-}
-
 /** A journal that is only reserved has no file with this name. */
 function showsUse(name: string): boolean {
   return name === 'roster' || (segmentNumber(name) ?? 0) > 0;
-}
-
-/** Whether it is no file, or an empty one. */
-async function isStray(part: Disk, name: string): Promise<boolean> {
-  try {
-    const file = await part.open(name, 'read');
-    return (await file.size().finally(() => file.close())) === 0;
-  } catch (error) {
-    if (isNoFile(error)) return true;
-    throw error;
-  }
 }
 
 /** A text about one configuration's journal, with the names that its segments have in the folder. */
@@ -100,20 +71,15 @@ export function withFileNames(text: string, number: number): string {
 /** Frees the space of the blank segments that a crash has left, in all configurations. No journal may be open. */
 export async function removeBlanks(disk: Disk): Promise<void> {
   for (const name of await disk.list())
-    if (isTemporary(name.replace(/^configuration-\d+\./, ''))) await removeIfThere(disk, name);
+    if (isTemporary(name.replace(/^configuration-\d+\./, ''))) await disk.remove(name);
   await disk.syncFolder();
 }
 
-/**
- * Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. `onError`: gets the error of a
- * file that stays; if it returns, the other files are still deleted. Without a segment, no later sweep finds that file.
- */
-export async function removePart(disk: Disk, number: number, onError?: (error: unknown) => void): Promise<void> {
+/** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */
+export async function removePart(disk: Disk, number: number): Promise<void> {
   const part = partOf(disk, number);
   const names = await part.list();
-  // The roster also if it is missing: the disk may be about to write it again.
-  const others = ['roster', ...names.filter((name) => isTemporary(name) || name === 'roster.new')];
-  for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)])
-    await removeIfThere(part, name).catch(onError);
+  const others = names.filter((name) => isTemporary(name) || name === 'roster' || name === 'roster.new');
+  for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)]) await part.remove(name);
   await part.syncFolder();
 }

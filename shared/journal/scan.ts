@@ -1,5 +1,4 @@
 /** Reads segments record by record and determines how each ends. Used at a start, by `verify` and by `dump`. It changes nothing. */
-import { SynodError } from '../base/errors.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 import type { Header, RecordType } from './record.ts';
 import {
@@ -310,13 +309,9 @@ async function readAll(
   for (const [i, number] of numbers.entries()) {
     const before = numbers[i - 1];
     const owner = identity ?? segments[0]?.start;
-    if (before !== undefined && number !== before + 1)
-      return { ...missing(before + 1, segments), stray: await strayName(disk, number, owner) };
+    if (before !== undefined && number !== before + 1) return missing(before + 1, segments);
     const opened = await openSegment(disk, number, mode, owner);
-    if ('kind' in opened) {
-      const isApart = i === 0 && numbers.length > 1 && numbers[1] !== number + 1;
-      return isApart ? { ...opened, stray: await strayName(disk, number, owner) } : opened;
-    }
+    if ('kind' in opened) return opened;
     segments.push(opened);
   }
   const oldest = segments[0];
@@ -334,19 +329,6 @@ async function readAll(
   if (end === undefined) return undefined;
   if (oldest.segment.number > end.oldest) return missing(end.oldest, []);
   return { kind: 'journal', segments, seed, end };
-}
-
-/** The name of a segment's file if what it holds is no segment of this owner. */
-async function strayName(disk: Disk, number: number, owner: JournalIdentity | undefined): Promise<string | undefined> {
-  try {
-    const opened = await openSegment(disk, number, 'read', owner);
-    if ('kind' in opened) return opened.damage === 'newer-format' ? undefined : opened.file;
-    await opened.segment.file.close();
-    return undefined;
-  } catch (error) {
-    // It is a folder. Any other error does not say what the file is.
-    return error instanceof SynodError ? segmentName(number) : undefined;
-  }
 }
 
 function missing(number: number, before: readonly OpenSegment[]): Refusal {

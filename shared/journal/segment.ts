@@ -3,12 +3,10 @@
  * and head, synced again, and only then renamed to the name under which a start looks for it. A visible segment therefore always has a
  * whole beginning, and a lack of space shows before any record depends on it (R4).
  */
-import { messageOf, SynodError } from '../base/errors.ts';
+import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
-import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
-import { align, isPattern, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
-import { openDraft } from './small-file.ts';
+import { align, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
 
 /** The owner of a journal. Every segment contains all three fields. */
 export interface JournalIdentity {
@@ -105,7 +103,7 @@ export interface Blank {
  */
 export async function prepareBlank(disk: Disk, number: number, size: number, seed: number): Promise<Blank> {
   const name = temporaryName(number);
-  const file = await openDraft(disk, name);
+  const file = await disk.open(name, 'create');
   try {
     await fill(file, 0, size, patternWord(seed, number));
   } catch (error) {
@@ -126,24 +124,12 @@ export async function fill(file: DiskFile, from: number, to: number, word: Uint8
   await file.sync();
 }
 
-/** Removes a file that is not needed. A cleaner of temporary files may have been faster. */
-export async function removeIfThere(disk: Disk, name: string): Promise<void> {
-  try {
-    await disk.remove(name);
-  } catch (error) {
-    if (diskErrorCode(error) !== 'ENOENT') throw error;
-  }
-}
-
 /** Frees the space of a file that does not become a segment. It never fails. */
 export async function discard(disk: Disk, { name, file }: Pick<Blank, 'name' | 'file'>): Promise<void> {
   const ignore = (): void => undefined; // The next start removes the file; that it is still there harms nothing.
   await file.close().catch(ignore);
   await disk.remove(name).catch(ignore);
 }
-
-/** Somebody removed or truncated a blank file, a cleaner of temporary files for example. Nothing depended on it, so another one will do. */
-export class BlankGone extends Error {}
 
 /** The beginning of a segment. */
 export interface Beginning {
@@ -168,25 +154,12 @@ export async function beginSegment(
 ): Promise<{ readonly segment: Segment; readonly previous: number; readonly headBytes: number }> {
   const { bytes, previous, entriesAt, size } = compose(blank, beginning);
   const word = patternWord(beginning.seed, blank.number);
-  const giveUp = async (): Promise<never> => {
-    await discard(disk, blank);
-    throw new BlankGone(`somebody else has truncated ${blank.name}`);
-  };
-  // Checked before the write, which would need new space. The size is checked again after it.
-  if (await isTruncated(blank, word)) await giveUp();
   // A large head does not take space from the entries: the file grows accordingly.
   if (size > blank.size) await fill(blank.file, blank.size, size, word);
   await blank.file.write(0, bytes);
   await blank.file.sync();
-  if ((await blank.file.size()) < size) await giveUp();
   const name = segmentName(blank.number);
-  try {
-    await disk.rename(blank.name, name);
-  } catch (error) {
-    if (diskErrorCode(error) !== 'ENOENT') throw error;
-    await discard(disk, blank);
-    throw new BlankGone(messageOf(error), { cause: error });
-  }
+  await disk.rename(blank.name, name);
   await disk.syncFolder();
   const segment: Segment = {
     name,
@@ -203,12 +176,6 @@ export async function beginSegment(
   };
   if (beginning.entries.length > 0) indexRecord(segment, beginning.first, entriesAt);
   return { segment, previous, headBytes: entriesAt };
-}
-
-/** A file that was emptied during `fill` has its size, but begins with a hole. */
-async function isTruncated({ file, size }: Blank, word: Uint8Array): Promise<boolean> {
-  const [found, start] = await Promise.all([file.size(), file.read(0, SECTOR)]);
-  return found < size || !isPattern(start, 0, start.length, word);
 }
 
 interface Composed {

@@ -9,15 +9,13 @@
 import { crc32 } from 'node:zlib';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { diskErrorCode, isDenied, isShortage } from '../ports/disk.ts';
-import type { Disk, DiskFile } from '../ports/disk.ts';
+import { isShortage } from '../ports/disk.ts';
+import type { Disk } from '../ports/disk.ts';
 
 /** A roster of 65,535 acceptors is smaller than this. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /** Allocated for the next replacement: one block on most file systems, enough for the roster of a usual cluster. */
 const SPARE_BYTES = 4_096;
-/** If so many drafts in a row are gone, the folder cannot be written. */
-const DRAFTS_MAX = 100;
 
 /** Reads the record; undefined if there is no such file. Rejects with DATA_LOSS if it is damaged. */
 export async function readSmallFile<T>(
@@ -51,20 +49,10 @@ export async function writeSmallFile(disk: Disk, name: string, record: Uint8Arra
   await makeSpare(disk, temporary);
 }
 
-/**
- * Writes the bytes to a draft, and gives it the name, durably. If somebody removes the draft meanwhile, a cleaner of temporary files for
- * example, it is written again: nothing depended on it.
- */
+/** Writes the bytes to a draft, and gives it the name, durably. */
 export async function replaceFile(disk: Disk, draft: string, name: string, bytes: Uint8Array): Promise<void> {
-  for (let tries = 1; ; tries++) {
-    await replaceBytes(disk, draft, bytes, true);
-    try {
-      await disk.rename(draft, name);
-      break;
-    } catch (error) {
-      if (diskErrorCode(error) !== 'ENOENT' || tries === DRAFTS_MAX) throw error;
-    }
-  }
+  await replaceBytes(disk, draft, bytes, true);
+  await disk.rename(draft, name);
   await disk.syncFolder();
 }
 
@@ -80,23 +68,8 @@ async function makeSpare(disk: Disk, temporary: string): Promise<void> {
   }
 }
 
-/** Opens a file that is renamed once it is written. Whatever else has its name gives way, also a file that may not be written. */
-export function openDraft(disk: Disk, name: string): Promise<DiskFile> {
-  return disk.open(name, 'create').catch(async (error: unknown) => {
-    if (!isNoFile(error) && !isDenied(error)) throw error;
-    // If this fails, the second try says what to do.
-    await disk.remove(name).catch(() => undefined);
-    return disk.open(name, 'create');
-  });
-}
-
-/** Whether `Disk.open` has failed because something other than a file has the name. */
-export function isNoFile(error: unknown): boolean {
-  return error instanceof SynodError && error.code === 'FAILED_PRECONDITION';
-}
-
 async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {
-  const file = await openDraft(disk, temporary);
+  const file = await disk.open(temporary, 'create');
   try {
     // Not truncated first: the space may be allocated already.
     await file.write(0, bytes);

@@ -7,7 +7,7 @@ import { SynodError } from '../base/errors.ts';
 import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
 import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { diskErrorCode, isDenied, isProtected, isShortage } from '../ports/disk.ts';
+import { diskErrorCode, isShortage } from '../ports/disk.ts';
 import type { Disk } from '../ports/disk.ts';
 import { journalOf } from './parts.ts';
 import { replaceFile } from './small-file.ts';
@@ -38,17 +38,17 @@ type Drawn = Pick<Stamp, 'disk' | 'key'>;
 const FORMAT = 1;
 /** Of a folder that knows a later configuration. Earlier versions refuse it: they would vote in the first one again (R17). */
 const CHANGED_FORMAT = 2;
-export const STAMP_NAMES = ['identity.json', 'identity.copy.json'] as const;
+const STAMP_NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
 /** The file with which a restore marks a folder until the whole cluster is written. No member starts beside it. */
 export const INCOMPLETE = 'restore.incomplete';
 /** Names that may be in a folder before its stamp: the lock, and the remains of an interrupted first start. */
-const BEFORE_STAMP = /^(lock\.|identity\.new(\.moved-|$))/;
+const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
 
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns, and the key
  * from `drawKey`. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
- * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space, or no right, to write both again.
+ * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space to write both again.
  */
 export async function openStamp(
   disk: Disk,
@@ -76,12 +76,12 @@ export async function openStamp(
   return stamp;
 }
 
-/** On a full disk, or if the other file is protected, one copy will do until the stamp changes, as at the first change of configuration. */
+/** On a full disk, one copy will do until the stamp changes, as at the first change of configuration. */
 async function mend(disk: Disk, stamp: Stamp, onUnmended?: () => void): Promise<void> {
   try {
     await write(disk, stamp);
   } catch (error) {
-    if (!isShortage(error) && !isProtected(error)) throw error;
+    if (!isShortage(error)) throw error;
     onUnmended?.();
   }
 }
@@ -111,12 +111,12 @@ export async function readStamp(disk: Disk): Promise<Stamp | undefined> {
   return (await readCopies(disk, await disk.list(), () => true)).find((copy) => typeof copy === 'object');
 }
 
-/** Rejects as `openStamp` does if a copy of the stamp is no file, or belongs to another disk. It changes nothing. */
+/** Rejects as `openStamp` does if a copy of the stamp belongs to another disk. It changes nothing. */
 export async function checkStamp(disk: Disk): Promise<void> {
   requireOneDisk((await readCopies(disk, await disk.list())).filter((copy) => typeof copy === 'object'));
 }
 
-/** A copy that cannot be read counts as damaged if the other one is whole. Otherwise its error says more. */
+/** A copy that the disk cannot read counts as damaged if the other one is whole. Otherwise its error says more. */
 async function readCopies(
   disk: Disk,
   names: readonly string[],
@@ -138,7 +138,7 @@ async function readCopies(
 }
 
 function isUnreadable(error: unknown): boolean {
-  return isDenied(error) || diskErrorCode(error) === 'EIO';
+  return diskErrorCode(error) === 'EIO';
 }
 
 function requireOneDisk([one, two]: readonly Stamp[]): void {

@@ -27,8 +27,6 @@ export interface Refusal {
   readonly offset: number;
   /** The position of the first entry in the damaged record, as far as known. */
   readonly position: number;
-  /** A file with the name of a segment that is none of this journal, and stands apart from the others: without it, the journal may be whole. */
-  readonly stray?: string | undefined;
 }
 
 export type Damage =
@@ -102,7 +100,7 @@ export const ENTRIES_LOST = `Entries that others rely on may be lost, so it does
 
 /** The error of a start whose journal is refused. */
 export function refusalError(refusal: Refusal, detail = ''): SynodError {
-  const { file, offset, position, damage, stray } = refusal;
+  const { file, offset, position, damage } = refusal;
   const advice =
     damage === 'newer-format'
       ? 'Start the version of Synod that wrote it.'
@@ -111,9 +109,5 @@ export function refusalError(refusal: Refusal, detail = ''): SynodError {
         : ENTRIES_LOST;
   const where = `${file} at byte ${String(offset)}, the record of position ${String(position)}`;
   const more = detail === '' ? '' : ` (${detail})`;
-  const cause =
-    stray === undefined
-      ? ''
-      : `The cause may be ${stray}, which is no segment of this journal: if it was put there by mistake, move it away and start again. If not: `;
-  return new SynodError('DATA_LOSS', `the journal is refused: ${where}: ${WHAT[damage]}${more}. ${cause}${advice}`);
+  return new SynodError('DATA_LOSS', `the journal is refused: ${where}: ${WHAT[damage]}${more}. ${advice}`);
 }

@@ -8,10 +8,6 @@ import { diskErrorCode, isShortage } from '../ports/disk.ts';
 const MIB = 1024 * 1024;
 /** LMDB writes less than it was to write where a disk is full, and calls that an input or output error. */
 const FULL_BELOW_BYTES = MIB;
-/** With so much free space, a file system is hardly the one that is full. */
-const AMPLE_BYTES = 256 * MIB;
-const POOL_HINT =
-  '. If that should be enough, check the storage below the file system, such as a thin pool, and its quotas';
 /** LMDB's own number for a file that may not grow. */
 const MDB_MAP_FULL = -30792;
 
@@ -27,7 +23,7 @@ export interface Space {
 export function spaceIn(folder: string): Space | undefined {
   try {
     const { bavail, blocks, bsize, files, ffree } = statfsSync(folder);
-    // As on ramfs, and with some FUSE drivers: it is not full, it just does not count.
+    // A file system that does not count its blocks is not full.
     if (blocks === 0) return undefined;
     return { free: bavail * bsize, total: blocks * bsize, files: files === 0 ? Infinity : ffree };
   } catch {
@@ -68,7 +64,7 @@ export function folderError(what: string, error: unknown, folder: string): Synod
 export function diskErrorText(error: unknown, folder: string): string {
   switch (nameOf(error)) {
     case 'ENOSPC':
-      return fullText(folder) + ((spaceIn(folder)?.free ?? 0) < AMPLE_BYTES ? '' : POOL_HINT);
+      return fullText(folder);
     case 'EDQUOT':
       return `the disk quota is used up in ${folder}`;
     case 'EROFS':
@@ -90,11 +86,11 @@ export function diskErrorText(error: unknown, folder: string): string {
   }
 }
 
-/** The same error, with its code, and with that text. */
-export function explained(error: unknown, folder: string): Error {
+/** The same error, with its code, and with that text. `path`: of the file, which the system does not name in calls with a descriptor. */
+export function explained(error: unknown, folder: string, path = folder): Error {
   const text = diskErrorText(error, folder);
-  if (error instanceof Error && text === error.message) return error;
-  return Object.assign(new Error(text, { cause: error }), { code: diskErrorCode(error) });
+  const message = text.includes(folder) || isShortage(error) ? text : `${text} '${path}'`;
+  return Object.assign(new Error(message, { cause: error }), { code: diskErrorCode(error) });
 }
 
 /** The name of an error's code; LMDB gives the number. */

@@ -1,14 +1,11 @@
 /** The disk of a journal as a folder of real files. Files are 0600, the folder 0700. */
-import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { SynodError } from '../base/errors.ts';
-import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile, OpenMode } from '../ports/disk.ts';
 import { explained, folderError } from './disk-error.ts';
 import { makeFolder } from './make-folder.ts';
-import { requireFile } from './whole-file.ts';
 
 /** A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a `FileHandle`. */
 const calls = {
@@ -22,12 +19,10 @@ const calls = {
   close: promisify(fs.close),
 };
 
-/** A pipe that stands in place of a file must not be waited for. */
-const { O_NONBLOCK } = fs.constants;
 const FLAGS: Record<OpenMode, number> = {
-  read: fs.constants.O_RDONLY | O_NONBLOCK,
-  write: fs.constants.O_RDWR | O_NONBLOCK,
-  create: fs.constants.O_RDWR | fs.constants.O_CREAT | O_NONBLOCK,
+  read: fs.constants.O_RDONLY,
+  write: fs.constants.O_RDWR,
+  create: fs.constants.O_RDWR | fs.constants.O_CREAT,
 };
 
 /** Writes up to this size are done at once: handing them to a thread costs more than copying them into the page cache. */
@@ -72,16 +67,7 @@ async function checkFolder(folder: string): Promise<void> {
 
 async function syncPath(path: string): Promise<void> {
   const handle = await fs.promises.open(path, 'r');
-  await syncNames(handle.fd).finally(() => handle.close());
-}
-
-async function syncNames(folder: number): Promise<void> {
-  try {
-    await calls.fsync(folder);
-  } catch (error) {
-    // Some file systems have no such call for folders; they keep names durable on their own.
-    if (diskErrorCode(error) !== 'EINVAL') throw error;
-  }
+  await handle.sync().finally(() => handle.close());
 }
 
 class FolderDisk implements Disk {
@@ -109,34 +95,26 @@ class FolderDisk implements Disk {
     if (mode !== 'read') await this.#openNames();
     const path = join(this.#folder, name);
     try {
-      requireFile(path);
-      return new FolderFile(await calls.open(path, FLAGS[mode], 0o600), this.#folder);
+      return new FolderFile(await calls.open(path, FLAGS[mode], 0o600), path);
     } catch (error) {
       throw explained(error, this.#folder);
     }
   }
 
-  /** A folder that has the new name gives way, as for `remove`. */
-  async rename(from: string, to: string): Promise<void> {
-    const rename = (): Promise<void> => fs.promises.rename(join(this.#folder, from), join(this.#folder, to));
-    try {
-      await rename();
-    } catch (error) {
-      if (diskErrorCode(error) !== 'EISDIR') throw error;
-      await this.remove(to);
-      await rename();
-    }
+  rename(from: string, to: string): Promise<void> {
+    return fs.promises.rename(join(this.#folder, from), join(this.#folder, to));
   }
 
-  /** A folder with this name is somebody else's, so it only gets another name. */
-  async remove(name: string): Promise<void> {
-    const path = join(this.#folder, name);
-    if (!(await fs.promises.lstat(path)).isDirectory()) await fs.promises.unlink(path);
-    else await fs.promises.rename(path, `${path}.moved-${randomBytes(4).toString('hex')}`);
+  remove(name: string): Promise<void> {
+    return fs.promises.unlink(join(this.#folder, name));
   }
 
   async syncFolder(): Promise<void> {
-    await syncNames(await this.#openNames());
+    try {
+      await calls.fsync(await this.#openNames());
+    } catch (error) {
+      throw explained(error, this.#folder);
+    }
   }
 
   /** Gives the folder's descriptor back. Files are closed by those who opened them. */
@@ -158,12 +136,16 @@ class FolderDisk implements Disk {
 class FolderFile implements DiskFile {
   /** Undefined once it is closed: the system gives the number to the next file or socket. */
   #descriptor: number | undefined;
-  readonly #folder: string;
+  readonly #path: string;
 
-  constructor(fd: number, folder: string) {
+  constructor(fd: number, path: string) {
     this.#descriptor = fd;
-    this.#folder = folder;
+    this.#path = path;
   }
+
+  readonly #fail = (error: unknown): never => {
+    throw explained(error, dirname(this.#path), this.#path);
+  };
 
   get #fd(): number {
     if (this.#descriptor === undefined) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' });
@@ -171,7 +153,7 @@ class FolderFile implements DiskFile {
   }
 
   async size(): Promise<number> {
-    const { size } = await calls.fstat(this.#fd);
+    const { size } = await calls.fstat(this.#fd).catch(this.#fail);
     return size;
   }
 
@@ -180,7 +162,9 @@ class FolderFile implements DiskFile {
     const bytes = new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
     let filled = 0;
     while (filled < length) {
-      const { bytesRead } = await calls.read(this.#fd, bytes, filled, length - filled, offset + filled);
+      const { bytesRead } = await calls
+        .read(this.#fd, bytes, filled, length - filled, offset + filled)
+        .catch(this.#fail);
       if (bytesRead === 0) break;
       filled += bytesRead;
     }
@@ -191,7 +175,7 @@ class FolderFile implements DiskFile {
     try {
       await this.#writeAll(offset, bytes);
     } catch (error) {
-      throw explained(error, this.#folder);
+      this.#fail(error);
     }
   }
 
@@ -213,12 +197,12 @@ class FolderFile implements DiskFile {
     try {
       await calls.fdatasync(this.#fd);
     } catch (error) {
-      throw explained(error, this.#folder);
+      this.#fail(error);
     }
   }
 
   async truncate(size: number): Promise<void> {
-    await calls.ftruncate(this.#fd, size);
+    await calls.ftruncate(this.#fd, size).catch(this.#fail);
   }
 
   async close(): Promise<void> {

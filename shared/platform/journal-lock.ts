@@ -6,8 +6,6 @@
  * the one who looks gives up. Both of two that start at once may give up; never do both go on, because each listens before it
  * looks. A socket that refuses is a dead owner's, or not yet listening; it is removed, so each checks after listening that its
  * own name is still there.
- *
- * People and programs that tidy up remove sockets, too. Without its name the owner would go unseen, so it looks for it, and makes another.
  */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -17,7 +15,8 @@ import { SynodError } from '../base/errors.ts';
 import { giveToOwner } from './owner.ts';
 import { diskErrorCode, isDenied } from '../ports/disk.ts';
 import { folderError } from './disk-error.ts';
-import { isBrokenLink, isThere, removeFile } from './whole-file.ts';
+import { watchFile } from './watched.ts';
+import { isThere, removeFile } from './whole-file.ts';
 
 export interface FolderLock {
   /** Lets the folder go. */
@@ -28,19 +27,11 @@ const NAME = /^lock\.[0-9a-f]+\.sock$/;
 /** A socket's address holds about a hundred bytes, on every system. */
 const ADDRESS_BYTES_MAX = 100;
 
-/** Sooner than another process can start on a folder whose lock is gone. */
-const LOOK_MS = 250;
-/** For a socket that is removed as soon as it is made. */
-const TRIES_MAX = 10;
-
 /**
- * Takes a folder for this process. Rejects with FAILED_PRECONDITION while another one holds it. `onLost`: another process took the folder
- * after the lock had been removed, and this one must end.
+ * Takes a folder for this process. Rejects with FAILED_PRECONDITION while another one holds it. `onLost`: the socket is gone, so another
+ * process could take the folder, and this one must end.
  */
-export async function lockFolder(
-  path: string,
-  onLost: (error: SynodError) => void = () => undefined,
-): Promise<FolderLock> {
+export async function lockFolder(path: string, onLost?: (reason: string) => void): Promise<FolderLock> {
   const folder = resolve(path);
   const fd = fs.openSync(folder, 'r');
   let held: Socket;
@@ -50,29 +41,10 @@ export async function lockFolder(
     fs.closeSync(fd);
     throw error;
   }
-  let looking = Promise.resolve();
-  const look = async (): Promise<void> => {
-    try {
-      if (isThere(join(folder, held.name))) return;
-      const next = await take(folder, fd, held.name);
-      await close(held.server);
-      held = next;
-    } catch (error) {
-      // A full disk, for example: the next look tries again.
-      if (error instanceof HeldError) onLost(error);
-    }
-  };
-  let isLooking = false;
-  const timer = setInterval(() => {
-    if (isLooking) return;
-    isLooking = true;
-    looking = look().finally(() => (isLooking = false));
-  }, LOOK_MS);
-  timer.unref();
+  const unwatch = onLost === undefined ? undefined : watchFile(join(folder, held.name), onLost);
   return {
     release: async () => {
-      clearInterval(timer);
-      await looking;
+      unwatch?.();
       await close(held.server);
       fs.closeSync(fd);
     },
@@ -92,7 +64,7 @@ export async function lockToRead(path: string): Promise<FolderLock> {
   const folder = resolve(path);
   const fd = fs.openSync(folder, 'r');
   try {
-    await refuseIfHeld(folder, [], (name) => socketAddress(folder, fd, name));
+    await refuseIfHeld(folder, undefined, (name) => socketAddress(folder, fd, name));
   } finally {
     fs.closeSync(fd);
   }
@@ -104,8 +76,8 @@ interface Socket {
   readonly server: net.Server;
 }
 
-/** Listens in the folder under a new name, unless somebody else does. `before`: this process's last name, which may come back. */
-async function take(folder: string, fd: number, before?: string, tries = 1): Promise<Socket> {
+/** Listens in the folder under a new name, unless somebody else does. */
+async function take(folder: string, fd: number): Promise<Socket> {
   const name = `lock.${randomBytes(6).toString('hex')}.sock`;
   const address = (of: string): string => socketAddress(folder, fd, of);
   const server = net.createServer((socket) => socket.destroy());
@@ -114,14 +86,13 @@ async function take(folder: string, fd: number, before?: string, tries = 1): Pro
     fs.chmodSync(join(folder, name), 0o600);
     // The folder's owner cannot connect to a socket of root, to find it dead.
     giveToOwner(join(folder, name), fs.fstatSync(fd));
-    await refuseIfHeld(folder, before === undefined ? [name] : [name, before], address);
-    // Somebody who looked between our bind and our listen may have taken us for dead.
+    await refuseIfHeld(folder, name, address);
     fs.lstatSync(join(folder, name));
   } catch (error) {
     await close(server);
     if (error instanceof SynodError) throw error;
-    // That the name is gone proves no other owner. If there is one, the next try finds it.
-    if (diskErrorCode(error) === 'ENOENT' && tries < TRIES_MAX) return take(folder, fd, before, tries + 1);
+    // Somebody who looked between our bind and our listen has taken us for dead.
+    if (diskErrorCode(error) === 'ENOENT' && isThere(folder)) throw new HeldError(folder);
     throw folderError(`the data folder ${folder} cannot be locked`, error, folder);
   }
   // The lock alone keeps no process alive.
@@ -141,19 +112,18 @@ function socketAddress(folder: string, fd: number, name: string): string {
   );
 }
 
-/** `own`: the names of this process's locks. Without any, the locks of the dead stay. */
-async function refuseIfHeld(folder: string, own: readonly string[], address: (name: string) => string): Promise<void> {
-  for (const entry of fs.readdirSync(folder, { withFileTypes: true })) {
-    const { name } = entry;
-    if (entry.isDirectory() || own.includes(name) || !NAME.test(name)) continue;
+/** `own`: the name of this process's lock. Without one, the locks of the dead stay. */
+async function refuseIfHeld(folder: string, own: string | undefined, address: (name: string) => string): Promise<void> {
+  for (const name of fs.readdirSync(folder)) {
+    if (name === own || !NAME.test(name)) continue;
     const answer = await knock(address(name));
     if (answer === 'forbidden')
       throw new HeldError(
         folder,
-        `the lock ${join(folder, name)} belongs to another user or is protected, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
+        `the lock ${join(folder, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
       );
     if (answer === 'alive') throw new HeldError(folder);
-    if (own.length > 0) removeFile(join(folder, name));
+    if (own !== undefined) removeFile(join(folder, name));
   }
 }
 
@@ -174,7 +144,7 @@ function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
     });
     socket.once('error', (error) => {
       const code = diskErrorCode(error);
-      if (code === 'ECONNREFUSED' || isBrokenLink(error)) done('dead');
+      if (code === 'ECONNREFUSED' || code === 'ENOENT') done('dead');
       // Anything else, a full backlog for one, may be a living owner.
       else done(isDenied(error) ? 'forbidden' : 'alive');
     });

@@ -1,17 +1,10 @@
 /** A short list in a JSON file beside a role's data. The role goes on if the file cannot be read or written. */
-import { lstatSync, readFileSync } from 'node:fs';
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { getHeapStatistics } from 'node:v8';
 import { messageOf } from '../base/errors.ts';
-import { allLogsMax } from '../base/limits.ts';
 import type { Log } from '../ports/telemetry.ts';
-
-/** A list is parsed in one piece at the start, and JSON can take twenty times its size of the heap. */
-const BYTES_MAX = Math.min(256 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 32));
-
-/** Its users go through a list every second. None has more than a row for each log. */
-const ROWS_MAX = allLogsMax();
+import { isThere } from './whole-file.ts';
 
 export interface ListKind<Row> {
   readonly file: string;
@@ -23,13 +16,7 @@ export interface ListKind<Row> {
 /** Empty if there is no such file. Throws if it cannot be read. */
 export function readList<Row>(folder: string, { file, isRow }: ListKind<Row>): Row[] {
   const path = join(folder, file);
-  const stat = lstatSync(path, { throwIfNoEntry: false });
-  // A pipe would be waited for.
-  if (stat?.isFile() !== true) return [];
-  if (stat.size > BYTES_MAX) throw new Error(`it has ${String(stat.size)} bytes; the limit is ${String(BYTES_MAX)}`);
-  const rows = (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow);
-  if (rows.length > ROWS_MAX) throw new Error(`it has ${String(rows.length)} rows; the limit is ${String(ROWS_MAX)}`);
-  return rows;
+  return isThere(path) ? (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow) : [];
 }
 
 export class KeptList<Row> {
@@ -80,8 +67,6 @@ export class KeptList<Row> {
     if (this.#file === undefined) return;
     const draft = `${this.#file}.new`;
     try {
-      // What has this name may be a pipe.
-      await rm(draft, { force: true });
       await writeFile(draft, JSON.stringify(rows), { mode: 0o600, flush: true });
       await rename(draft, this.#file);
     } catch (error) {

@@ -14,7 +14,6 @@ import { realClock, within } from './clock.ts';
 import { closeStrayDebugger } from './debugger.ts';
 import { leaveReason } from './last-words.ts';
 import { hasLookupOlderThan } from './lookups.ts';
-import { hasSlowRead } from './read-aside.ts';
 
 /** Exit codes with a meaning for whoever started the process. */
 export const EXIT = {
@@ -180,7 +179,7 @@ export class Lifecycle {
   }
 }
 
-/** Ends the process with this code, although a read of `readAside` hangs, or a module listens for the exit. */
+/** Ends the process with this code, although a lookup hangs, or a module listens for the exit. */
 export function exitProcess(code: number): never {
   // Last among the listeners, so that the log is written.
   process.once('exit', () => {
@@ -197,11 +196,11 @@ export function exitProcess(code: number): never {
 }
 
 /**
- * Node's exit waits for libuv's threads, and so for a read or a lookup that hangs. A signal does not. A lookup ends by itself, so it is waited for
+ * Node's exit waits for libuv's threads, and so for a lookup that hangs. A signal does not. A lookup ends by itself, so it is waited for
  * where the exit code says more than a signal would.
  */
 function killIfHeldUp(code: number): void {
-  if (!hasSlowRead() && !(code === EXIT.failed && hasLookupOlderThan(SLOW_LOOKUP_MS))) return;
+  if (code !== EXIT.failed || !hasLookupOlderThan(SLOW_LOOKUP_MS)) return;
   // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
   if (process.pid === 1) process.abort();
   process.kill(process.pid, 'SIGKILL');

@@ -91,7 +91,7 @@ export function runMain(main: () => Promise<void>): void {
       const error = isDenied(thrown)
         ? new SynodError(
             'FAILED_PRECONDITION',
-            `permission was denied at the start: ${messageOf(thrown)}. Check the owner, mode and attributes of the files that this process uses`,
+            `permission was denied at the start: ${messageOf(thrown)}. Check the owner and mode of the files that this process uses`,
           )
         : thrown;
       const refused = error instanceof SynodError && !MAY_PASS.includes(error.code);

@@ -10,14 +10,12 @@ export interface Disk {
   open(name: string, mode: OpenMode): Promise<DiskFile>;
   /** Renames a file and replaces any file with the new name. Durable only after `syncFolder`. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes the name. A file that is open stays readable until it is closed. A folder is renamed instead. Durable only after `syncFolder`. */
+  /** Removes the name. A file that is open stays readable until it is closed. Durable only after `syncFolder`. */
   remove(name: string): Promise<void>;
   /** Makes all creations, renames and removals in the folder durable. */
   syncFolder(): Promise<void>;
   /** Space that is left; undefined if the file system does not tell. Only warnings depend on it. */
   readonly freeBytes?: (() => Promise<number | undefined>) | undefined;
-  /** Nothing depends on the files whose names begin like this, until they are opened again. So somebody else may remove them. */
-  readonly forget?: ((prefix: string) => void) | undefined;
 }
 
 export type OpenMode = 'read' | 'write' | 'create';
@@ -49,11 +47,6 @@ const SHORTAGES = ['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'];
  */
 export function isShortage(error: unknown): boolean {
   return SHORTAGES.includes(diskErrorCode(error));
-}
-
-/** True if a file may not be deleted or replaced: it is protected, or something is mounted on it. */
-export function isProtected(error: unknown): boolean {
-  return isDenied(error) || diskErrorCode(error) === 'EBUSY';
 }
 
 /** True if the process lacks the right to a file or folder. */

@@ -50,18 +50,13 @@ export class RowBuffer {
     return this.#fresh.bytes + this.#leaving.bytes;
   }
 
-  /** Whether the changes of a command can join the others without a closer look at the disk. */
+  /** Whether the changes of a command can join the others without waiting for space. */
   takes(command: Pick<Changes, 'amount' | 'bytes'>): boolean {
     const bytes = this.#fresh.bytes + command.bytes;
     if (bytes - this.#checkedBytes < UNCHECKED_BYTES) return true;
     if (this.shortageFor(command.amount) !== undefined) return false;
     this.#checkedBytes = bytes;
     return true;
-  }
-
-  /** The closer look: see `Rows.measure`. */
-  *measure(changes: readonly Change[]): Generator<void, number | undefined> {
-    return this.#rows.measure === undefined ? undefined : yield* this.#rows.measure(changes);
   }
 
   /** A save cannot be split, and one that does not fit holds up all logs. So a command that would make it too large must wait outside. */

@@ -11,7 +11,7 @@ import { Changes, Effort } from './changes.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
-import type { Amount, Change, RowSnapshot } from './rows.ts';
+import type { Amount, RowSnapshot } from './rows.ts';
 
 /** Rows that a command changed and that are read before others get their turn. */
 const READ_AT_ONCE = 1_000;
@@ -104,7 +104,11 @@ export class MachineState {
       left = READ_AT_ONCE;
       yield;
     }
-    if (!this.#buffer.takes(draft)) yield* this.#pauseForSpace(draft, changes);
+    if (!this.#buffer.takes(draft)) {
+      // In this last pause, the command can be made to wait until the disk has space for it.
+      draft.toSave = draft.amount;
+      yield;
+    }
     this.sum.join(difference);
     this.#changedBytes += draft.bytes;
     this.#entry.draft = undefined;
@@ -118,15 +122,6 @@ export class MachineState {
       throw new HalfApplied(this.#entry.name, error);
     }
     return result;
-  }
-
-  /** Ends with the last pause of the command, in which it can be made to wait until the disk has space for it. */
-  *#pauseForSpace(draft: Draft, changes: readonly Change[]): Generator<void, void> {
-    const measured = yield* this.#buffer.measure(
-      changes.map(({ key, value }) => ({ key: keys.machine(this.#log, key), value })),
-    );
-    draft.toSave = { ...draft.amount, measured };
-    yield;
   }
 
   read(question: Uint8Array): Uint8Array {

@@ -26,8 +26,6 @@ export interface Amount {
   readonly rows: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** From `Rows.measure`. Without it, each row is taken to lie far from all others. */
-  readonly measured?: number | undefined;
 }
 
 /** Bytes. */
@@ -73,8 +71,6 @@ export interface Rows {
   readonly space?: SpaceLeft;
   /** Whether one more transaction with both would fit now. Undefined where nobody counts it. */
   hasSpaceFor?(command: Amount, unsaved?: Amount): boolean;
-  /** The bytes that a transaction of these changes may take, by where they lie. Yields now and then. */
-  measure?(changes: readonly Change[]): Generator<void, number>;
   /** The log with this number was ended, or is a copy that was abandoned. While commits wait for space, its rows may go before them, and what they write to it is left out. */
   giveUp?(log: number): void;
   /**

@@ -235,7 +235,7 @@ describe('what is wrong is said, and nothing is written', () => {
     if (row === undefined) throw new Error('value 17 is not there');
     const changed = Buffer.from(row.value);
     changed.write('value 71', changed.indexOf('value 17'));
-    await db.put(row.key, isChecked ? sealed(row.key, changed.subarray(0, -4), 'keys and values') : changed);
+    await db.put(row.key, isChecked ? sealed(row.key, changed.subarray(0, -4)) : changed);
     await db.close();
     const ran = await restore(whole());
     expect([ran.code, ran.err]).toEqual([1, expect.stringMatching(why)]);
@@ -409,8 +409,7 @@ describe('a restore', () => {
     });
     // With a checksum that fits the changed key, as in format 1, only the fingerprint shows the change.
     const db = openRows();
-    for (const { key, value } of [...db.getRange()])
-      await db.put(key, sealed(key, value.subarray(0, -4), 'keys and values'));
+    for (const { key, value } of [...db.getRange()]) await db.put(key, sealed(key, value.subarray(0, -4)));
     await db.close();
     const ran = await restore(whole());
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('lacks rows of the state machine')]);

@@ -3,7 +3,6 @@
  * others come. Method: real gRPC in one process. No proposer runs, so whatever is refused with another reason was not proposed.
  */
 import { createHash } from 'node:crypto';
-import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -327,12 +326,6 @@ test('a module gets commands and questions in memory of their own, which holds n
   await expect(front.execute(request, { timeoutMs: 1_000 } as never)).rejects.toThrow('3 of 3 bytes');
   expect(() => store.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');
   await store.close();
-});
-
-test('a pipe in the place of a module is refused, not read', async () => {
-  const pipe = join(cluster.folder, 'pipe.mjs');
-  execFileSync('mkfifo', [pipe]);
-  await expect(loadMachines(pipe)).rejects.toThrow(/cannot be loaded: .*pipe\.mjs.* not a/);
 });
 
 test.each([0, 2 ** 31 + 1])('a machine of version %i is refused, with both limits', async (version) => {

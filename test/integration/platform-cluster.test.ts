@@ -315,16 +315,6 @@ describe('a running cluster', () => {
     expect(starts.map((line) => line.includes('SYNOD_BOOTSTRAP=false'))).toEqual([false, true, true]);
   });
 
-  test('warns if the mark of a new cluster cannot be removed', async () => {
-    const lines: string[] = [];
-    const onStarting = (): void => {
-      rmSync(join(data(), 'never-ready'));
-      mkdirSync(join(data(), 'never-ready'));
-    };
-    await start({ onStarting, say: (line) => lines.push(line) });
-    expect(lines.join()).toContain('never-ready marks this cluster as new, and cannot be removed');
-  });
-
   test('leaves it down where a test asks for that, until it is restarted', async () => {
     const cluster = await start({ restart: false });
     cluster.kill('acceptor', 1);

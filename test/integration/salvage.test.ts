@@ -155,7 +155,7 @@ test('a store whose rights are lost does not pass for one without users', async 
 
 test('older rows with a sound checksum bring back neither a value nor a deleted key', async () => {
   const rows = [...older].map(([key, value]) => [keys.machine(1, keyRow(key)), value] as const);
-  await write(rows.map(([key, value]) => [key, sealed(key, value, 'keys and values')]));
+  await write(rows.map(([key, value]) => [key, sealed(key, value)]));
   await damage([eventRow(7)]);
   expect(await salvage()).toMatchObject({ code: 1, skipped: ['key changed', 'key deleted'] });
   expect(await saved()).toEqual(but('changed=new'));
@@ -180,9 +180,10 @@ test('a key of length 0, at which a scan ends, does not pass for the end of the 
   expect(existsSync(file)).toBe(false);
 });
 
-test('a folder without full checksums is refused, because its damage would pass for values', async () => {
-  await write([[keys.identity(), sealed(keys.identity(), utf8('{"format":1,"cluster":"c"}'), 'values')]]);
-  expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('without full checksums') });
+test('a folder without checksums is refused, because its damage would pass for values', async () => {
+  rmSync(join(folder, 'data.mdb'));
+  await write([[keys.identity(), utf8('{"format":1,"cluster":"c"}')]]);
+  expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('without checksums') });
   expect(existsSync(file)).toBe(false);
 });
 
@@ -227,7 +228,7 @@ test('a heap that is too small is named, with the setting to raise, and no file 
     // 90 MB of names.
     for (let i = 0; i < 60_000; i++) {
       const key = keys.machine(1, keyRow(String(i).padEnd(1_500, 'k')));
-      db.putSync(key, sealed(key, state, 'keys and values'));
+      db.putSync(key, sealed(key, state));
     }
   });
   await db.close();

@@ -141,10 +141,9 @@ async function verifyOne(
 function withNamesInFolder(report: JournalReport, configuration: number): JournalReport {
   const { verdict, segments } = report;
   const named = (name: string): string => withFileNames(name, configuration);
-  const stray = 'stray' in verdict && verdict.stray !== undefined ? { stray: named(verdict.stray) } : {};
   return {
     ...report,
-    verdict: 'file' in verdict ? { ...verdict, file: named(verdict.file), ...stray } : verdict,
+    verdict: 'file' in verdict ? { ...verdict, file: named(verdict.file) } : verdict,
     segments: segments.map((each) => ({ ...each, name: named(each.name) })),
   };
 }

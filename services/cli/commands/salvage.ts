@@ -3,7 +3,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { keepingOwner } from '../../../shared/platform/lmdb/lock-file.ts';
-import { requireScannable, requireSpaceToScan, ScannedRows } from '../../../shared/platform/lmdb/scanned.ts';
+import { requireScannable, ScannedRows } from '../../../shared/platform/lmdb/scanned.ts';
 import { LOST_IDENTITY, readIdentity, readLogs } from '../../../shared/replica/head.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { storeLog, storeNumber } from '../../../shared/store/log.ts';
@@ -58,16 +58,13 @@ export async function salvageStore(folder: string, file: string, options: Salvag
 
 async function salvage(folder: string, log: string, file: string, io: Io): Promise<Report> {
   const isDisputed = disputedIn(folder).some(([each]) => each === log);
-  const rows = keepingOwner(folder, () => {
-    requireSpaceToScan(folder);
-    return new ScannedRows(folder);
-  });
+  const rows = keepingOwner(folder, () => new ScannedRows(folder));
   try {
     requireScannable(folder, REMEDY);
-    if (rows.covered !== 'keys and values')
+    if (!rows.hasChecksums)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `an early version made ${folder} without full checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
+        `Synod 0.1.0 made ${folder} without checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
       );
     const { logs, unnamed } = readLogs(rows);
     const entry = logs.get(log);

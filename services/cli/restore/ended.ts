@@ -1,10 +1,12 @@
 /** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/platform/heap.ts';
-import { ENDED_BY_LMDB } from '../../../shared/platform/lmdb/trial.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';
+
+/** How LMDB ends a process that reads a damaged page. */
+const ENDED_BY_LMDB: ReadonlySet<string> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGFPE', 'SIGILL', 'SIGTRAP']);
 
 interface Work {
   /** The learner's. */

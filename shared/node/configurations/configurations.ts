@@ -516,7 +516,6 @@ export class Configurations implements Own, Peer {
       throw new SynodError('ABORTED', `${this.#name} has gone over to another cluster`);
     // The acceptor that was asked for the change may be one that they have not reached.
     refuseEarlier(this.#ports.earlier?.());
-    this.#journals.requireChangeable();
     return after === this.#number ? this.#journals.reserve(after + 1) : undefined;
   }
 
@@ -537,8 +536,6 @@ export class Configurations implements Own, Peer {
           'UNAVAILABLE',
           this.silentBecause ?? 'it has not inherited all logs of the last change yet',
         );
-      // Even a member that leaves must store the successor before it can hand over.
-      this.#journals.requireChangeable();
       const register = this.#grants.grant(state.register, ballot, successor, this.#ports.clock.now());
       if (register !== state.register) await this.#journals.save({ ...state, register });
       return { ...register, disk: this.disk };

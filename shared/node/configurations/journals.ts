@@ -2,7 +2,7 @@
 import { messageOf, SynodError } from '../../base/errors.ts';
 import type { ConfigurationState } from '../../paxos/membership/successor.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { isDenied, isProtected, isShortage } from '../../ports/disk.ts';
+import { isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Folder, Opened } from './parts.ts';
 import { pause } from './peer.ts';
@@ -16,23 +16,6 @@ export interface JournalsPorts {
 
 /** What found no space is tried again after this. Milliseconds. */
 const AGAIN_MS = 250;
-/** The same for a file that a person has to move or unprotect. */
-const LOOK_AGAIN_MS = 5_000;
-
-/** A file, or a lack of rights, keeps a new journal from being made. The advice for a damaged journal in use, to replace the disk, would be wrong here. */
-class InTheWay extends SynodError {
-  constructor(number: number, cause: unknown) {
-    const [what = ''] = messageOf(cause).split('. ');
-    super(
-      'FAILED_PRECONDITION',
-      isDenied(cause) || isDenied((cause as Error).cause)
-        ? `the journal of configuration ${String(number)} cannot be made: ${what}. Check the owner, mode and attributes of the data folder and its files`
-        : `a file is in the way of the journal of configuration ${String(number)}: ${what}. This acceptor has no record of using that journal, and its other journals are not affected. Unless its file "configurations" was put back from a copy, move the files configuration-${String(number)}.* out of its data folder`,
-      'none',
-      cause,
-    );
-  }
-}
 
 export class Journals {
   /** What is durable. */
@@ -71,7 +54,7 @@ export class Journals {
     });
   }
 
-  /** Replaces the state. Without space, or while a file is protected, it waits; any other failure ends the process. */
+  /** Replaces the state. Without space it waits; any other failure ends the process. */
   async save(state: ConfigurationState): Promise<void> {
     await this.#untilDone(() => this.#folder.save(state));
     this.state = state;
@@ -89,22 +72,17 @@ export class Journals {
     return this.#reserved !== undefined;
   }
 
-  /** See `Folder.requireChangeable`. */
-  requireChangeable(): void {
-    this.#folder.requireChangeable();
-  }
-
   isComplete(number: number): boolean {
     return this.state.journals.some((journal) => journal.number === number && journal.isComplete);
   }
 
   /**
-   * Makes the journal of a configuration that may be chosen next. Rejects if there is no space for it, or a file is in its way: the journal in
-   * use is sound, and may be needed for a quorum. Any other failure ends the process.
+   * Makes the journal of a configuration that may be chosen next. Rejects if there is no space for it. Any other
+   * failure ends the process.
    */
   async reserve(number: number): Promise<void> {
     await this.#open(number).catch((error: unknown) => {
-      if (!lacksSpace(error) && !(error instanceof InTheWay))
+      if (!lacksSpace(error))
         this.#ports.onFatal('the journal for the next configuration could not be made (R4)', error);
       throw error;
     });
@@ -120,7 +98,7 @@ export class Journals {
       if (reserved !== undefined) reserved.isOpen = true;
     } catch (error) {
       if (this.#reserved === reserved) this.#reserved = undefined;
-      throw isRefusal(error) ? new InTheWay(number, error) : error;
+      throw error;
     }
   }
 
@@ -130,7 +108,7 @@ export class Journals {
   }
 
   /**
-   * Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space, and while a file is in its way.
+   * Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space.
    * Undefined if the journal has become obsolete during that wait.
    */
   async begin(number: number, isObsolete: () => boolean): Promise<Opened | undefined> {
@@ -164,7 +142,6 @@ export class Journals {
   async #untilDone<T>(work: () => Promise<T>): Promise<T> {
     const { clock, log, onFatal } = this.#ports;
     while (!this.#isClosed) {
-      let againMs = AGAIN_MS;
       try {
         const running = work();
         this.#running = running.catch(() => undefined);
@@ -172,8 +149,7 @@ export class Journals {
         this.trouble = undefined;
         return result;
       } catch (error) {
-        if (error instanceof InTheWay || isProtected(error)) againMs = LOOK_AGAIN_MS;
-        else if (!lacksSpace(error)) {
+        if (!lacksSpace(error)) {
           onFatal('the configuration could not be stored (R4)', error);
           break;
         }
@@ -181,7 +157,7 @@ export class Journals {
           log.warn({ error: messageOf(error) }, 'the configuration cannot be stored now; it is tried again');
         this.trouble = `the configuration cannot be stored: ${messageOf(error)}`;
       }
-      await pause(clock, againMs);
+      await pause(clock, AGAIN_MS);
     }
     // The process ends, and nothing that depends on this may happen.
     return new Promise(() => undefined);
@@ -190,11 +166,6 @@ export class Journals {
 
 function lacksSpace(error: unknown): boolean {
   return isShortage(error) || isShortage((error as Error).cause);
-}
-
-/** Whether what was found on the disk is refused. No write has failed then. */
-function isRefusal(error: unknown): boolean {
-  return isDenied(error) || (error instanceof SynodError && ['DATA_LOSS', 'FAILED_PRECONDITION'].includes(error.code));
 }
 
 function withJournal(state: ConfigurationState, number: number): ConfigurationState {

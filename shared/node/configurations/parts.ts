@@ -33,8 +33,6 @@ export interface Folder {
   /** Deletes the journals below `newest` that the state does not list. They must not be open. */
   sweep(state: ConfigurationState): Promise<void>;
   save(state: ConfigurationState): Promise<void>;
-  /** Throws FAILED_PRECONDITION if `save` is bound to fail for the next configuration. Once that is chosen, there is no way back. */
-  requireChangeable(): void;
   saveRoster(number: number, state: RosterState): Promise<void>;
 }
 

@@ -87,8 +87,6 @@ export interface LearnerNodePorts {
   readonly note: (note: Note) => void;
   readonly onTransaction: (slots: number, ms: number) => void;
   readonly onCopied: (outcome: Outcome | 'failed') => void;
-  /** All that is on disk was read. */
-  readonly onChecked?: () => void;
   /** Default: no trace. */
   readonly trace?: LearnerTrace;
   /** See `ApplierOptions`. */
@@ -433,7 +431,6 @@ export class LearnerNode {
       if (this.copies.isServing && ++ticks % 10 !== 0) return;
       if (check.next().done !== true) return;
       this.#stopCheck?.();
-      this.#ports.onChecked?.();
       if (this.#checksAgain) this.#check();
     });
     this.#stopCheck = () => {

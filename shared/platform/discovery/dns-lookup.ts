@@ -5,10 +5,10 @@
 import type { SrvRecord } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { hostPortText } from '../config/values.ts';
 import type { DnsName, HostPort } from '../config/values.ts';
-import { readAside } from '../read-aside.ts';
 import { MEMBERS_MAX, NoAnswer } from './directory.ts';
 import type { MemberLookup, Named } from './directory.ts';
 
@@ -46,7 +46,7 @@ export class DnsLookup implements MemberLookup {
     this.#server = server;
     this.#conf = resolvConf ?? (server === undefined ? systemConf() : '');
     this.#readAgain =
-      readAgain ?? ((server ?? resolvConf) === undefined ? () => readAside(RESOLV_CONF).then(String) : undefined);
+      readAgain ?? ((server ?? resolvConf) === undefined ? () => readFile(RESOLV_CONF, 'utf8') : undefined);
     this.#resolver = resolverFor(server);
   }
 

@@ -1,51 +1,42 @@
 /** The checksums of rows in LMDB. They are part of the format on disk. */
 import { crc32 } from 'node:zlib';
 import { briefCopy, INLINE_BYTES_MAX, partOf, uint32At } from '../../base/bytes.ts';
-import { decodeText } from '../../base/text.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { keys, KINDS } from '../../replica/rows.ts';
 
-/** What the checksums of a file cover. A file keeps the kind with which it was created. */
-export type Covered = 'nothing' | 'values' | 'keys and values';
-
 const SUM_BYTES = 4;
 
-/** `identity`: that row as it is on disk; undefined in a new file. `others`: a few rows as they are on disk, in case it is damaged. */
-export function coveredBy(identity: Uint8Array | undefined, others: () => readonly Row[]): Covered {
-  const json = identity === undefined ? undefined : unsealed(keys.identity(), identity, 'values');
-  if (json === undefined) {
-    const rows = others();
-    for (const covered of ['keys and values', 'values'] as const)
-      if (rows.some(({ key, value }) => unsealed(key, value, covered) !== undefined)) return covered;
-    // Bare JSON ends in a brace. Anything else is damage, which the reader of the identity reports.
-    return identity?.at(-1) === 0x7d ? 'nothing' : 'keys and values';
-  }
-  return decodeText(json).startsWith('{"format":1,') ? 'values' : 'keys and values';
+/**
+ * Whether the rows of a file have checksums. Those of format 1 have none, and a file keeps its format. `identity`: that row as it is on
+ * disk; undefined in a new file. `others`: a few rows as they are on disk, in case it is damaged.
+ */
+export function hasChecksums(identity: Uint8Array | undefined, others: () => readonly Row[]): boolean {
+  // Bare JSON ends in a brace. Anything else is a checksum, or damage, which the reader of the identity reports.
+  if (identity?.at(-1) !== 0x7d || unsealed(keys.identity(), identity) !== undefined) return true;
+  return others().some(({ key, value }) => unsealed(key, value) !== undefined);
 }
 
 /** The value, followed by its checksum. */
-export function sealed(key: Uint8Array, value: Uint8Array, covered: Covered): Uint8Array {
-  if (covered === 'nothing') return value;
+export function sealed(key: Uint8Array, value: Uint8Array): Uint8Array {
   const out = Buffer.allocUnsafe(value.length + SUM_BYTES);
   out.set(value);
-  out.writeUInt32BE(crc32(value, seedOf(key, covered)), value.length);
+  out.writeUInt32BE(crc32(value, seedOf(key)), value.length);
   return out;
 }
 
 /** The value before its checksum; undefined if that does not fit. */
-export function unsealed(key: Uint8Array, bytes: Uint8Array, covered: Covered): Uint8Array | undefined {
-  if (covered === 'nothing') return bytes;
+export function unsealed(key: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
   const end = bytes.length - SUM_BYTES;
   if (end < 0) return undefined;
   const value = partOf(bytes, 0, end);
   // zlib would give a short value a buffer of its own.
-  const sum = crc32(bytes.length > INLINE_BYTES_MAX ? value : briefCopy(value), seedOf(key, covered));
+  const sum = crc32(bytes.length > INLINE_BYTES_MAX ? value : briefCopy(value), seedOf(key));
   return uint32At(bytes, end) === sum ? value : undefined;
 }
 
 /** FNV-1a of the key. The identity has no seed, so that every version can read which format the file has. */
-function seedOf(key: Uint8Array, covered: Covered): number {
-  if (covered === 'values' || key[0] === KINDS.identity) return 0;
+function seedOf(key: Uint8Array): number {
+  if (key[0] === KINDS.identity) return 0;
   let hash = 0x811c9dc5;
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
   return hash >>> 0;

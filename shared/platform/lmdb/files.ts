@@ -3,14 +3,12 @@
  * cut off, a file of another program, or one that cannot be opened would end the process without a word.
  */
 import { accessSync, closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { messageOf, SynodError } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { StoreDamage } from '../../replica/damage.ts';
-import { isThere, requireFile } from '../whole-file.ts';
+import { isThere } from '../whole-file.ts';
 
 const MAGIC = 0xbeefc0de;
 const VERSION = 2;
@@ -24,19 +22,15 @@ const AT = {
   pageSize: 48,
   flags: 52,
   trees: [48, 96],
-  lastPage: 144,
   transaction: 152,
   end: 160,
 } as const;
-/** Within a tree: its flags, its depth, how many pages it has of each kind, and which one is its root. No root: all bits are set. */
-const IN_TREE = { flags: 4, depth: 6, pages: [8, 16, 24], root: 40 } as const;
+/** Within a tree: how many pages it has of each kind, and which one is its root. No root: all bits are set. */
+const IN_TREE = { pages: [8, 16, 24], root: 40 } as const;
 const NO_PAGE = 2n ** 64n - 1n;
 /** The flag of a head that was written before its pages were synced (`MDB_OVERLAPPINGSYNC`). */
 const EARLY = 0x1000;
 const ENCRYPTED = 0x2000;
-/** The flags of a tree that say how its keys are ordered and whether they repeat, and those of the tree of free pages (`MDB_INTEGERKEY`). */
-const KEY_FLAGS = 0x7e;
-const FREE_KEY_FLAGS = 0x08;
 /** The first pages hold heads. */
 const HEAD_PAGES = 2n;
 const PAGE_BYTES_MAX = 65_536;
@@ -47,7 +41,6 @@ const PAGE_BYTES_MAX = 65_536;
  */
 export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
   if (!isThere(folder)) return;
-  requireLmdbFiles(folder);
   const open: number[] = [];
   const tryOpen = (name: string, mode: 'r' | 'r+'): number => {
     const file = join(folder, name);
@@ -85,82 +78,22 @@ export function requireStoreIn(folder: string): void {
   }
 }
 
-/** Throws FAILED_PRECONDITION if something other than a file has the name of one of LMDB's. */
-export function requireLmdbFiles(folder: string): void {
-  for (const name of ['lock.mdb', 'data.mdb']) requireFile(join(folder, name));
-}
-
-/** Whether the newest head was written before its pages were synced, as earlier versions of Synod had LMDB do. */
+/** Whether the newest head was written before its pages were synced, as Synod 0.1.0 had LMDB do. */
 export function hasEarlyHead(folder: string): boolean {
-  const newest = newestHead(folder);
-  return newest !== undefined && isEarly(newest.head);
-}
-
-export interface Tree {
-  /** 1 if the root is a leaf. */
-  readonly depth: number;
-  /** Undefined for an empty tree. */
-  readonly root: number | undefined;
-}
-
-export interface Head {
-  /** The page that it stands in. */
-  readonly page: number;
-  readonly pageSize: number;
-  readonly lastPage: number;
-  readonly transaction: number;
-  /** Whether both trees have the flags that a learner gives them, and both heads name one size of pages. */
-  readonly hasOwnFormat: boolean;
-  readonly free: Tree;
-  readonly rows: Tree;
-}
-
-/**
- * The head that LMDB goes on from. Undefined if there is no store, if `checkLmdbFiles` refuses it, and for an early head, whose pages may
- * never have been written.
- */
-export function currentHead(folder: string): Head | undefined {
-  const newest = newestHead(folder);
-  if (newest === undefined || !newest.isWhole || isEarly(newest.head)) return undefined;
-  const { page, head, pageSize } = newest;
-  const [free, rows] = AT.trees;
-  const keyFlags = (at: number): number => head.readUInt16LE(at + IN_TREE.flags) & KEY_FLAGS;
-  const tree = (at: number): Tree => {
-    const root = head.readBigUInt64LE(at + IN_TREE.root);
-    return { depth: head.readUInt16LE(at + IN_TREE.depth), root: root === NO_PAGE ? undefined : Number(root) };
-  };
-  return {
-    page,
-    pageSize,
-    lastPage: Number(head.readBigUInt64LE(AT.lastPage)),
-    transaction: Number(head.readBigUInt64LE(AT.transaction)),
-    hasOwnFormat:
-      keyFlags(free) === FREE_KEY_FLAGS && keyFlags(rows) === 0 && head.readUInt32LE(AT.pageSize) === pageSize,
-    free: tree(free),
-    rows: tree(rows),
-  };
-}
-
-function isEarly(head: Buffer): boolean {
-  return (head.readUInt16LE(AT.flags) & EARLY) !== 0;
-}
-
-function newestHead(folder: string): { page: number; head: Buffer; pageSize: number; isWhole: boolean } | undefined {
   let fd: number | undefined;
   try {
-    requireLmdbFiles(folder);
     fd = openSync(join(folder, 'data.mdb'), 'r');
     const first = headAt(fd, 0);
-    if (first === undefined) return undefined;
+    if (first === undefined) return false;
     const pageSize = first.readUInt32LE(AT.pageSize);
     // LMDB does not look at the magic number of the second head.
     const second = Buffer.alloc(AT.end);
     readSync(fd, second, 0, AT.end, pageSize);
     const isFirst = first.readBigUInt64LE(AT.transaction) >= second.readBigUInt64LE(AT.transaction);
-    return { page: isFirst ? 0 : 1, head: isFirst ? first : second, pageSize, isWhole: damageOf(fd) === undefined };
+    return ((isFirst ? first : second).readUInt16LE(AT.flags) & EARLY) !== 0;
   } catch {
     // There is no store yet, or `checkLmdbFiles` will say what is wrong.
-    return undefined;
+    return false;
   } finally {
     if (fd !== undefined) closeSync(fd);
   }
@@ -228,14 +161,4 @@ function pagesOf(head: Buffer): bigint {
     if (root !== NO_PAGE && root > last) last = root;
   }
   return used > last ? used : last + 1n;
-}
-
-/**
- * The flags of a Node process that runs `script` as a module, with the URL of lmdb-js in `process.argv[1]`. The CommonJS build of lmdb-js
- * does not load from a path with `#` or `%`.
- */
-export function scriptFlags(script: string): string[] {
-  // Programs that embed Synod may be tested by a Jest that has no `import.meta.resolve`.
-  const commonJs = pathToFileURL(createRequire(import.meta.url).resolve('lmdb'));
-  return ['--input-type=module', '-e', script, new URL('../node-index.js', commonJs).href];
 }

@@ -5,7 +5,8 @@
  */
 import type { RangeOptions, RootDatabase, Transaction } from 'lmdb';
 import { compareBytes } from '../../base/batch.ts';
-import { LMDB_KEY_BYTES_MAX } from './misplaced.ts';
+
+export const LMDB_KEY_BYTES_MAX = 1_978;
 
 type Keys = Pick<RootDatabase<Uint8Array, Uint8Array>, 'getKeys'>;
 

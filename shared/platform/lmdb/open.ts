@@ -5,18 +5,16 @@ import { createHash } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
-import { checkKeysAtStart } from './misplaced.ts';
-import { checkPages } from './pages.ts';
 import { LmdbRows } from './rows.ts';
-import { requireScannable, requireSpaceToScan, ScannedRows, UNSCANNED } from './scanned.ts';
+import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { keys, logInKey } from '../../replica/rows.ts';
 
-/** A start checks pages for this long. After repeated silent ends, `tryStore` takes more time. */
-const PAGES_MS_MAX = 1_000;
+/** A start checks the order of keys for this long, because a write beside a misplaced key goes astray. The learner checks the rest while it runs. */
+const KEYS_MS_MAX = 1_000;
 
 export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
   /** The folder; made when it is missing. One process at a time: the caller holds the folder's lock. */
@@ -29,11 +27,11 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
   const { folder } = options;
   if (hasEarlyHead(folder)) await new LmdbRows({ folder, rollsBack: true }).close();
-  await checkPages(folder, PAGES_MS_MAX);
   const rows = new LmdbRows(options);
   try {
     requireOwnNumbers(rows, folder);
-    checkKeysAtStart(folder, (from) => rows.checkKeys(from));
+    const until = performance.now() + KEYS_MS_MAX;
+    for (const _pause of rows.checkKeys()) if (performance.now() >= until) break;
     const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
     if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
     return store;
@@ -65,10 +63,9 @@ export function asLeftOut(log: string): string {
  */
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
   const skipsScan = without.includes(UNSCANNED);
-  const rows = keepingOwner(folder, () => {
-    requireSpaceToScan(folder);
-    return skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder);
-  });
+  const rows = keepingOwner(folder, () =>
+    skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder),
+  );
   try {
     if (!skipsScan) requireScannable(folder);
     const identity = readIdentity(rows);

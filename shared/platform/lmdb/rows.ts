@@ -4,7 +4,7 @@
  * - Every value ends in a CRC-32 of itself and its key, because LMDB has no checksums: a byte that changed on disk is noticed when it is read.
  * - The pages of a transaction are synced before the head that names them is written (R4). With lmdb-js's default, `overlappingSync`, a
  *   restart after a failed sync would go on from pages that are only in the page cache, and that the kernel never writes again.
- * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
+ * - A transaction begins only while the disk seems to have space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
  *   is waited out before the transaction begins. Meanwhile the rows of ended logs and of abandoned copies are removed.
  */
 import { constants } from 'node:os';
@@ -13,18 +13,16 @@ import type { RangeOptions, RootDatabase, Transaction } from 'lmdb';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
-import { coveredBy, sealed, unsealed } from './checksums.ts';
-import type { Covered } from './checksums.ts';
+import { hasChecksums, sealed, unsealed } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { Impatient } from './impatient.ts';
-import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
-import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace } from './neighbours.ts';
+import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace, LMDB_KEY_BYTES_MAX } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
-import { bytesOf, marginsOf, neededFor, neededForBoth, touchedBy, touching, usageOf } from './touched.ts';
-import type { Usage } from './touched.ts';
+import { amountOf, marginsOf, neededFor, usageOf } from './usage.ts';
+import type { Usage } from './usage.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, isShort, keys } from '../../replica/rows.ts';
@@ -79,8 +77,8 @@ export class WriteFailure extends Error {}
 export class LmdbRows implements Rows {
   readonly #db: RootDatabase<Uint8Array, Uint8Array>;
   readonly #options: LmdbRowsOptions;
-  /** What the checksums of this folder protect. */
-  readonly covered: Covered;
+  /** False for a file of format 1. */
+  readonly hasChecksums: boolean;
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
   /** Transactions that have begun and not ended, and the bytes that each may take. The disk does not show them yet. */
@@ -124,7 +122,7 @@ export class LmdbRows implements Rows {
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
-    this.covered = coveredBy(this.#stored(keys.identity()), () => this.#sample());
+    this.hasChecksums = hasChecksums(this.#stored(keys.identity()), () => this.#sample());
   }
 
   /** The first few rows, with their checksums. */
@@ -137,7 +135,7 @@ export class LmdbRows implements Rows {
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.#stored(key);
     if (value !== undefined) return this.#checked(key, value);
-    this.#requireOrder(key, () => this.#isAbsent(key));
+    this.#requireOrder(() => this.#isAbsent(key));
     return undefined;
   }
 
@@ -194,8 +192,9 @@ export class LmdbRows implements Rows {
    * A changed key keeps its place in the tree, and so does a changed copy of a key in an inner page. Searches that pass it then miss sound
    * rows of any log, also rows that are written later. No removal reaches it, so no copy of a log mends that.
    */
-  *checkKeys(from = keys.identity()): Generator<void, void> {
-    for (let start = this.#checkKeysFrom(from); start !== undefined; start = this.#checkKeysFrom(start)) yield;
+  *checkKeys(): Generator<void, void> {
+    for (let start = this.#checkKeysFrom(keys.identity()); start !== undefined; start = this.#checkKeysFrom(start))
+      yield;
   }
 
   /** Returns the key to go on from; undefined after the last one. */
@@ -204,24 +203,23 @@ export class LmdbRows implements Rows {
     const from = Buffer.compare(start, keys.identity()) === 0 ? { start: undefined as never } : { start };
     const some = this.#reading(() => [...this.#db.getKeys({ ...from, limit: KEYS_AT_ONCE })]);
     const [first] = some;
-    if (first !== undefined && !this.#reading(() => beginsAt(this.#db, { start }, first))) this.#throwMisplaced(start);
+    if (first !== undefined && !this.#reading(() => beginsAt(this.#db, { start }, first))) this.#throwMisplaced();
     let bytes = 0;
     for (const [at, key] of some.entries()) {
       const order = Buffer.compare(some[at - 1] ?? start, key);
       const isInOrder = order < 0 || (order === 0 && at === 0);
       const value = isInOrder ? this.#reading(() => this.#db.getBinaryFast(key)) : undefined;
-      if (value === undefined) this.#throwMisplaced(start);
+      if (value === undefined) this.#throwMisplaced();
       // A lookup reads the value, too.
       bytes += value.length;
       if (order < 0 && bytes >= KEY_CHECK_BYTES) return key;
     }
     if (some.length < KEYS_AT_ONCE && !this.#reading(() => endsAt(this.#db, { start }, some.at(-1))))
-      this.#throwMisplaced(start);
+      this.#throwMisplaced();
     return some[KEYS_AT_ONCE - 1];
   }
 
-  #throwMisplaced(start: Uint8Array): never {
-    markMisplacedKey(this.#options.folder, start);
+  #throwMisplaced(): never {
     throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
   }
 
@@ -244,7 +242,6 @@ export class LmdbRows implements Rows {
       const before = Math.min(most, 1);
       const near = keysAt(most - before, before + 2);
       this.#requireOrder(
-        range.start,
         () =>
           beginsAt(this.#db, range, first) &&
           isInPlace(this.#db, range, first) &&
@@ -257,7 +254,7 @@ export class LmdbRows implements Rows {
     let count = 0;
     let last: Uint8Array | undefined;
     for (last of this.#db.getKeys(range)) count++;
-    this.#requireOrder(last ?? range.start, () => endsAt(this.#db, range, last));
+    this.#requireOrder(() => endsAt(this.#db, range, last));
     return { count, next: undefined };
   }
 
@@ -272,20 +269,20 @@ export class LmdbRows implements Rows {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
         const { key } = row;
         const value = this.#checked(key, row.value);
-        if (last === undefined) this.#requireOrder(range.start, () => beginsAt(this.#db, range, key));
+        if (last === undefined) this.#requireOrder(() => beginsAt(this.#db, range, key));
         last = key;
         yield { key, value };
       }
-      this.#requireOrder(last ?? range.start, () => endsAt(this.#db, range, last));
+      this.#requireOrder(() => endsAt(this.#db, range, last));
     } finally {
       rows.return?.();
       transaction.done();
     }
   }
 
-  /** Throws StoreDamage if the keys near `key` hide rows. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */
-  #requireOrder(key: Uint8Array, isInOrder: () => boolean): void {
-    if (this.#options.isReadOnly !== true && !this.#reading(isInOrder)) this.#throwMisplaced(key);
+  /** Throws StoreDamage if misplaced keys hide rows. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */
+  #requireOrder(isInOrder: () => boolean): void {
+    if (this.#options.isReadOnly !== true && !this.#reading(isInOrder)) this.#throwMisplaced();
   }
 
   #next(rows: Iterator<Row>): Row | undefined {
@@ -343,7 +340,7 @@ export class LmdbRows implements Rows {
   #writeBeside(changes: readonly Change[]): Promise<void> {
     const written = this.#write(changes);
     const ended: Promise<unknown> = written.catch(() => undefined).then(() => this.#underWay.delete(ended));
-    this.#underWay.set(ended, neededFor(changes, this.#file()));
+    this.#underWay.set(ended, neededFor(this.#file(), amountOf(changes)));
     return written;
   }
 
@@ -352,18 +349,13 @@ export class LmdbRows implements Rows {
     await Promise.all([before, ...this.#underWay.keys()]);
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
-    // A closer look takes time, so only a transaction that seems too large gets it.
-    const touched = this.#fits(changes)
-      ? Infinity
-      : await touchedBy(changes, this.#file().depth, (start) => this.#read({ start }));
-    changes = this.#givenUp.without(all);
-    if (!this.#fits(changes, touched)) {
+    if (!this.#fits(changes)) {
       if (onFull === undefined) throw new WriteFailure(fullText(folder));
       onFull(fullText(folder));
       do {
         if (!(await this.#makeSpace())) await this.#impatient.dismiss(AGAIN_MS);
         changes = this.#givenUp.without(all);
-      } while (!this.#fits(changes, touched));
+      } while (!this.#fits(changes));
       onFull(undefined);
     }
     await this.#write(changes);
@@ -375,7 +367,7 @@ export class LmdbRows implements Rows {
     if (next === undefined) return false;
     const { log, removals } = next;
     // This may use the reserve, and the tail of the file: nothing else gives space back.
-    while (removals.length > 0 && !this.#fits(removals, Infinity, 0)) removals.length >>= 1;
+    while (removals.length > 0 && !this.#fits(removals, 0)) removals.length >>= 1;
     if (removals.length === 0) return false;
     // LMDB uses pages again only after a later transaction is on disk, too.
     for (const changes of [removals, []]) {
@@ -388,11 +380,11 @@ export class LmdbRows implements Rows {
 
   /**
    * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. The file never
-   * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too. `touched`: from `touchedBy`.
+   * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too.
    */
-  #fits(changes: readonly Change[], touched = Infinity, reserve = RESERVE_BYTES): boolean {
+  #fits(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
     const file = this.#file();
-    return this.#hasBytes(neededFor(changes, file, touched), file, reserve);
+    return this.#hasBytes(neededFor(file, amountOf(changes)), file, reserve);
   }
 
   #hasBytes(wanted: number, { spare, end }: Usage, reserve = RESERVE_BYTES): boolean {
@@ -408,13 +400,8 @@ export class LmdbRows implements Rows {
 
   hasSpaceFor(command: Amount, unsaved = NO_CHANGES): boolean {
     const file = this.#file();
-    const needed = neededForBoth(command, unsaved, file) + LEFT_BYTES;
+    const needed = neededFor(file, command, unsaved) + LEFT_BYTES;
     return this.#waiting === undefined && this.#hasBytes(needed, file);
-  }
-
-  *measure(changes: readonly Change[]): Generator<void, number> {
-    const file = this.#file();
-    return neededFor(changes, file, yield* touching(changes, file.depth, (start) => this.#read({ start })));
   }
 
   get isNearlyFull(): boolean {
@@ -439,7 +426,7 @@ export class LmdbRows implements Rows {
   }
 
   #checked(key: Uint8Array, bytes: Uint8Array): Uint8Array {
-    return unsealed(key, bytes, this.covered) ?? DAMAGED;
+    return this.hasChecksums ? (unsealed(key, bytes) ?? DAMAGED) : bytes;
   }
 
   async #write(changes: readonly Change[]): Promise<void> {
@@ -447,14 +434,17 @@ export class LmdbRows implements Rows {
     if (changes.some(({ key, value }) => value === undefined && key.length > LMDB_KEY_BYTES_MAX))
       throw new StoreDamage(this.#options.folder, 'a key is longer than LMDB allows');
     this.#owesTransaction = changes.length >= MANY_CHANGES && isShort(this.space, 2);
-    const bytes = this.#snapshots.size === 0 ? 0 : bytesOf(changes);
-    for (const snapshot of this.#snapshots) snapshot.spare -= bytes;
+    const { keyBytes, valueBytes } = this.#snapshots.size === 0 ? NO_CHANGES : amountOf(changes);
+    for (const snapshot of this.#snapshots) snapshot.spare -= keyBytes + valueBytes;
     try {
       await this.#db.batch(() => {
         let handled: Promise<unknown> | undefined;
         for (const { key, value } of changes) {
           // One promise answers for the whole batch; those of its parts end with it.
-          const part = value === undefined ? this.#db.remove(key) : this.#db.put(key, sealed(key, value, this.covered));
+          const part =
+            value === undefined
+              ? this.#db.remove(key)
+              : this.#db.put(key, this.hasChecksums ? sealed(key, value) : value);
           if (part !== handled) part.catch(() => undefined);
           handled = part;
         }
@@ -491,7 +481,7 @@ export class LmdbRows implements Rows {
 }
 
 /** Throws RESOURCE_EXHAUSTED. LMDB maps files into memory; a page of them for which there is no space would end the process without a word. */
-export function requireSpaceToOpen(folder: string): void {
+function requireSpaceToOpen(folder: string): void {
   // A start that found no space, or a copy of the folder, may have left the file without its blocks.
   const isNew = lockFileBytes(folder) === 0;
   if (isNew && (!hasSpace(folder, 0) || (spaceIn(folder)?.files ?? Infinity) < STORE_FILES))
@@ -516,6 +506,6 @@ interface Pinned {
   readonly end: number;
 }
 
-export function hasSpace(folder: string, bytes: number): boolean {
+function hasSpace(folder: string, bytes: number): boolean {
   return (spaceIn(folder)?.free ?? Infinity) >= bytes + RESERVE_BYTES;
 }

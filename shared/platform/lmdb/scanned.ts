@@ -3,15 +3,14 @@
  * logs would end at a key that has changed, and miss the logs behind it. So they are found by a scan of the whole file.
  */
 import { spawnSync } from 'node:child_process';
-import type { SpawnSyncReturns } from 'node:child_process';
+import { createRequire } from 'node:module';
+import { pathToFileURL } from 'node:url';
 import { compareBytes } from '../../base/batch.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
 import type { RowSnapshot } from '../../replica/rows.ts';
 import { blamesMemory } from '../heap.ts';
-import { requireLmdbFiles, scriptFlags } from './files.ts';
-import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { DAMAGED, LmdbRows } from './rows.ts';
 
 /** No log has this number. To leave it out is to do without the scan. */
@@ -45,7 +44,9 @@ if (!isOutermost(first, false) || !isOutermost(last, true) || (first === undefin
  * happens, and UNAVAILABLE if the process could not try.
  */
 export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
-  const { status, signal, error, stderr } = scan(folder);
+  const { status, signal, error, stderr } = spawnSync(process.execPath, [...scanFlags(), folder], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
   if (status === 0) return;
   if (error === undefined && blamesMemory(stderr.toString()))
     throw new SynodError(
@@ -70,15 +71,11 @@ export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
   throw new SynodError('DATA_LOSS', `the learner's store in ${folder} cannot be read as a whole: ${why}. ${remedy}`);
 }
 
-/** Throws RESOURCE_EXHAUSTED where the holes of the file cannot be read. Call it before the store is opened, which reads some rows. */
-export function requireSpaceToScan(folder: string): void {
-  if (!lacksSpaceForHoles(folder)) return;
-  requireLmdbFiles(folder);
-  requireSpaceToRead(folder, scan(folder).signal);
-}
-
-function scan(folder: string): SpawnSyncReturns<Buffer> {
-  return spawnSync(process.execPath, [...scriptFlags(SCAN), folder], { stdio: ['ignore', 'ignore', 'pipe'] });
+/** The script gets the URL of lmdb-js as a module: its CommonJS build does not load from a path with `#` or `%`. */
+function scanFlags(): string[] {
+  // Programs that embed Synod may be tested by a Jest that has no `import.meta.resolve`.
+  const commonJs = pathToFileURL(createRequire(import.meta.url).resolve('lmdb'));
+  return ['--input-type=module', '-e', SCAN, new URL('../node-index.js', commonJs).href];
 }
 
 export class ScannedRows extends LmdbRows {

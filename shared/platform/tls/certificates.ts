@@ -4,6 +4,7 @@
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import fs from 'node:fs/promises';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
@@ -11,7 +12,6 @@ import { SynodError, messageOf } from '../../base/errors.ts';
 import { CHAIN_MAX } from '../../grpc-server/flight.ts';
 import { USUAL } from '../../grpc-server/usual.ts';
 import { isShortage } from '../../ports/disk.ts';
-import { hangingFile, readAside } from '../read-aside.ts';
 import {
   canSignInTls13,
   countDamaged,
@@ -136,16 +136,12 @@ export class Certificates {
 
   /** Looks at the files now, unless the last look is still under way. */
   async reread(): Promise<void> {
-    if (this.#isReading) {
-      const file = hangingFile();
-      if (file !== undefined) this.#note(`the read of ${file} does not end: check the file system that it is on`);
-      return;
-    }
+    if (this.#isReading) return;
     this.#isReading = true;
     const { ca, clientsCa, cert, key } = this.#options.files;
     const results = new Map<string, PromiseSettledResult<Buffer>>();
     for (const file of new Set([ca, clientsCa, cert, key]))
-      if (file !== undefined) results.set(file, (await Promise.allSettled([readAside(file)]))[0]);
+      if (file !== undefined) results.set(file, (await Promise.allSettled([readAgain(file)]))[0]);
     const before = this.#revoked;
     const isRenewed = await this.#renew((file) => {
       const result = results.get(file);
@@ -400,4 +396,10 @@ function isSame(a: Loaded, b: Loaded): boolean {
   return (
     same(a.ca, b.ca) && same(a.clientsCa, b.clientsCa) && same(a.own?.cert, b.own?.cert) && same(a.own?.key, b.own?.key)
   );
+}
+
+/** A key that was handed over in a pipe cannot be read twice: the read would wait without end. */
+async function readAgain(file: string): Promise<Buffer> {
+  if (!(await fs.stat(file)).isFile()) throw new Error(`${file} is not a file`);
+  return fs.readFile(file);
 }

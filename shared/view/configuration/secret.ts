@@ -1,9 +1,8 @@
 /** Without TLS, only a caller that knows the cluster's secret may change the acceptors. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { START } from '../../client/local-ports.ts';
-import { readWhole } from '../../platform/whole-file.ts';
 import type { Endpoints, Surroundings } from '../endpoints.ts';
 import type { Reach } from '../reach.ts';
 import { UsageError } from '../usage.ts';
@@ -54,7 +53,7 @@ function trusted(endpoints: Endpoints, data: string | undefined): string[] {
 
 function secretIn(data: string): string {
   try {
-    return readWhole(join(data, 'secret')).toString().trim();
+    return readFileSync(join(data, 'secret'), 'utf8').trim();
   } catch (error) {
     throw new UsageError(`--data must be the data folder of ${START}, with its file secret: ${messageOf(error)}`);
   }
@@ -64,5 +63,5 @@ function secretIn(data: string): string {
 function runsIn(data: string, portBase: number | undefined): boolean {
   const lock = join(data, 'supervisor.lock');
   if (portBase === undefined || !existsSync(lock)) return false;
-  return readWhole(lock).toString().trim().split(' ')[2] === String(portBase);
+  return readFileSync(lock, 'utf8').trim().split(' ')[2] === String(portBase);
 }

@@ -36,20 +36,6 @@ describe('the roster of an acceptor', () => {
     expect(await readRoster(disk)).toEqual(state(1));
   });
 
-  test('is written again if somebody removes its draft meanwhile, but not for ever', async () => {
-    const disk = new MemoryDisk();
-    let removals = 3;
-    const rename = disk.rename.bind(disk);
-    disk.rename = (from, to) => {
-      if (removals-- > 0) disk.drop(from);
-      return rename(from, to);
-    };
-    await writeRoster(disk, state(1));
-    removals = Infinity;
-    await expect(writeRoster(disk, state(2))).rejects.toMatchObject({ code: 'ENOENT' });
-    expect(await readRoster(disk)).toEqual(state(1));
-  });
-
   test('is the old or the new one, whole, after a crash between any two operations', async () => {
     const starts = new Set<number>();
     for (let seed = 0; seed < 400; seed++) {

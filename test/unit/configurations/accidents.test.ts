@@ -14,7 +14,6 @@ import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
-import type { Disk } from '../../../shared/ports/disk.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { diskError } from '../../../services/embedded/memory-disk.ts';
@@ -52,125 +51,32 @@ test('a start that must finish marking the identity takes the space of a blank s
   expect(await readStamp(disk)).toMatchObject({ format: 2 });
 });
 
-test('a start that must finish marking the identity, and may not replace it, names what to check', async () => {
+test('a failure of the disk ends an acceptor that deletes an obsolete journal (R4)', async () => {
   const cluster = await Cluster.formed();
-  const unmarked = cluster.running.get(3)!.disk.bytesOf('identity.json').slice();
-  await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
-  const disk = cluster.stop(3);
-  disk.put('identity.json', unmarked);
-  const rename = disk.rename.bind(disk);
-  disk.rename = () => Promise.reject(Object.assign(new Error('EPERM'), { code: 'EPERM' }));
-  await expect(cluster.start(3, disk)).rejects.toThrow('Check the owner, mode and attributes');
-  disk.rename = rename;
-  await cluster.start(3, disk);
-  expect(await readStamp(disk)).toMatchObject({ format: 2 });
-});
-
-describe('a file in the way of the next journal', () => {
-  test.each(['roster', '0000000000.seg', '0000000001.seg'])('gives way if it is empty: %s', async (name) => {
-    const cluster = await Cluster.formed();
-    await cluster.vote([1, 2], 'x');
-    cluster.running.get(3)!.disk.put(`configuration-2.${name}`, new Uint8Array(0));
-    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
-    expect([await cluster.find([2, 3, 4]), cluster.ends]).toEqual(['x', []]);
-  });
-
-  test('stays if it may hold votes, and refuses the change if too few others are left', async () => {
-    const cluster = await Cluster.formed();
-    const name = 'configuration-2.0000000001.seg';
-    for (const id of [2, 3]) cluster.running.get(id)!.disk.put(name, new Uint8Array(4096).fill(1));
-    const refusal = await cluster.change({ add: await cluster.newcomers(4) }).catch(messageOf);
-    expect(refusal).toMatch(new RegExp(`${name}.* move the files configuration-2\\.\\* out`));
-    expect(refusal).not.toContain('move this data folder');
-    await cluster.vote([2, 3], 'x');
-    expect([await cluster.find([2, 3]), cluster.ends]).toEqual(['x', []]);
-  });
-
-  test.each(['roster', '0000000001.seg'])(
-    'is waited for if the change is chosen without that acceptor: %s',
-    async (end) => {
-      const cluster = await Cluster.formed();
-      await cluster.vote([1, 3], 'x');
-      const [{ disk }, name] = [cluster.running.get(3)!, `configuration-2.${end}`];
-      disk.put(name, new Uint8Array(100).fill(1));
-      const grown = await cluster.plan({ add: await cluster.newcomers(4) });
-      await cluster.wait(cluster.own(1).changes.change(grown, 'a test'));
-      await cluster.until(() => [1, 2, 4].every((id) => cluster.own(id).standing.isComplete));
-      await cluster.run(20_000);
-      expect([cluster.own(3).standing.isComplete, cluster.ends]).toEqual([false, []]);
-      expect(cluster.warnings).toContainEqual({ error: expect.stringContaining(name) });
-      disk.drop(name);
-      await cluster.until(() => cluster.own(3).standing.isComplete);
-      expect(await cluster.find([2, 3, 4])).toBe('x');
-    },
-  );
-
-  test('is no longer waited for once two more changes are chosen', async () => {
-    const cluster = await Cluster.formed();
-    await cluster.vote([1, 3], 'x');
-    cluster.running.get(3)!.disk.put('configuration-2.roster', new Uint8Array(100).fill(1));
-    const others = [1, 2];
-    for (const id of [4, 5, 6]) {
-      expect(cluster.own(3).standing.isComplete).toBe(id === 4);
-      const grown = await cluster.plan({ add: await cluster.newcomers(id) });
-      await cluster.wait(cluster.own(1).changes.change(grown, 'a test'));
-      others.push(id);
-      await cluster.until(() => others.every((each) => cluster.own(each).standing.isComplete));
-    }
-    await cluster.until(() => cluster.own(3).standing.isComplete);
-    expect([await cluster.find([3, 4, 5, 6]), cluster.ends]).toEqual(['x', []]);
-  });
-});
-
-test.each([
-  ['EIO', true],
-  ['EPERM', false],
-  ['EBUSY', false],
-])('only a failure of the disk ends an acceptor that deletes an obsolete journal: %s', async (code, ends) => {
-  const cluster = await Cluster.formed();
-  await cluster.vote([1, 3], 'x');
-  const refused = new Set<string>();
-  const protect = <D extends Disk>(disk: D): D => {
-    const remove = disk.remove.bind(disk);
-    disk.remove = (name) => {
-      if (name !== '0000000000.seg' && name !== 'roster') return remove(name);
-      refused.add(name);
-      return Promise.reject(Object.assign(new Error(code), { code }));
-    };
-    return disk;
-  };
-  protect(cluster.running.get(3)!.disk);
+  const { disk } = cluster.running.get(3)!;
+  const remove = disk.remove.bind(disk);
+  disk.remove = (name) => (name === '0000000000.seg' ? Promise.reject(diskError('EIO', 'remove')) : remove(name));
   await cluster.change({ add: await cluster.newcomers(4) });
-  await cluster.until(() => refused.size > 0);
-  await cluster.run(1_000);
-  expect(cluster.ends.length > 0).toBe(ends);
-  if (ends) return;
-  // The file that stays first does not keep the other one from being tried.
-  expect(refused).toEqual(new Set(['roster', '0000000000.seg']));
-  const disk = protect(cluster.stop(3));
-  await cluster.start(3, disk);
-  await cluster.complete(await cluster.change({ add: await cluster.newcomers(5) }));
-  await cluster.run(1_000);
-  expect([await cluster.find([3, 4, 5]), await journalsOn(disk), cluster.ends]).toEqual(['x', [1, 3], []]);
+  await cluster.until(() => cluster.ends.length > 0);
+  expect(cluster.ends).toHaveLength(1);
 });
 
 test.each([
   ['EIO', 1],
-  ['EACCES', 0],
-])('only a failure of the disk ends an acceptor that makes its next journal (R4): %s', async (code, ends) => {
+  ['ENOSPC', 0],
+])('an acceptor that cannot make its next journal ends, unless it lacks space (R4): %s', async (code, ends) => {
   const cluster = await Cluster.formed();
-  const { disk } = cluster.running.get(3)!;
-  disk.open = () => Promise.reject(Object.assign(new Error(code), { code }));
+  cluster.running.get(3)!.disk.open = () => Promise.reject(diskError(code, 'open'));
   const reserved = cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true });
-  expect(await cluster.wait(reserved.catch(messageOf))).toContain(ends === 0 ? 'Check the owner, mode' : code);
+  expect(await cluster.wait(reserved.catch(messageOf))).toContain(code);
   expect(cluster.ends).toHaveLength(ends);
 });
 
 test.each([
-  ['identity.json', 'EPERM', false],
-  ['configurations', 'EBUSY', false],
+  ['identity.json', 'ENOSPC', false],
+  ['configurations', 'ENOSPC', false],
   ['identity.json', 'EIO', true],
-])('only a failure of the disk ends an acceptor that cannot replace %s: %s', async (name, code, ends) => {
+])('an acceptor that cannot replace %s ends, unless it lacks space: %s', async (name, code, ends) => {
   const cluster = await Cluster.formed();
   await cluster.vote([1, 3], 'x');
   const { disk } = cluster.running.get(3)!;
@@ -189,23 +95,10 @@ test.each([
 
 test('an acceptor that cannot store a configuration tells the others why it has no part in it', async () => {
   const cluster = await Cluster.formed();
-  cluster.running.get(3)!.disk.rename = () => Promise.reject(Object.assign(new Error('EPERM'), { code: 'EPERM' }));
+  cluster.running.get(3)!.disk.rename = () => Promise.reject(diskError('ENOSPC', 'rename'));
   await expect(cluster.change({ add: await cluster.newcomers(4) })).rejects.toThrow('not so after');
   const asked = cluster.own(3).awaitPart(cluster.own(1).history.at(-1)!);
-  expect(await cluster.wait(asked.catch(messageOf))).toContain('yet: the configuration cannot be stored: EPERM');
-});
-
-test.each([
-  ['a quorum of the present members', [1, 2]],
-  ['a new member', [4]],
-])('no first change is chosen while %s could not rewrite the stamp', async (_, ids) => {
-  const immutable = new Set(ids);
-  const cluster = await Cluster.formed({ isIrreplaceable: (id) => immutable.has(id) });
-  const add = await cluster.newcomers(4, 5);
-  await expect(cluster.change({ add })).rejects.toThrow('identity.json is protected');
-  expect([cluster.own(1).standing.number, cluster.ends]).toEqual([1, []]);
-  immutable.clear();
-  await cluster.complete(await cluster.change({ add }));
+  expect(await cluster.wait(asked.catch(messageOf))).toContain('yet: the configuration cannot be stored: ENOSPC');
 });
 
 describe('a damaged journal of the second configuration', () => {

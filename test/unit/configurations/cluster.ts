@@ -41,7 +41,6 @@ export interface Settings {
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
   /** Whether the stamp of this acceptor cannot be replaced. */
-  readonly isIrreplaceable?: (id: number) => boolean;
 }
 
 export const SEGMENT_BYTES = 32 * 1024;
@@ -111,7 +110,6 @@ export class Cluster {
         newId: () => this.#newId(32),
         newKey: () => `key ${String(id)}`,
         onOpened: NOTHING,
-        isIrreplaceable: () => this.#settings.isIrreplaceable?.(id) === true,
         onJournalFailed: (error) => this.ends.push(error.message),
       },
     );

@@ -199,28 +199,6 @@ describe('records and segments in the wrong place', () => {
     expect(await refusal(disk)).toBe('missing-segment');
   });
 
-  test.each(['0000000002.seg', '0000000009.seg'])(
-    '%s, a file that somebody put there, is named as the possible cause',
-    async (stray) => {
-      // The journal has segments from 4 to 6, or so.
-      const disk = await longJournal();
-      const { journal } = await open(disk, { create: false });
-      await journal.trim(journal.newest);
-      await journal.close();
-      expect(await refusal(disk)).toBe('clean');
-      disk.put(stray, new Uint8Array(0));
-      await expect(open(disk, { create: false })).rejects.toThrow(
-        `The cause may be ${stray}, which is no segment of this journal: if it was put there by mistake, move it away`,
-      );
-    },
-  );
-
-  test('the control: behind a segment that was lost, the next one is not called a stray file', async () => {
-    const disk = await longJournal();
-    disk.drop('0000000001.seg');
-    await expect(open(disk, { create: false })).rejects.toThrow(/0000000001\.seg .* this segment is missing\. Entries/);
-  });
-
   test('a missing oldest segment is refused, since a trim is noted before it deletes', async () => {
     const disk = await longJournal();
     disk.drop(FIRST);

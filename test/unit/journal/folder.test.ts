@@ -1,5 +1,5 @@
 /** The journal and its lock in a real folder, with a real second process. */
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -73,15 +73,6 @@ describe('a journal in a real folder', () => {
     await journal.close();
   }, 30_000);
 
-  test('a folder with the name of a segment is named as the possible cause of a gap', async () => {
-    const disk = await openFolder(folder);
-    await (await open(disk)).journal.close();
-    fs.mkdirSync(join(folder, '0000000009.seg'));
-    await expect(open(disk, { create: false })).rejects.toThrow(/The cause may be 0000000009\.seg, .* move it away/);
-    fs.rmdirSync(join(folder, '0000000009.seg'));
-    await (await open(disk, { create: false })).journal.close();
-  });
-
   test('a file that was closed does not touch the file that has its descriptor now', async () => {
     const disk = await openFolder(folder);
     const old = await disk.open('old', 'create');
@@ -141,12 +132,6 @@ describe('the lock of a folder', () => {
     await lock.release();
   });
 
-  test.each(['lock.de.sock', '/dev/null/x', 'x'.repeat(300)])('a broken link is no owner (%#)', async (target) => {
-    fs.symlinkSync(target, join(folder, 'lock.de.sock'));
-    await (await lockFolder(folder)).release();
-    expect(fs.readdirSync(folder)).toEqual([]);
-  });
-
   test("a socket that root makes belongs to the folder's owner, who must be able to find it dead", async () => {
     if (process.getuid?.() === 0) fs.chownSync(folder, 65_534, 65_534);
     const lock = await lockFolder(folder);
@@ -166,58 +151,20 @@ describe('the lock of a folder', () => {
     await (await lockFolder(folder)).release();
   });
 
-  test('whoever holds it still does after its socket was removed', async () => {
-    const first = await lockFolder(folder);
-    const [name = ''] = fs.readdirSync(folder);
-    fs.rmSync(join(folder, name));
-    await until(() => fs.readdirSync(folder).length === 1);
-    await expect(lockFolder(folder)).rejects.toThrow(/another process/);
-    await first.release();
-    expect(fs.readdirSync(folder)).toEqual([]);
-  });
-
-  test.each(['at once', 'while others are tried'])('a new socket that is removed %s is made again', async (when) => {
-    const dead = 'lock.dead.sock';
-    fs.writeFileSync(join(folder, dead), '');
-    const locking = lockFolder(folder);
-    const own = join(
-      folder,
-      fs.readdirSync(folder).find((name) => name !== dead)!,
-    );
-    // The socket gets its mode just before the others are tried, and their answers take another tick.
-    for (let ticks = 0; ticks < 100 && when !== 'at once' && (fs.statSync(own).mode & 0o777) !== 0o600; ticks++)
-      await new Promise((done) => process.nextTick(done));
-    fs.rmSync(own);
-    const lock = await locking;
-    await expect(lockFolder(folder)).rejects.toThrow(/another process/);
-    await lock.release();
-  });
-
-  test('a lock that was out of sight for a moment is not taken for that of another process, nor is a folder', async () => {
-    const lost: Error[] = [];
-    jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });
-    const lock = await lockFolder(folder, (error) => lost.push(error));
-    const [name = ''] = fs.readdirSync(folder);
-    fs.renameSync(join(folder, name), join(folder, 'away'));
-    jest.advanceTimersToNextTimer();
-    fs.renameSync(join(folder, 'away'), join(folder, name));
-    await lock.release();
-    jest.useRealTimers();
-    expect(lost).toEqual([]);
-    fs.mkdirSync(join(folder, 'lock.abc.sock'));
-    await (await lockFolder(folder)).release();
-  });
-
-  test('whoever lost it to another process is told', async () => {
-    const lost: Error[] = [];
-    const first = await lockFolder(folder, (error) => lost.push(error));
-    const [name = ''] = fs.readdirSync(folder);
-    fs.renameSync(join(folder, name), join(folder, 'away'));
-    const second = await lockFolder(folder);
+  test('whoever holds it is told when its socket is gone', async () => {
+    const lost: string[] = [];
+    const lock = await lockFolder(folder, (reason) => lost.push(reason));
+    const socket = join(folder, fs.readdirSync(folder)[0]!);
+    fs.rmSync(socket);
     await until(() => lost.length > 0);
-    expect(lost[0]?.message).toContain('another process uses the data folder');
-    await first.release();
-    await second.release();
+    expect(lost).toEqual([`${socket} was removed or replaced while it was open`]);
+    await lock.release();
+  });
+
+  test('one that another start has taken for dead gives up', async () => {
+    const locking = lockFolder(folder);
+    fs.rmSync(join(folder, fs.readdirSync(folder)[0]!));
+    await expect(locking).rejects.toThrow('another process uses the data folder');
   });
 
   test('a path that is longer than a socket address is locked all the same', async () => {

@@ -432,16 +432,6 @@ describe('failures of the disk', () => {
     expect(fatal).toHaveLength(1);
   });
 
-  test.each([
-    ['EPERM', { code: 'FAILED_PRECONDITION', message: expect.stringContaining('allow its deletion') }],
-    ['EIO', { code: 'EIO' }],
-  ])('a start that cannot delete a blank segment tells a lack of rights from a failure: %s', async (code, error) => {
-    const disk = new MemoryDisk();
-    disk.put('0000000001.tmp', new Uint8Array(1));
-    disk.remove = () => Promise.reject(Object.assign(new Error(code), { code }));
-    await expect(open(disk)).rejects.toMatchObject(error);
-  });
-
   test('at its limit the journal has no room, but its reserve takes what must be taken', async () => {
     const { journal } = await open(new MemoryDisk(), { bytesMax: 2 * SEGMENT, reserveBytes: 2 * SEGMENT });
     await settled();
@@ -553,73 +543,11 @@ test('a start leaves out no record that is whole at a second look', async () => 
   expect(await positions((await open(disk)).journal)).toEqual([0, 1, 2]);
 });
 
-describe('the preallocated next segment is removed by somebody else', () => {
-  const dropBlanks = async (disk: MemoryDisk): Promise<void> => {
-    await settled();
-    const blanks = (await disk.list()).filter((name) => name.endsWith('.tmp'));
-    expect(blanks).toHaveLength(1);
-    for (const name of blanks) disk.drop(name);
-  };
-
-  test('another one is prepared, also for a segment that ends early after a crash, and a close does not miss it', async () => {
-    let disk = new MemoryDisk();
-    for (const end of [10, 20]) {
-      const { journal } = await open(disk);
-      await dropBlanks(disk);
-      await appendSynced(journal, 10, 3_500);
-      expect(await positions(journal)).toEqual(range(0, end));
-      disk = disk.kill();
-    }
-    const { journal } = await open(disk);
-    expect(await positions(journal)).toEqual(range(0, 20));
-    await dropBlanks(disk);
-    await journal.close();
-  });
-
-  test.each(['afterwards', 'while it is filled'])('one that is emptied %s is replaced', async (when) => {
-    const disk = new MemoryDisk();
-    const { journal } = await open(disk);
-    await settled();
-    const file = await disk.open('0000000001.tmp', 'write');
-    await file.truncate(0);
-    if (when !== 'afterwards') await file.write(SEGMENT - 1, new Uint8Array(1));
-    await appendSynced(journal, 6, 3_500);
-    await journal.close();
-    expect(await verifyJournal(disk)).toMatchObject({ verdict: { kind: 'clean' } });
-    expect(await positions((await open(disk)).journal)).toEqual(range(0, 6));
-  });
-
-  test('a start prepares another one, for a new journal and after a crash, but not for ever', async () => {
-    const dropping = (disk: MemoryDisk, count: number): MemoryDisk => {
-      const rename = disk.rename.bind(disk);
-      disk.rename = (from, to) => {
-        if (count-- > 0) disk.drop(from);
-        return rename(from, to);
-      };
-      return disk;
-    };
-    await expect(open(dropping(new MemoryDisk(), Infinity))).rejects.toThrow('ENOENT');
-    const disk = dropping(new MemoryDisk(), 2);
-    const { journal } = await open(disk);
-    await appendSynced(journal, 1, 16);
-    const after = await open(dropping(disk.kill(), 2));
-    expect([after.verdict.kind, await positions(after.journal)]).toEqual(['unmarked', [0]]);
-  });
-
-  test('a start goes on if somebody else removes an old one first', async () => {
-    const disk = new MemoryDisk();
-    disk.put('0000000000.tmp', new Uint8Array(1));
-    const remove = disk.remove.bind(disk);
-    disk.remove = (name) => remove(name).then(() => remove(name));
-    expect((await open(disk)).verdict.kind).toBe('new');
-  });
-
-  test('any other failure to name it ends the journal (R4)', async () => {
-    const disk = new MemoryDisk();
-    const fatals: string[] = [];
-    const { journal } = await open(disk, { onFatal: ({ message }) => fatals.push(message) });
-    disk.fault = ({ kind }) => (kind === 'rename' ? diskError('EIO', 'rename') : undefined);
-    await expect(appendSynced(journal, 10, 3_500)).rejects.toThrow('did not sync');
-    expect(fatals).toEqual(['EIO: rename']);
-  });
+test.each(['EIO', 'ENOENT'])('a failure to name the next segment ends the journal (R4): %s', async (code) => {
+  const disk = new MemoryDisk();
+  const fatals: string[] = [];
+  const { journal } = await open(disk, { onFatal: ({ message }) => fatals.push(message) });
+  disk.fault = ({ kind }) => (kind === 'rename' ? diskError(code, 'rename') : undefined);
+  await expect(appendSynced(journal, 10, 3_500)).rejects.toThrow('did not sync');
+  expect(fatals).toEqual([`${code}: rename`]);
 });

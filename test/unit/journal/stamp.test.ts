@@ -76,19 +76,19 @@ describe('the stamp of a data folder', () => {
     await expect(refusal('letter.txt')).rejects.toThrow(/holds letter.txt.*a folder of its own.*put them back/);
   });
 
-  /** A stamped disk on which these files cannot be opened until they are replaced. */
+  /** A stamped disk on which these files cannot be opened. */
   async function failing(code: string, ...names: string[]): Promise<MemoryDisk> {
     const disk = new MemoryDisk();
     await openStamp(disk, owner, draw);
-    const [open, remove] = [disk.open.bind(disk), disk.remove.bind(disk)];
+    const open = disk.open.bind(disk);
     const bad = new Set(names);
     disk.open = (name, mode) =>
       bad.has(name) ? Promise.reject(Object.assign(new Error(code), { code })) : open(name, mode);
-    disk.remove = (name) => remove(name).then(() => void bad.delete(name));
     return disk;
   }
 
-  test.each(['EACCES', 'EIO'])('one copy that fails with %s does not stop a start; two do', async (code) => {
+  test('one copy that the disk cannot read does not stop a start; two do', async () => {
+    const code = 'EIO';
     for (const name of NAMES) expect(await openStamp(await failing(code, name), owner, never)).toMatchObject(owner);
     await expect(openStamp(await failing(code, ...NAMES), owner, never)).rejects.toMatchObject({ code });
   });
@@ -105,7 +105,7 @@ describe('the stamp of a data folder', () => {
   });
 
   test.each([
-    ['EPERM', 'goes on'],
+    ['EDQUOT', 'goes on'],
     ['EIO', 'EIO'],
   ])('a start that cannot replace a damaged copy because of %s: %s', async (code, outcome) => {
     const disk = new MemoryDisk();
@@ -117,13 +117,6 @@ describe('the stamp of a data folder', () => {
       (error: unknown) => (error as Error).message,
     );
     expect(said).toBe(outcome);
-  });
-
-  test('a draft that may not be written gives way', async () => {
-    const disk = await failing('EACCES', 'identity.new');
-    disk.put('identity.new', new Uint8Array(3));
-    await markBegun(disk, await openStamp(disk, owner, never));
-    expect(await readStamp(disk)).toMatchObject({ begun: true });
   });
 
   test('two copies that name different disks are refused', async () => {

@@ -2,20 +2,18 @@
  * Goal: a learner's store whose files are not whole, or cannot be opened, is refused with the reason. Method: LMDB itself, which would
  * end this process; each store is opened as it was first, as a control.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   chownSync,
   closeSync,
   copyFileSync,
-  existsSync,
   mkdirSync,
   mkdtempSync,
   openSync,
   readFileSync,
   rmSync,
   statSync,
-  symlinkSync,
   truncateSync,
   writeFileSync,
   writeSync,
@@ -28,14 +26,11 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { Row } from '../../../shared/machine/state-machine.ts';
 import { sealed } from '../../../shared/platform/lmdb/checksums.ts';
-import { checkKeysAtStart } from '../../../shared/platform/lmdb/misplaced.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
-import { storeIsReadable, tryStore } from '../../../shared/platform/lmdb/trial.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
-import { keys } from '../../../shared/replica/rows.ts';
+import { keys, KINDS } from '../../../shared/replica/rows.ts';
 import { applyAll } from '../../../services/embedded/memory-learner-store.ts';
-import { silentLog } from '../../support/silent-log.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-damaged-'));
@@ -122,7 +117,6 @@ test('a page that LMDB itself refuses is named as damage of the whole store', ()
   const roots = [0, 1].map((head) => Number(bytes.readBigUInt64LE(head * 4_096 + 96 + 40)));
   for (const root of new Set(roots)) if (root > 1 && root * 4_096 < bytes.length) bytes[root * 4_096 + 18]! ^= 2;
   writeFileSync(file, bytes);
-  // A start has no time for all pages of a large store.
   expect(() => new LmdbRows({ folder })).toThrow(/store in .* is damaged: .*MDB_.* move the folder away/);
 });
 
@@ -201,6 +195,26 @@ test('a page that would end whoever scans it is named to a restore, which can ta
   await expect(readLearnerStore(folder, ['x'])).rejects.toThrow(/cannot be read as a whole: .* --without '#0'/);
   const store = await readLearnerStore(folder, ['x', '#0']);
   expect(store.read('second', 0, EVERYTHING)).toHaveLength(10);
+  await store.close();
+});
+
+test('a restore does not take a log for whole if a wrong offset in a page hides one of its rows', async () => {
+  const folder = copy('offset');
+  const rows = new LmdbRows({ folder });
+  const [, second] = [...rows.range(...keys.ofLog(KINDS.batch, 1))].map(({ key }) => Buffer.from(key));
+  await rows.close();
+  const file = join(folder, 'data.mdb');
+  const bytes = readFileSync(file);
+  // The offsets of the rows follow the header of a leaf. That of the second batch now leads to the row before it.
+  for (let page = 2 * 4_096; page < bytes.length; page += 4_096)
+    for (let at = 2; bytes.readUInt16LE(page + 18) === 2 && at < bytes.readUInt16LE(page + 20); at += 2) {
+      const key = page + 24 + bytes.readUInt16LE(page + 24 + at) + 8;
+      if (bytes.indexOf(second!, key) === key) bytes.copy(bytes, page + 24 + at, page + 22 + at, page + 24 + at);
+    }
+  writeFileSync(file, bytes);
+  const store = await readLearnerStore(folder);
+  for (const _pause of store.check());
+  expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
   await store.close();
 });
 
@@ -284,26 +298,6 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     await store.close();
   });
 
-  test('a start that has no time for all keys begins where an earlier check has failed', async () => {
-    const folder = await withRows('marked');
-    const sound = readFileSync(join(folder, 'data.mdb'));
-    misplace(folder, 'key-2490');
-    const start = async (msMax: number): Promise<void> => {
-      const rows = new LmdbRows({ folder });
-      try {
-        checkKeysAtStart(folder, (from) => rows.checkKeys(from), msMax);
-      } finally {
-        await rows.close();
-      }
-    };
-    await start(0);
-    await expect(start(Infinity)).rejects.toThrow('out of order');
-    await expect(start(0)).rejects.toThrow('out of order');
-    writeFileSync(join(folder, 'data.mdb'), sound);
-    await start(0);
-    expect(existsSync(join(folder, 'misplaced-key'))).toBe(false);
-  });
-
   test('the check pauses between large values', async () => {
     const rows = new LmdbRows({ folder: join(root, 'large values') });
     await rows.commit(names.slice(0, 6).map((name) => ({ key: keyOf(name), value: Buffer.alloc(1_100_000) })));
@@ -353,77 +347,6 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   });
 });
 
-describe('a store that may have ended its process', () => {
-  const sizeOf = (folder: string): number => statSync(join(folder, 'unread'), { throwIfNoEntry: false })?.size ?? 0;
-
-  test.each([
-    ['whole', false],
-    ['damaged so that LMDB ends whoever reads it', true],
-  ])('is read in another process at the third start: %s', async (_, isDamaged) => {
-    const folder = copy(`ended-${String(isDamaged)}`);
-    if (isDamaged) {
-      const file = join(folder, 'data.mdb');
-      const bytes = readFileSync(file);
-      for (let page = 2 * 4_096; page < bytes.length; page += 4_096)
-        // Pages with rows: bit 1 of their flags.
-        if ((bytes.readUInt16LE(page + 18) & 0x07) === 2) bytes.fill(0, page, page + 4_096);
-      writeFileSync(file, bytes);
-    }
-    for (const start of [1, 2]) {
-      await tryStore(folder, silentLog);
-      expect(sizeOf(folder)).toBe(start);
-    }
-    if (isDamaged) await expect(tryStore(folder, silentLog)).rejects.toThrow(/is damaged: .* move the folder away/);
-    else {
-      await tryStore(folder, silentLog);
-      expect(sizeOf(folder)).toBe(1);
-      storeIsReadable(folder);
-      expect(sizeOf(folder)).toBe(0);
-    }
-  });
-});
-
-test('a folder in the place of the count of starts stops nothing', async () => {
-  const folder = copy('uncounted');
-  mkdirSync(join(folder, 'unread'));
-  expect(await tryStore(folder, silentLog)).not.toThrow();
-  expect(() => {
-    storeIsReadable(folder);
-  }).not.toThrow();
-});
-
-test('a count of starts that cannot be taken back does not hide why a start ends', async () => {
-  const folder = copy('counted');
-  writeFileSync(join(folder, 'unread'), '.');
-  const takeBack = await tryStore(folder, silentLog);
-  rmSync(join(folder, 'unread'));
-  expect(takeBack).not.toThrow();
-});
-
-describe.each(['lock.mdb', 'data.mdb'])('in the place of %s', (name) => {
-  test.each<[string, (file: string) => unknown]>([
-    ['a folder', (file) => mkdirSync(file, { recursive: true })],
-    ['a pipe', (file) => execFileSync('mkfifo', [file])],
-    [
-      'a link that leads nowhere',
-      (file) => {
-        symlinkSync(join(root, 'nowhere', name), file);
-      },
-    ],
-  ])('%s is named, and is not taken for damage', async (what, make) => {
-    const folder = copy(`${name} is ${what}`);
-    rmSync(join(folder, name), { force: true });
-    make(join(folder, name));
-    const refused = {
-      code: 'FAILED_PRECONDITION',
-      message: expect.stringContaining(`/${name} is not a file`) as unknown,
-    };
-    await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toMatchObject(refused);
-    writeFileSync(join(folder, 'unread'), '..');
-    await expect(tryStore(folder, silentLog)).rejects.toMatchObject(refused);
-  });
-});
-
 describe('one byte of a value that changed on disk', () => {
   const WORD = 'order-000777';
   const orders = Array.from({ length: 1_000 }, (_, slot): Entry => ({
@@ -470,13 +393,10 @@ describe('one byte of a value that changed on disk', () => {
   });
 });
 
-test.each([
-  ['is damaged', 2, ''],
-  ['is not noticed in a file of format 1, which can still be used', 1, 'value'],
-])('a row whose key changed on disk %s', async (_, format, read) => {
-  const folder = join(root, `key-${String(format)}`);
+test('a row whose key changed on disk is damaged', async () => {
+  const folder = join(root, 'key');
   const [key, changed] = [keys.machine(1, Buffer.from('a')), keys.machine(1, Buffer.from('c'))];
-  const identity = { key: keys.identity(), value: Buffer.from(JSON.stringify({ format, ...IDENTITY })) };
+  const identity = { key: keys.identity(), value: Buffer.from(JSON.stringify({ format: 2, ...IDENTITY })) };
   for (const row of [identity, { key, value: Buffer.from('value') }]) {
     const rows = new LmdbRows({ folder });
     await rows.commit([row]);
@@ -488,15 +408,31 @@ test.each([
   const rows = new LmdbRows({ folder });
   const values = [...rows.range(...keys.machines(1))].map(({ value }) => Buffer.from(value).toString());
   await rows.close();
-  expect(values).toEqual(['value', read]);
+  expect(values).toEqual(['value', '']);
   await (await openLearnerStore({ folder, identity: IDENTITY })).close();
 });
 
-test.each([
-  ['values', '1d775834'],
-  ['keys and values', '458584a5'],
-] as const)('checksums of %s never change, because files hold them (R16)', (covered, sum) => {
-  expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value'), covered).subarray(-4)).toString('hex')).toBe(sum);
+test('checksums never change, because files hold them (R16)', () => {
+  expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value')).subarray(-4)).toString('hex')).toBe('458584a5');
+});
+
+test('a file of format 1 has no checksums, and gets none', async () => {
+  const folder = join(root, 'format 1');
+  const db = open<Uint8Array, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
+  await db.put(keys.identity(), Buffer.from(JSON.stringify({ format: 1, ...IDENTITY })));
+  await db.close();
+  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  await applyAll(
+    store,
+    batchesOf('x', someLog(10), () => 10),
+  );
+  await store.close();
+  const rows = new LmdbRows({ folder });
+  expect(rows.hasChecksums).toBe(false);
+  await rows.close();
+  const again = await openLearnerStore({ folder, identity: IDENTITY });
+  expect(again.read('x', 0, EVERYTHING)).toHaveLength(10);
+  await again.close();
 });
 
 describe('a key that changes in an open store hides no sound row from a read (R16)', () => {

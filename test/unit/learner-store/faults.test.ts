@@ -10,8 +10,6 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { hasEarlyHead } from '../../../shared/platform/lmdb/files.ts';
-import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
-import { silentLog } from '../../support/silent-log.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { LearnerStore } from '../../../shared/replica/store.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -270,10 +268,9 @@ describe('the head of a store in LMDB (R4)', () => {
   });
 
   test.each([
-    ['that an earlier version wrote before a sync that failed is given up', false, 10, 0],
-    ['that an earlier version wrote and synced is kept (the control)', true, 20, 0],
-    ['that a trial after two silent ends has given up is forgotten, too', false, 10, 2],
-  ])('%s', async (_, isSynced, next, ends) => {
+    ['that an earlier version wrote before a sync that failed is given up', false, 10],
+    ['that an earlier version wrote and synced is kept (the control)', true, 20],
+  ])('%s', async (_, isSynced, next) => {
     const file = join(folder, 'data.mdb');
     const rows = new LmdbRows({ folder, rollsBack: true });
     const earlier = await LearnerStore.open(rows, { identity: IDENTITY, newHash: () => createHash('sha256') });
@@ -291,7 +288,6 @@ describe('the head of a store in LMDB (R4)', () => {
     await writeFile(file, after);
     expect(hasEarlyHead(folder)).toBe(true);
 
-    for (let start = 0; start <= ends; start++) await tryStore(folder, silentLog);
     const store = await openLearnerStore({ folder, identity: IDENTITY });
     const found = store.progress('x')?.next;
     await store.close();

@@ -26,10 +26,8 @@ import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../shared/node/learner/applier.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
-import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
-import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
@@ -185,43 +183,26 @@ function fill(left = 256 * 1024): void {
     for (const each of [ballast, join(folder, 'together')]) rmSync(each, { recursive: true });
   });
 
-  test('counts the inner pages above long keys that lie far apart', async () => {
-    const rows = new LmdbRows({ folder: join(folder, 'long') });
-    const every = (step: number, value: string): Change[] =>
-      Array.from({ length: 800 / step }, (_, i) => ({
-        key: Buffer.from(String(10_000 + i * step).padStart(1_300, 'k')),
-        value: Buffer.from(value),
-      }));
-    await rows.commit(every(1, 'old'));
-    const sizeOf = (): number => statSync(join(folder, 'long', 'data.mdb')).size;
-    const before = sizeOf();
-    const changes = every(50, 'new');
-    const estimate = await touchedBy(changes, 0, (start) => rows.range(start, Uint8Array.of(255))[Symbol.iterator]());
-    await rows.commit(changes);
-    expect(sizeOf() - before).toBeLessThan(estimate);
-    expect(sizeOf() - before).toBeGreaterThan(changes.length * 2 * 4_096);
-    await rows.close();
-    rmSync(join(folder, 'long'), { recursive: true });
-  });
-
-  test('counts the inner pages above new long keys, and above short keys among them', async () => {
-    const rows = new LmdbRows({ folder: join(folder, 'among') });
-    const every = (step: number, bytes: number): Change[] =>
-      Array.from({ length: 480 / step }, (_, i) => ({
-        key: Buffer.from(String(10_000 + i * step).padEnd(bytes, 'k')),
-        value: Buffer.from('x'),
-      }));
-    // Twice their bytes would fit. An error of LMDB would be the cause.
-    fill(3_200_000);
-    await expect(rows.commit(every(1, 1_900))).rejects.not.toHaveProperty('cause');
-    rmSync(ballast);
-    await rows.commit(every(1, 1_900));
-    // Two pages for each key, and the reserve, would fit.
-    fill(1_700_000);
-    await expect(rows.commit(every(8, 5))).rejects.not.toHaveProperty('cause');
-    await rows.commit(every(120, 5));
-    await rows.close();
-    for (const each of [ballast, join(folder, 'among')]) rmSync(each, { recursive: true });
+  test('says that the disk is full, and keeps what it has, if a transaction needs more than it seemed to (R4)', async () => {
+    const data = join(folder, 'long');
+    const before = new LmdbRows({ folder: data });
+    await before.commit([{ key: Buffer.from('kept'), value: Buffer.from('x') }]);
+    await before.close();
+    // Twice their bytes would fit, but long keys that come in descending order get a page each, and as many inner ones.
+    fill(2_950_000);
+    // In a process of its own, as built: lmdb-js prints the error too, and later than this test ends.
+    const built = new URL('../../../dist/shared/platform/lmdb/rows.js', import.meta.url);
+    const script = `const { LmdbRows } = await import(${JSON.stringify(built)});
+      const keys = Array.from({ length: 480 }, (_, i) => Buffer.from(String(2000 - i).padEnd(1900, 'k')));
+      await new LmdbRows({ folder: process.argv[1] })
+        .commit(keys.map((key) => ({ key, value: Buffer.alloc(40) })))
+        .catch(({ message, cause }) => console.log(cause === undefined ? 'not begun' : message));`;
+    const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script, data], { encoding: 'utf8' });
+    expect(stdout).toContain('the disk is full');
+    const after = new LmdbRows({ folder: data });
+    expect([...after.all()]).toEqual([{ key: Buffer.from('kept'), value: Buffer.from('x') }]);
+    await after.close();
+    for (const each of [ballast, data]) rmSync(each, { recursive: true });
   });
 
   test('is nearly full early enough for a deletion that changes every page', async () => {
@@ -241,22 +222,6 @@ function fill(left = 256 * 1024): void {
     await expect(rows.commit(spread(count))).rejects.toThrow('the disk is full');
     await rows.close();
     rmSync(join(folder, 'spread'), { recursive: true });
-  });
-
-  test('counts a page that many changed rows share only once', async () => {
-    const rows = new LmdbRows({ folder: join(folder, 'shared') });
-    const keyOf = (kind: string, i: number): Buffer => Buffer.from(`${kind} ${String(100_000 + i)}`);
-    const many = (kind: string, count: number, value?: Buffer): Change[] =>
-      Array.from({ length: count }, (_, i) => ({ key: keyOf(kind, i), value }));
-    await rows.commit(many('large', 700, Buffer.alloc(1_800)));
-    await rows.commit(many('small', 2_000, Buffer.from('x')));
-    fill(2_200_000);
-    await expect(rows.commit(many('large', 700))).rejects.toThrow('the disk is full');
-    await rows.commit(many('small', 2_000));
-    await rows.commit(many('new', 2_000, Buffer.from('x')));
-    expect([rows.get(keyOf('small', 7)), rows.get(keyOf('new', 7))]).toEqual([undefined, Buffer.from('x')]);
-    await rows.close();
-    for (const each of [ballast, join(folder, 'shared')]) rmSync(each, { recursive: true });
   });
 
   test.each([100_000, 50])(
@@ -433,42 +398,6 @@ function fill(left = 256 * 1024): void {
     }
   });
 
-  test('is refused with the reason if it was copied with holes in its values, and there is no space to read them', async () => {
-    const small = mkdtempSync(join(tmpdir(), 'synod-holes-'));
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'none', small]);
-    const sparseStore = async (name: string, byte: number): Promise<string> => {
-      const options = { folder: join(small, name), identity: IDENTITY };
-      const store = await openLearnerStore({ ...options, onFull: () => undefined });
-      const payload = new Uint8Array(1_000_000).fill(byte);
-      const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload })]);
-      for (const first of [0, 1]) await applyAll(store, [{ log: 'x', first, batch, ballot: BALLOT }]);
-      await store.close();
-      const file = join(options.folder, 'data.mdb');
-      execFileSync('fallocate', ['--dig-holes', file]);
-      expect(statSync(file).blocks * 512).toBeLessThan(statSync(file).size);
-      return options.folder;
-    };
-    try {
-      const [zeros, ones] = [await sparseStore('zeros', 0), await sparseStore('ones', 1)];
-      const { bavail, bsize } = statfsSync(small);
-      writeFileSync(join(small, 'ballast'), Buffer.alloc(bavail * bsize));
-      const refused = {
-        code: 'RESOURCE_EXHAUSTED',
-        message: expect.stringMatching(/data\.mdb has holes.*the disk is full/) as unknown,
-      };
-      await expect(tryStore(zeros, silentLog)).rejects.toMatchObject(refused);
-      await expect(readLearnerStore(zeros)).rejects.toMatchObject(refused);
-      // This one has a hole only behind its last page, where nothing is read.
-      await expect(tryStore(ones, silentLog)).resolves.toBeDefined();
-      await (await readLearnerStore(ones)).close();
-      rmSync(join(small, 'ballast'));
-      await expect(tryStore(zeros, silentLog)).resolves.toBeDefined();
-    } finally {
-      execFileSync('umount', ['-l', small]);
-      rmSync(small, { recursive: true });
-    }
-  });
-
   test('is not begun where there is no room for its files, which LMDB does not survive', async () => {
     const small = mkdtempSync(join(tmpdir(), 'synod-files-'));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m,nr_inodes=3', 'none', small]);
@@ -499,14 +428,6 @@ function fill(left = 256 * 1024): void {
     // A page without a block would end the process when many readers come.
     const lock = statSync(join(folder, 'b', 'lock.mdb'));
     expect(lock.blocks * 512).toBeGreaterThanOrEqual(lock.size);
-    // Nor is a sound store taken for damaged by the trial after two silent ends.
-    rmSync(join(folder, 'b', 'lock.mdb'));
-    writeFileSync(join(folder, 'b', 'unread'), '..');
-    rmSync(ballast);
-    fill(0);
-    await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
-    writeFileSync(join(folder, 'b', 'lock.mdb'), '');
-    await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 });
 

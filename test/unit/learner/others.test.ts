@@ -2,8 +2,7 @@
  * Goal: what a learner says of all learners, and of its own logs, stays true while learners move and logs come and go.
  * Method: the lists of members and of logs by hand; no other learner runs.
  */
-import { execFileSync } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
@@ -208,16 +207,6 @@ test('any number of learners are forgotten with one write, and rows of no learne
   expect(set.mock.calls).toEqual([[[[2, 'seats', 1]]]]);
   set.mockRestore();
   await kept.close();
-});
-
-test('a pipe in the place of the draft of the versions is not written to', async () => {
-  const draft = join(folder, 'versions.json.new');
-  execFileSync('mkfifo', [draft]);
-  // Without a reader, a failure of this test would never end.
-  const reader = openSync(draft, 'r+');
-  await run({ 2: 2 });
-  closeSync(reader);
-  expect(await run({ 2: 0 })).toBe(2);
 });
 
 test('the disk of a learner that moved is remembered, so that another one ends the dispute with it (R11)', () => {

@@ -1,7 +1,4 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
-import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { AbsentDisks } from '../../../services/learner/absent.ts';
 import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
@@ -13,7 +10,7 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
-import { KeptList, readList } from '../../../shared/platform/kept-list.ts';
+import { KeptList } from '../../../shared/platform/kept-list.ts';
 import type { Member } from '../../../shared/platform/member.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -148,18 +145,4 @@ test.each([
   const starting = { comparison: { restore }, store: { progress: () => ({}) } };
   restoreDisputes(starting as unknown as LearnerNode, kept, learners as MemberList);
   expect(after.verdicts().get('x')?.kind).toBe(verdict);
-});
-
-test('a list that is far too long is not read', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'synod-list-'));
-  try {
-    writeFileSync(join(folder, DISPUTED.file), '[]');
-    expect(readList(folder, DISPUTED)).toEqual([]);
-    writeFileSync(join(folder, DISPUTED.file), JSON.stringify(Array<unknown>(105_001).fill(['a', 1])));
-    expect(() => readList(folder, DISPUTED)).toThrow('it has 105001 rows; the limit is 105000');
-    truncateSync(join(folder, DISPUTED.file), 300_000_000);
-    expect(() => readList(folder, DISPUTED)).toThrow('it has 300000000 bytes; the limit is');
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
 });

@@ -1,19 +1,7 @@
 /** Goal: a folder is whose it says it is, and what a system put there by itself says nothing. */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  truncateSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -21,11 +9,8 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder, hasRun, noteRun } from '../../../deploy/local/folder.ts';
 import type { ClaimedFolder } from '../../../deploy/local/folder.ts';
-import { diskErrorCode } from '../../../shared/ports/disk.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
-import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
-import { silentLog } from '../../support/silent-log.ts';
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
 const OWNER = { cluster: 'test', configuration: '0', role: 'acceptor', id: 1 };
@@ -83,7 +68,7 @@ test('a new cluster has not run until it was ready, however often its start was 
   await startAndStop();
   await startAndStop();
   expect(hasRun(folder)).toBe(false);
-  noteRun(folder, () => undefined);
+  noteRun(folder);
   expect(hasRun(folder)).toBe(true);
 });
 
@@ -101,13 +86,6 @@ test('a cluster whose id somebody has chosen is refused for that, not for its ve
   await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/the cluster "second", but .* --cluster new/);
 });
 
-test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', async (name) => {
-  await startAndStop();
-  rmSync(join(folder, name), { force: true });
-  mkdirSync(join(folder, name));
-  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(`${name} is not a file`);
-});
-
 test.each([
   ['that is cut short is replaced', '012345678', /^[0-9a-f]{64}$/],
   ['that is partly zeros is replaced', 'a'.repeat(32) + '\0'.repeat(33), /^[0-9a-f]{64}$/],
@@ -118,13 +96,6 @@ test.each([
   const { secret } = await startAndStop();
   expect(secret).toMatch(wanted);
   expect(readFileSync(join(folder, 'secret'), 'utf8')).toBe(`${secret}\n`);
-});
-
-test.each(['secret', 'supervisor.lock'])('a %s that is too large to be read counts as damaged', async (name) => {
-  await startAndStop();
-  writeFileSync(join(folder, name), '');
-  truncateSync(join(folder, name), 3 * 2 ** 30);
-  await expect(startAndStop()).resolves.toBeDefined();
 });
 
 test('a note whose pid would name all processes names no owner', async () => {
@@ -140,8 +111,6 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   await expect(startAndStop()).rejects.toThrow('another process uses the data folder');
   expect(readFileSync(lock, 'utf8')).toBe('1 -1 7000\n');
   await first.release();
-  // It is not the note that the first one wrote.
-  expect(existsSync(lock)).toBe(true);
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
 });
 
@@ -159,18 +128,6 @@ test('a copy of the folder of a running cluster is not taken for that folder', a
   await (await claimFolder(join(folder, 'copy'), SHAPE, 17_000)).release();
   await expect(claimFolder(join(folder, 'first'), SHAPE, 17_000)).rejects.toThrow('already runs');
   await running.release();
-});
-
-test('a note that may not be removed is reported with that cause', async () => {
-  const claimed = await claimFolder(folder, SHAPE, 7000);
-  const lock = join(folder, 'supervisor.lock');
-  // Only root can make a file immutable; anybody else is stopped by the mode of the folder.
-  const isImmutable = spawnSync('chattr', ['+i', lock]).status === 0;
-  chmodSync(folder, 0o500);
-  const outcome = await claimed.release().then(() => 'removed', diskErrorCode);
-  spawnSync('chattr', ['-i', lock]);
-  chmodSync(folder, 0o700);
-  expect(outcome).toBe(isImmutable ? 'EPERM' : process.getuid?.() === 0 ? 'removed' : 'EACCES');
 });
 
 const testWithProc = existsSync('/proc/self/stat') ? test : test.skip;
@@ -247,18 +204,6 @@ test('a lock that a crash left empty is not held for long', () => {
   expect([isHeld(''), isHeld('', 60_000)]).toEqual([true, false]);
 });
 
-// A device stands for a pipe here: a failure of these tests would never end.
-test('what has the name of the draft of the lock is not written to', async () => {
-  symlinkSync('/dev/full', join(folder, 'supervisor.lock.tmp'));
-  await expect(startAndStop()).resolves.toBeDefined();
-});
-
-test.each(['ca.crt', 'ca.key', 'learner-1.crt', 'learner-1.key'])('tls/%s must be a file', async (name) => {
-  mkdirSync(join(folder, 'tls'));
-  symlinkSync('/dev/null', join(folder, 'tls', name));
-  await expect(certify(folder, 'test', [{ role: 'learner', id: 1 }])).rejects.toThrow(`${name} is not a file`);
-});
-
 describe('the certificates of a local cluster', () => {
   const file = (name: string): string => join(folder, 'tls', name);
   /** Whether the learner has another certificate after this harm and the next start. */
@@ -291,14 +236,4 @@ describe('the certificates of a local cluster', () => {
   test('that cannot be issued say what to do', async () => {
     await expect(isRenewedAfter(remove('ca.key', 'learner-1.key'))).rejects.toThrow(/ca\.key\. Mend that, or move /);
   });
-});
-
-test("a learner's folder is not taken for damaged if the process that tries it aborts before it reads", async () => {
-  writeFileSync(join(folder, 'unread'), '..');
-  const { execPath } = process;
-  process.execPath = join(folder, 'aborts');
-  writeFileSync(process.execPath, '#!/bin/sh\nulimit -c 0; echo Assertion failed >&2; kill -ABRT $$\n', {
-    mode: 0o700,
-  });
-  await expect(tryStore(folder, silentLog).finally(() => (process.execPath = execPath))).resolves.toBeDefined();
 });

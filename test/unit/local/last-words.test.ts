@@ -1,5 +1,4 @@
 /** Goal: why a role ended is found at the end of its log, however long that has become. */
-import { execFileSync } from 'node:child_process';
 import { appendFileSync, closeSync, existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -33,12 +32,6 @@ test('a line that is cut off at the beginning of what is read is not taken for t
   expect(lastWords(file, begin)).toBe('');
   appendFileSync(file, fatal('the port is in use'));
   expect(lastWords(file, begin)).toBe('the port is in use');
-});
-
-test('a pipe in the place of a log is not waited for', () => {
-  rmSync(file);
-  execFileSync('mkfifo', [file]);
-  expect(lastWords(file, 0)).toBe('');
 });
 
 test.each([

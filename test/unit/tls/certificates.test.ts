@@ -1,7 +1,7 @@
 /** Goal: certificates are renewed while a process runs, and what is wrong with new ones is said and not used. Method: files, and no clock. */
 import { X509Certificate, createPrivateKey, generateKeyPairSync, sign } from 'node:crypto';
 import { once } from 'node:events';
-import fs, { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,6 @@ import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
 import type { Pair } from '../../../services/cli/cert/authority.ts';
 import { makePair } from '../../../services/cli/cert/x509.ts';
 import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
-import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
 import { TlsMembership } from '../../../shared/platform/tls/membership.ts';
 import type { Use } from '../../../shared/platform/tls/trial.ts';
@@ -156,50 +155,12 @@ test.each([
   expect(await news(member)).toEqual(['renewed']);
 });
 
-test('what has taken the place of a file is not read: it might never end', async () => {
+test('what is no file, such as a pipe, is not read again: it might never end', async () => {
   const { certificates, said } = open();
   rmSync(file('cert'));
   symlinkSync('/dev/null', file('cert'));
   for (let i = 0; i < 2; i++) await certificates.reread();
   expect(said).toEqual([expect.stringContaining('cert is not a file')]);
-});
-
-/** The next look at a file hangs until `release`. Resolves when it has hung for a minute, in so many turns of the event loop. */
-async function hang(certificates: Certificates, turns = 1_000) {
-  const timers = jest.spyOn(globalThis, 'setInterval');
-  const { stat } = fs.promises;
-  let goOn = (): void => undefined;
-  const held = new Promise<void>((resolve) => (goOn = resolve));
-  const looks = jest.spyOn(fs.promises, 'stat').mockImplementationOnce((path) => held.then(() => stat(path)));
-  const reading = certificates.reread();
-  await new Promise(setImmediate);
-  jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
-  for (let i = 0; i < turns; i++) timers.mock.lastCall?.[0]();
-  const release = (): Promise<void> => {
-    goOn();
-    return reading;
-  };
-  return { looks, release };
-}
-
-test('while a read hangs, the process begins no other and says so once; then it takes the new pair', async () => {
-  const [{ certificates, said }, other] = [open(), open()];
-  writePair(second!);
-  const { looks, release } = await hang(certificates);
-  const waiting = other.certificates.reread();
-  for (let i = 0; i < 3; i++) await certificates.reread();
-  const [count, saidMeanwhile] = [looks.mock.calls.length, said.splice(0)];
-  await Promise.all([release(), waiting]);
-  expect([count, saidMeanwhile]).toEqual([1, [expect.stringContaining(`the read of ${file('ca')} does not end`)]]);
-  expect([said, other.said]).toEqual([['renewed'], ['renewed']]);
-});
-
-test('a read that is slow because the process is busy is not said to hang', async () => {
-  const { certificates, said } = open();
-  const { release } = await hang(certificates, 3);
-  await certificates.reread();
-  await release();
-  expect(said).toEqual([]);
 });
 
 test('what a read brings after the close is not used', async () => {
@@ -209,18 +170,6 @@ test('what a read brings after the close is not used', async () => {
   certificates.close();
   await reading;
   expect(said).toEqual([]);
-});
-
-test('a process that ends kills itself only while a read hangs, for which its exit would wait', async () => {
-  const kill = jest.spyOn(process, 'kill').mockReturnValue(true);
-  const exit = jest.spyOn(process, 'exit').mockImplementation(() => process.emit('exit', 0) as never);
-  const stop = (): Promise<void> => new Lifecycle({ log: silentLog, graceMs: 0 }).stop('a test', 0);
-  const { release } = await hang(open().certificates, 3);
-  await stop();
-  await release();
-  expect(kill.mock.calls).toEqual([[process.pid, 'SIGKILL']]);
-  await stop();
-  expect([kill.mock.calls.length, exit.mock.calls.length]).toEqual([1, 2]);
 });
 
 test.each([
