@@ -280,7 +280,7 @@ class LearnerProcess implements RunningLearner {
       this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
-      this.#subscriptions.look(this.#config['grpc.server']);
+      this.#subscriptions.look();
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();

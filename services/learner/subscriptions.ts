@@ -82,12 +82,11 @@ export class Subscriptions {
     for (const dismiss of this.#dismissible) dismiss(error);
   }
 
-  /** Call it now and then, with the kind of the learner's server. */
-  look(server: 'synod' | 'grpc-js'): void {
+  /** Call it now and then. */
+  look(): void {
     this.dismissLacking();
     this.dismissEnded();
-    // grpc-js would keep their messages, and nothing would count these any more.
-    if (server === 'synod') this.dismissOverdue();
+    this.dismissOverdue();
   }
 
   /** If a log lacks dropped values at two looks in a row, its waiting subscribers are sent to another learner. */

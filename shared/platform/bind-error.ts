@@ -1,9 +1,9 @@
 /** Why a server could not listen, for people, and whether another start may succeed. */
 import { SynodError, messageOf } from '../base/errors.ts';
 
-/** A name or an address of this machine that DNS or DHCP may still bring, as after a power cut. By the text: grpc-js passes on no code. */
+/** A name or an address of this machine that DNS or DHCP may still bring, as after a power cut. By the text, which an error that wraps it keeps. */
 export function isAddressMissing(error: unknown): boolean {
-  return /EADDRNOTAVAIL|getaddrinfo|Name resolution failed|No addresses resolved/.test(messageOf(error));
+  return /EADDRNOTAVAIL|getaddrinfo/.test(messageOf(error));
 }
 
 /** UNAVAILABLE or RESOURCE_EXHAUSTED if the cause may pass, otherwise FAILED_PRECONDITION. `setting`: what names the address. */

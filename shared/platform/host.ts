@@ -37,8 +37,7 @@ import type { CallHead } from './grpc/guard.ts';
 import { exposeCallers } from './grpc/callers.ts';
 import { connectionLimits } from './grpc/descriptors.ts';
 import { serve } from './grpc/server.ts';
-import type { RunningServer, ServeOptions } from './grpc/server.ts';
-import type { LimitSettings } from './grpc/transport.ts';
+import type { LimitSettings, RunningServer, ServeOptions } from './grpc/server.ts';
 import { EventLoop } from './telemetry/event-loop.ts';
 import { heapLimit, watchHeap, youngSpaceAdvice } from './heap.ts';
 import { watchMemory } from './memory.ts';
@@ -85,7 +84,6 @@ export interface HostConfig extends Partial<LimitSettings>, Partial<TlsConfig> {
   readonly faults: boolean;
   readonly 'calls.max': number;
   readonly 'streams.max': number;
-  readonly 'grpc.server': 'synod' | 'grpc-js';
   readonly 'call.deadline': number;
 }
 
@@ -281,7 +279,6 @@ export class Host {
       log: this.log,
       callsMax: config['calls.max'],
       streamsMax: config['streams.max'],
-      transport: config['grpc.server'],
       limits: config,
       admit: (call) => this.#admit(call),
       onHandled: (call, caller, error) => {

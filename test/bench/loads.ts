@@ -15,11 +15,12 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { STREAMS } from './cases.ts';
 import { allWork, drain, LoadConnection } from './load-connection.ts';
 import type { Request } from './load-connection.ts';
 import { makeValue, markValue } from './messages.ts';
-import { proposalOf } from './propose.ts';
 import { at, CALL } from './sides.ts';
 import type { Claimed } from './target.ts';
 import { checkVersions, versionsAt } from './versions.ts';
@@ -361,4 +362,22 @@ export async function watchersLoad(addresses: readonly string[], meter: Meter): 
   // The first message says that the watch is created.
   const wrong = all.filter(({ answers }) => answers !== 1 + writer.changes).length;
   return wrong === 0 ? [] : [`${wrong} of ${WATCHERS} watchers did not hear of each change once`];
+}
+
+/** A call of Propose without a client of its own, so the same bytes are another proposal each time. */
+function proposalOf(log: string, payload: Uint8Array): Request {
+  const { path, requestSerialize } = ProposerServiceService.propose;
+  const request: ProposeRequest = {
+    header: undefined,
+    log,
+    protocol: 0,
+    payload,
+    client: Buffer.alloc(0),
+    session: 0,
+    sequence: 0,
+    acknowledged: 0,
+    retry: false,
+    decree: false,
+  };
+  return { path, framed: framed(requestSerialize(request)) };
 }

@@ -21,7 +21,6 @@ import { measureKeys } from './keys.ts';
 import { measureMemory } from './memory.ts';
 import { HELP, noCase, readOptions } from './options.ts';
 import type { BenchOptions } from './options.ts';
-import { measurePropose } from './propose.ts';
 import { measureReplace, REPLACING } from './replace.ts';
 import { fastPlot, faultsOf, ratioText, report } from './report.ts';
 import type { Results } from './report.ts';
@@ -48,10 +47,8 @@ async function main(): Promise<number> {
     const folder = mkdtempSync(join(tmpdir(), 'synod-bench-'));
     try {
       const costs = await measureServers(options, folder, say);
-      const withPropose = options.only?.test('propose') ?? true;
-      if (costs.cases.length === 0 && costs.idleBytes === undefined && !withPropose) throw noCase(options.only);
+      if (costs.cases.length === 0 && costs.idleBytes === undefined) throw noCase(options.only);
       for (const line of serverTable(costs)) console.log(line);
-      if (withPropose) for (const line of await measurePropose(options, folder, say)) console.log(line);
       return 0;
     } finally {
       rmSync(folder, { recursive: true });

@@ -61,7 +61,7 @@ export class LocalStore {
   }
 
   get refusals(): ReadonlyMap<string, number> | undefined {
-    return this.#server.counts?.refusals;
+    return this.#server.counts.refusals;
   }
 
   async stop(graceMs = 100): Promise<void> {

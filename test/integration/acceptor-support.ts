@@ -33,7 +33,6 @@ import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v
 import type { AcceptResponse, PrepareResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
-import { TRANSPORT } from '../support/transport.ts';
 import { until } from '../support/until.ts';
 
 export const CLUSTER = 'test';
@@ -57,7 +56,6 @@ export function configOf(change: Record<string, string> = {}, small: Partial<Acc
     listen: '127.0.0.1:0',
     acceptors: '1=127.0.0.1:1',
     data: 'unused',
-    'grpc.server': TRANSPORT,
     ...change,
   };
   const config = acceptorSettings.parse(given);

@@ -30,7 +30,6 @@ import type { ReceivedStatus } from '../../shared/wire/status.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { ManualClock } from '../support/manual-clock.ts';
-import { TRANSPORT } from '../support/transport.ts';
 import { until } from '../support/until.ts';
 
 interface Say {
@@ -89,7 +88,6 @@ async function start(
     facing: 'roles',
     services: [service(Echo, { ...echo, ...handlers })],
     log: quiet,
-    transport: TRANSPORT,
     ...options,
   });
   cleanups.push(() => server.close(0));
@@ -242,8 +240,7 @@ describe('unary calls', () => {
 
   test.each([
     ['calls', { callsMax: 4 }],
-    // grpc-js has no limit for connections.
-    ['connections', { limits: { 'connections.max': 4 }, transport: 'synod' }],
+    ['connections', { limits: { 'connections.max': 4 } }],
   ] as const)(
     'once ports that share their room have the %s of a full one, each gets an equal part',
     async (what, limit) => {
@@ -811,7 +808,7 @@ test('the messages of one packet have their turns with everything else, in their
     });
     stream.on('end', () => seen.push('end'));
   };
-  const session = connectHttp(`http://${(await start({ talk }, { transport: 'synod' })).address}`).on('error', noop);
+  const session = connectHttp(`http://${(await start({ talk })).address}`).on('error', noop);
   cleanups.push(() => {
     session.destroy();
   });
@@ -832,10 +829,7 @@ test('the message of a stream does not wait for all calls of its own caller', as
     seen.push('call');
     return keepBusy(request);
   };
-  const session = connectHttp(`http://${(await start({ say, talk }, { transport: 'synod' })).address}`).on(
-    'error',
-    noop,
-  );
+  const session = connectHttp(`http://${(await start({ say, talk })).address}`).on('error', noop);
   cleanups.push(() => {
     session.destroy();
   });

@@ -11,7 +11,6 @@ import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { TRANSPORT } from '../support/transport.ts';
 
 const same = (bytes: Buffer): Buffer => bytes;
 const GIVE = {
@@ -62,7 +61,6 @@ async function give(tuning: ChannelTuning, makesUp: boolean): Promise<number> {
     address: '127.0.0.1:0',
     facing: 'clients',
     log: silentLog,
-    transport: TRANSPORT,
     services: [{ definition: { give: GIVE }, handlers: { give: () => Buffer.alloc(VALUE_BYTES) } }],
   });
   cleanups.push(() => server.close(0));

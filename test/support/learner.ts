@@ -8,7 +8,7 @@ import { LIMIT_NAMES, SERVER_LIMITS } from '../../shared/grpc-server/limits.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
-import type { LimitSettings } from '../../shared/platform/grpc/transport.ts';
+import type { LimitSettings } from '../../shared/platform/grpc/server.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import type { LearnerConfig } from '../../services/learner/config.ts';
 import { startLearner } from '../../services/learner/learner.ts';
@@ -16,7 +16,6 @@ import type { RunningLearner } from '../../services/learner/learner.ts';
 import { FakeAcceptor } from './fake-acceptor.ts';
 import { freePorts } from './ports.ts';
 import { silentLog } from './silent-log.ts';
-import { TRANSPORT } from './transport.ts';
 import { NO_TLS } from './no-tls.ts';
 
 /** All members run in the process of the test, which a busy machine may hold up for long. */
@@ -110,7 +109,6 @@ export class TestCluster {
       'calls.max': 1_000,
       'streams.max': 100,
       ...CALLERS,
-      'grpc.server': TRANSPORT,
       'call.deadline': 5_000,
       'stop.grace': 1_000,
       reflection: false,

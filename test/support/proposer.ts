@@ -20,7 +20,6 @@ import { errorOf } from '../../shared/wire/status.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { freePorts } from './ports.ts';
 import { silentLog } from './silent-log.ts';
-import { TRANSPORT } from './transport.ts';
 import { until } from './until.ts';
 
 /** All members run in the process of the test, which a busy machine may hold up for long. */
@@ -285,8 +284,6 @@ export class TestCluster {
       learners: list('learners'),
       'log.level': 'silent',
       faults: String(this.#faults),
-      // Only the server of this project lets faults be made.
-      'grpc.server': this.#faults ? 'synod' : TRANSPORT,
       quorum: this.#quorum,
       ...(role === 'proposers' ? PATIENT : {}),
     };

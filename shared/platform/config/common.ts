@@ -78,11 +78,6 @@ export const commonSettings = {
   }),
   ...tlsSettings,
   ...callerSettings,
-  'grpc.server': choice(['synod', 'grpc-js'], {
-    describe:
-      'whose gRPC server answers; grpc-js has no TLS and no injected faults, needs many times the processor time and ignores most of the limits above, so whoever reaches a port can shut out others, or end the role',
-    default: 'synod',
-  }),
   'call.deadline': duration({
     describe: 'the deadline of calls that have none',
     default: '5s',

@@ -1,22 +1,17 @@
 /** Metrics of who calls a role: connections, and what was refused. */
 import { LIMIT_NAMES, OTHER_LIMIT_NAMES } from '../../grpc-server/limits.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
-import type { TransportCounts } from './transport.ts';
+import type { ServerCounts } from './server.ts';
 
 const REFUSALS = [...Object.values(LIMIT_NAMES), ...OTHER_LIMIT_NAMES, 'heap', 'memory', 'protocol', 'tls'] as const;
 
-/** `counts`: of each port. The server of grpc-js does not count. */
-export function exposeCallers(metrics: Metrics, counts: () => readonly (TransportCounts | undefined)[]): void {
-  const sum = (of: (each: TransportCounts) => number): number =>
-    counts().reduce((total, each) => total + (each === undefined ? 0 : of(each)), 0);
+/** `counts`: of each port. */
+export function exposeCallers(metrics: Metrics, counts: () => readonly ServerCounts[]): void {
+  const sum = (of: (each: ServerCounts) => number): number => counts().reduce((total, each) => total + of(each), 0);
   const prefix = `synod_${metrics.role}_grpc`;
-  metrics.gaugeOf(`${prefix}_connections`, 'Open gRPC connections; 0 with grpc.server grpc-js', () =>
-    sum((each) => each.connections),
-  );
-  metrics.gaugeOf(
-    `${prefix}_unfinished_request_bytes`,
-    'Bytes of requests that have arrived in part; 0 with grpc.server grpc-js',
-    () => sum((each) => each.unfinishedBytes),
+  metrics.gaugeOf(`${prefix}_connections`, 'Open gRPC connections', () => sum((each) => each.connections));
+  metrics.gaugeOf(`${prefix}_unfinished_request_bytes`, 'Bytes of requests that have arrived in part', () =>
+    sum((each) => each.unfinishedBytes),
   );
   metrics.counterOf(
     `${prefix}_refused_total`,

@@ -4,7 +4,7 @@ import { TIMER_MS_MAX } from '../clock.ts';
 
 interface AnyCall {
   getPeer(): string;
-  /** What our own server found out about the connection when it was made. */
+  /** What the server found out about the connection when it was made. */
   readonly identity?: unknown;
   readonly metadata: Metadata;
   readonly cancelled: boolean;

@@ -52,9 +52,9 @@ export interface CallHead {
   getPath(): string;
   getPeer(): string;
   readonly metadata: Metadata;
-  /** What our own server found out about the connection when it was made. */
+  /** What the server found out about the connection when it was made. */
   readonly identity?: unknown;
-  /** The memory that our own server keeps for the headers. */
+  /** The memory that the server keeps for the headers. */
   readonly headerBytes?: number;
 }
 

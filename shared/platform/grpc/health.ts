@@ -5,7 +5,7 @@
 import { status as STATUS } from '@grpc/grpc-js';
 import type { sendUnaryData, ServerUnaryCall, ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
 import { service } from 'grpc-health-check';
-import type { Transport } from './transport.ts';
+import type { Services } from '../../grpc-server/grpc-js.ts';
 
 interface Asked {
   readonly service: string;
@@ -39,8 +39,8 @@ export class Health {
     for (const watch of this.#watches) watch.write(this.#said);
   }
 
-  addTo(server: Transport): void {
-    server.addService(METHODS, {
+  addTo(services: Services): void {
+    services.addService(METHODS, {
       check: ({ request }: ServerUnaryCall<Asked, Said>, callback: sendUnaryData<Said>) => {
         if (request.service === '') callback(null, this.#said);
         else

@@ -1,32 +1,10 @@
-/** The options of every channel and server, in one place; each differs from its default for a reason that is written here. */
+/** The options of every channel, in one place; each differs from its default for a reason that is written here. */
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import type { ChannelOptions } from '@grpc/grpc-js';
 import { LIMITS } from '../../base/limits.ts';
 
 // grpc-js writes to standard error on its own; what it has to say reaches us as errors. GRPC_VERBOSITY brings its lines back.
 if (process.env['GRPC_VERBOSITY'] === undefined) setLogVerbosity(logVerbosity.NONE);
-
-/** Options of a server. `ageMsMax`: when connections of clients end; undefined for the streams between roles, which last. */
-export function serverOptions(ageMsMax: number | undefined): ChannelOptions {
-  const common: ChannelOptions = {
-    'grpc.max_receive_message_length': LIMITS.messageBytesMax,
-    'grpc.max_send_message_length': LIMITS.messageBytesMax,
-    'grpc.max_concurrent_streams': 1_024,
-    'grpc.keepalive_time_ms': 10_000,
-    'grpc.keepalive_timeout_ms': 5_000,
-    'grpc.enable_channelz': 0,
-  };
-  if (ageMsMax === undefined) return common;
-  return {
-    ...common,
-    // Megabytes that one connection may hold; grpc-js has no limit.
-    'grpc-node.max_session_memory': 64,
-    'grpc.max_connection_idle_ms': 300_000,
-    'grpc.max_connection_age_ms': ageMsMax,
-    // grpc-js cuts off, without a status, what is left after the grace: by then the last stream has ended by itself.
-    'grpc.max_connection_age_grace_ms': 1.2 * ageMsMax + 10_000,
-  };
-}
 
 export interface ChannelTuning {
   /** Bytes the peer may send on one connection before it hears from us. Default 16 MiB, for bulk from far away. */

@@ -54,13 +54,6 @@ type State<Message, Req, Res> =
 const GOOD_MS = 500;
 /** A peer that could not be reached is looked up and connected to anew, this often at most; a try waits no longer than that. */
 const RENEW_MS = 2_500;
-/**
- * More frames in one turn of the event loop end the stream: even empty ones hold up this process. A sound peer gathers its messages, so it
- * needs seconds for so many. To pause the stream instead would let Node keep millions of tiny pieces.
- */
-export const FRAMES_A_TURN_MAX = 20_000;
-/** Only after so many frames is the end of the turn waited for, so that a usual turn pays nothing. */
-const UNWATCHED_FRAMES = 1_000;
 
 export class PersistentStream<Message, Req, Res> {
   readonly #options: PersistentStreamOptions<Message, Req, Res>;
@@ -143,16 +136,10 @@ export class PersistentStream<Message, Req, Res> {
     stream.on('metadata', () => {
       if (current()) this.#onAlive(stream, writer);
     });
-    let frames = 0;
     stream.on('data', (message: Res) => {
       if (!current()) return;
       this.#onAlive(stream, writer);
       this.#options.onMessage(message);
-      if (++frames === UNWATCHED_FRAMES) setImmediate(() => (frames = 0));
-      if (frames > UNWATCHED_FRAMES + FRAMES_A_TURN_MAX && current())
-        this.#giveUp(
-          `sent more than ${String(FRAMES_A_TURN_MAX)} frames at once, which is a fixed limit: unless this process stood still for seconds, check what runs there`,
-        );
     });
     stream.on('error', (error: ServiceError) => {
       writer.close();

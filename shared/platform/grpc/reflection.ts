@@ -5,10 +5,9 @@ import type { ServerDuplexStream, ServiceDefinition } from '@grpc/grpc-js';
 import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { ReflectionService } from '@grpc/reflection';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import type { PacedStream } from '../../grpc-server/grpc-js.ts';
+import type { PacedStream, Services } from '../../grpc-server/grpc-js.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { Slices } from '../shared-work.ts';
-import type { Transport } from './transport.ts';
 
 /** Each keeps its call, with the headers (R14). */
 const STREAMS_MAX = 100;
@@ -21,7 +20,7 @@ const UNREAD_BYTES_MAX = 256 * 1024;
 type Stream = ServerDuplexStream<unknown, unknown> & PacedStream;
 
 /** `file` has a FileDescriptorSet. Throws FAILED_PRECONDITION if it cannot be read, RESOURCE_EXHAUSTED if only not now. */
-export function addReflection(server: Transport, file: string): void {
+export function addReflection(services: Services, file: string): void {
   const streams = new Set<Stream>();
   const slices = new Slices();
   const limited = (handler: (stream: Stream) => void) => (stream: Stream) => {
@@ -54,7 +53,7 @@ export function addReflection(server: Transport, file: string): void {
       const entries = Object.entries(handlers).map(
         ([name, each]) => [name, limited(each as (stream: Stream) => void)] as const,
       );
-      server.addService(withShortRequests(definition), Object.fromEntries(entries));
+      services.addService(withShortRequests(definition), Object.fromEntries(entries));
     },
   });
 }

@@ -1,23 +1,42 @@
 /** A gRPC server as every role runs one: guarded handlers, limits, health, reflection on request, and an end in order. */
+import type { TlsOptions } from 'node:tls';
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { InvariantError } from '../../base/assert.ts';
-import { SynodError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Route } from '../../grpc-server/call.ts';
+import { Services } from '../../grpc-server/grpc-js.ts';
+import { LIMIT_NAMES, SERVER_LIMITS } from '../../grpc-server/limits.ts';
+import type { LimitSetting, ServerLimits } from '../../grpc-server/limits.ts';
 import { Room } from '../../grpc-server/relief.ts';
+import { GrpcServer } from '../../grpc-server/server.ts';
 import type { GrpcServerOptions } from '../../grpc-server/server.ts';
-import { statusOf } from '../../wire/status.ts';
+import { OUTCOME_TRAILER, statusOf } from '../../wire/status.ts';
 import { bindError } from '../bind-error.ts';
+import { connectionLimits } from './descriptors.ts';
 import { Guard } from './guard.ts';
 import type { GuardOptions } from './guard.ts';
 import { Health } from './health.ts';
+import { Http1 } from './http1.ts';
+import type { Http1Listener } from './http1.ts';
 import type { BidiHandler, ServedService, ServerStreamHandler, UnaryHandler } from './methods.ts';
-import { grpcJsTransport } from './grpc-js-transport.ts';
 import { addReflection } from './reflection.ts';
-import { ownTransport } from './transport.ts';
-import type { LimitSettings, SecuredServer, Transport, TransportCounts, TransportOptions } from './transport.ts';
 
 /** Before the end of the grace, for answers that say so. */
 const LAST_WORDS_MS = 100;
+/** Connections of clients that have no call for so long are ended. Milliseconds. */
+const IDLE_MS_MAX = 300_000;
+
+/** The settings of a role that say what its callers may use. */
+export type LimitSettings = Readonly<Record<LimitSetting, number>>;
+
+/** TLS of a server, and what its calls say of their callers (`CallHead.identity`). */
+export interface SecuredServer
+  extends Required<Pick<GrpcServerOptions, 'identify'>>, Pick<GrpcServerOptions, 'callerOf'> {
+  /** As they are now. */
+  readonly tls: () => TlsOptions;
+}
+
+export type ServerCounts = Pick<GrpcServer, 'connections' | 'unfinishedBytes' | 'refusals'>;
 
 export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<GuardOptions, 'log' | 'streamAgeMsMax'>> {
   /** `127.0.0.1:7101`; port 0 takes a free one. */
@@ -34,18 +53,16 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   readonly connectionAgeMsMax?: number;
   /** A file with a FileDescriptorSet; given, the server answers gRPC reflection from it. */
   readonly reflectionFile?: string;
-  /** What the calls of each method pass through. Only the server of this project has it. Default: nothing. */
+  /** What the calls of each method pass through. Default: nothing. */
   readonly around?: (path: string, route: Route) => Route;
   /** What callers may use (`connections.max` and others). Default: those of `shared/grpc-server`. */
   readonly limits?: Partial<LimitSettings>;
-  /** Certificates. Default: no TLS. Only the server of this project has it. */
+  /** Certificates. Default: no TLS. */
   readonly secured?: SecuredServer;
   /** Whether a caller gets a place although all are taken. Default: none does. */
   readonly hasPlace?: GrpcServerOptions['hasPlace'];
-  /** Answers callers that speak HTTP/1. Only the server of this project has it. Default: they are refused. */
-  readonly http1?: TransportOptions['http1'];
-  /** Whose HTTP/2 carries the calls (`grpc.server`): that of `shared/grpc-server`, which is the default, or that of grpc-js. */
-  readonly transport?: 'synod' | 'grpc-js';
+  /** Answers callers that speak HTTP/1, with the methods of this server at hand. Default: they are refused. */
+  readonly http1?: ((routes: ReadonlyMap<string, Route>) => Http1Listener) | undefined;
 }
 
 export interface RunningServer {
@@ -55,8 +72,7 @@ export interface RunningServer {
   /** Unary calls whose handlers are at work. */
   readonly calls: number;
   readonly streams: number;
-  /** What the server of this project counts. */
-  readonly counts: TransportCounts | undefined;
+  readonly counts: ServerCounts;
   /** Sets what gRPC health says of the whole server (service name empty). It begins as NOT_SERVING. */
   setServing(serving: boolean): void;
   /** New connections use the certificates of now. */
@@ -70,7 +86,15 @@ export interface RunningServer {
 /** Binds and serves. Throws UNAVAILABLE when the address is in use or does not exist yet, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
-  const { around, limits = {}, log, secured, hasPlace, room = new Room(), http1 } = options;
+  const { around = (_path, route) => route, secured, room = new Room(), http1 } = options;
+  const limits = limitsOf(options, ageMsMax);
+  const { requestMsMax, stallMsMax, unfinishedBytesMax: answerBytesMax } = limits;
+  const routes = new Map<string, Route>();
+  const pages =
+    http1 && new Http1(http1(routes), { requestMsMax, stallMsMax, answerBytesMax }, room, secured?.callerOf);
+  const server = serverOf(options, { routes, limits, room, ...(pages && { onHttp1: pages.take.bind(pages) }) });
+  const countRefusal = server.countRefusal.bind(server);
+  if (pages !== undefined) pages.onEnded = countRefusal;
   const guard = new Guard({
     toStatus: statusOf,
     callsMax: 10_000,
@@ -80,21 +104,15 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
     onInvariant: throwLater,
     ...options,
     streamAgeMsMax: ageMsMax,
-    onRefused: (refusal) => {
-      server.countRefusal?.(refusal);
-    },
+    onRefused: countRefusal,
   });
-  if (options.transport === 'grpc-js' && (around !== undefined || secured !== undefined)) {
-    const what = around === undefined ? 'TLS (tls.cert)' : 'faults';
-    throw new SynodError('FAILED_PRECONDITION', `${what} needs grpc.server synod, and it is set to grpc-js`);
-  }
-  const windows = options.facing === 'clients' ? CLIENT_WINDOWS : MEMBER_WINDOWS;
-  const carried = { ...windows, ageMsMax, limits, log, secured, hasPlace, room, http1 };
-  const server = options.transport === 'grpc-js' ? grpcJsTransport(carried) : ownTransport(carried, around);
-  for (const served of options.services) server.addService(undecoded(served.definition), guarded(guard, served));
+  const { backlog, trustedBacklog } = room;
+  const services = new Services({ backlog, trustedBacklog, bytesMax: answerBytesMax, onShed: countRefusal });
+  for (const served of options.services) services.addService(undecoded(served.definition), guarded(guard, served));
   const health = new Health();
-  health.addTo(server);
-  if (options.reflectionFile !== undefined) addReflection(server, options.reflectionFile);
+  health.addTo(services);
+  if (options.reflectionFile !== undefined) addReflection(services, options.reflectionFile);
+  for (const [path, route] of services.routes) routes.set(path, around(path, route));
 
   const port = await bind(server, options.address, options.setting ?? '--listen');
   const address = `${options.address.slice(0, options.address.lastIndexOf(':'))}:${String(port)}`;
@@ -107,7 +125,8 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
       },
       Math.max(0, graceMs - LAST_WORDS_MS),
     );
-    await server.close(address, graceMs);
+    pages?.close();
+    await server.close(graceMs);
     clearTimeout(late);
   };
   return {
@@ -119,12 +138,12 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
     get streams() {
       return guard.streams;
     },
-    counts: server.counts,
+    counts: server,
     renew() {
-      server.renew?.();
+      if (secured !== undefined) server.renew(secured.tls());
     },
     refer() {
-      server.refer?.();
+      server.refer();
     },
     setServing(serving) {
       health.set(serving);
@@ -134,6 +153,39 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
       closing ??= end(graceMs);
       return closing;
     },
+  };
+}
+
+function serverOf({ secured, hasPlace, log }: ServeOptions, parts: GrpcServerOptions): GrpcServer {
+  const server = new GrpcServer({
+    ...parts,
+    ...(secured && { identify: secured.identify, callerOf: secured.callerOf, tls: secured.tls() }),
+    ...(hasPlace && { hasPlace }),
+    refusalFields: [[OUTCOME_TRAILER, 'none']],
+    onRefused: (peer, why, refusal) => {
+      // Lines are limited by their message, and a flood of one kind must not hide the others.
+      log.warn(
+        { peer, why, sinceStart: server.refusals.get(refusal) },
+        `a connection was refused or ended: ${refusal}`,
+      );
+    },
+  });
+  return server;
+}
+
+function limitsOf({ limits: settings = {}, facing }: ServeOptions, ageMsMax: number | undefined): ServerLimits {
+  const given: Partial<Record<keyof typeof LIMIT_NAMES, number>> = {};
+  for (const [limit, name] of Object.entries(LIMIT_NAMES) as [keyof typeof LIMIT_NAMES, LimitSetting][]) {
+    const value = settings[name];
+    if (value !== undefined) given[limit] = value;
+  }
+  return {
+    ...SERVER_LIMITS,
+    ...given,
+    ...connectionLimits(settings['connections.max']),
+    ...(facing === 'clients' ? CLIENT_WINDOWS : MEMBER_WINDOWS),
+    ...(ageMsMax === undefined ? {} : { ageMsMax, idleMsMax: IDLE_MS_MAX }),
+    messageBytesMax: LIMITS.messageBytesMax,
   };
 }
 
@@ -169,7 +221,7 @@ function guarded(guard: Guard, served: ServedService): UntypedServiceImplementat
 const MEMBER_WINDOWS = { streamWindowBytes: 16 * 1024 * 1024, connectionWindowBytes: 16 * 1024 * 1024 };
 const CLIENT_WINDOWS = { streamWindowBytes: 1024 * 1024, connectionWindowBytes: 4 * 1024 * 1024 };
 
-async function bind(server: Transport, address: string, setting: string): Promise<number> {
+async function bind(server: GrpcServer, address: string, setting: string): Promise<number> {
   const at = address.lastIndexOf(':');
   try {
     return await server.listen(address.slice(0, at).replace(/^\[(.*)\]$/, '$1'), Number(address.slice(at + 1)));

@@ -7,7 +7,6 @@ import { bindError } from '../../../shared/platform/bind-error.ts';
 test.each([
   ['getaddrinfo EAI_AGAIN a.example', 'UNAVAILABLE'],
   ['getaddrinfo ENOTFOUND a.example', 'UNAVAILABLE'],
-  ['Name resolution failed for target dns:a.example:80', 'UNAVAILABLE'],
   ['listen EADDRINUSE: address already in use', 'UNAVAILABLE'],
   ['listen EMFILE: too many open files', 'RESOURCE_EXHAUSTED'],
   // The control: only a person can mend this.

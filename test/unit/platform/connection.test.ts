@@ -19,7 +19,6 @@ import { GRACE_MS } from '../../../shared/platform/grpc/guarded-credentials.ts';
 import { errorReader } from '../../../shared/platform/grpc/call-error.ts';
 import { STUCK_MS, connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../../shared/platform/grpc/connection.ts';
-import { FRAMES_A_TURN_MAX, PersistentStream } from '../../../shared/platform/grpc/persistent-stream.ts';
 import { ReadAhead } from '../../../shared/platform/grpc/read-ahead.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
@@ -233,90 +232,6 @@ test('a call asks for an answer that is not compressed, and takes no other', asy
   await expect(askStatus(await connectTo(server))).rejects.toThrow('an answer that cannot be read');
   expect((await asked)[1]).toMatchObject({ 'grpc-accept-encoding': 'identity' });
   await askStatus(await connectTo(answering(EMPTY, gzip, { 'grpc-status': 0 })));
-});
-
-/** Reads so many messages of so many bytes from a server that sends each byte in a frame of its own. */
-async function readByteByByte(messages: number, bytes: number): Promise<void> {
-  const [DATA, HEADERS, SETTINGS, END_HEADERS, STATUS_200] = [0, 1, 4, 4, 0x88];
-  const message = Buffer.alloc(5 + bytes);
-  message.writeUInt32BE(bytes, 1);
-  const frames = Buffer.concat([...message].map((byte) => frame(DATA, 0, 1, [byte])));
-  const server = createServer((socket) => {
-    socket.on('error', () => undefined).write(frame(SETTINGS, 0, 0, []));
-    socket.on('data', (request: Buffer) => {
-      if (!request.includes(Buffer.from([HEADERS, END_HEADERS, 0, 0, 0, 1]))) return;
-      socket.write(frame(HEADERS, END_HEADERS, 1, [STATUS_200]));
-      for (let i = 0; i < messages; i++) socket.write(frames);
-    });
-  });
-  const stream = (await connectTo(server, { silenceMsMax: 600_000 })).bidi(raw(AcceptorServiceService.follow));
-  let left = messages;
-  await new Promise<void>((resolve, reject) => {
-    stream.on('error', reject).on('data', () => {
-      if (--left === 0) resolve();
-    });
-  });
-}
-
-test('a message may come in many small pieces, but not in any number of them', async () => {
-  await readByteByByte(3, 8_000);
-  await expect(readByteByByte(1, 24_000)).rejects.toThrow('too many small pieces');
-});
-
-/** A member sends so many empty frames in each of so many turns. How many were handled when all have come, or when the stream has ended. */
-async function follow(turns: number, frames: number): Promise<{ handled: number; why: string | undefined }> {
-  const [DATA, HEADERS, SETTINGS, END_HEADERS, STATUS_200] = [0, 1, 4, 4, 0x88];
-  const fifty = frame(DATA, 0, 1, [...Buffer.alloc(50 * EMPTY.length)]);
-  let send = (): unknown => undefined;
-  const server = createServer((socket) => {
-    socket.on('error', () => undefined).write(frame(SETTINGS, 0, 0, []));
-    socket.on('data', (request: Buffer) => {
-      if (!request.includes(Buffer.from([HEADERS, END_HEADERS, 0, 0, 0, 1]))) return;
-      socket.write(frame(HEADERS, END_HEADERS, 1, [STATUS_200]));
-      send = () => socket.write(Buffer.alloc((fifty.length * frames) / 50, fifty));
-    });
-  });
-  const seen = { handled: 0, why: undefined as string | undefined };
-  const stream = new PersistentStream<Buffer, Buffer, Buffer>({
-    connection: await connectTo(server, { silenceMsMax: 600_000 }),
-    method: raw(AcceptorServiceService.follow),
-    hello: () => Buffer.alloc(0),
-    frame: (messages) => Buffer.concat(messages),
-    bytesOf: ({ length }) => length,
-    queueBytesMax: 1_000,
-    onUp: () => undefined,
-    onDown: ({ message }) => (seen.why = message),
-    onMessage: () => seen.handled++,
-    // It waits for an answer for any time, and is not opened again.
-    clock: { now: () => 0, after: () => () => undefined },
-  });
-  stream.start();
-  await until(() => stream.up);
-  // How much the system hands over in a turn varies, so turns end when the test says so.
-  const [real, ends] = [setImmediate, [] as (() => void)[]];
-  const immediates = jest.spyOn(globalThis, 'setImmediate').mockImplementation((work: () => void) => {
-    if (seen.handled === 0) return real(work);
-    ends.push(work);
-    return real(() => undefined);
-  });
-  cleanUps.unshift(() => immediates.mockRestore());
-  for (let turn = 1; turn <= turns; turn++) {
-    send();
-    await until(() => seen.handled === turn * frames || seen.why !== undefined);
-    for (const end of ends.splice(0)) end();
-  }
-  stream.close();
-  return seen;
-}
-
-test('the stream to a member ends when it brings too many frames in one turn', async () => {
-  const { handled, why } = await follow(1, 2 * FRAMES_A_TURN_MAX);
-  expect(why).toMatch(/^127\.0\.0\.1:\d+ sent more than 20000 frames at once/);
-  expect(handled).toBeLessThan(1.1 * FRAMES_A_TURN_MAX);
-});
-
-test('the control: as many frames in two turns are all handled', async () => {
-  expect(await follow(2, FRAMES_A_TURN_MAX)).toEqual({ handled: 2 * FRAMES_A_TURN_MAX, why: undefined });
 });
 
 test('a stream that the peer pushes is refused, although the peer has not acknowledged that pushes are forbidden', async () => {

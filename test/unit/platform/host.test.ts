@@ -63,7 +63,6 @@ beforeEach(async () => {
       secret: undefined,
       'calls.max': 10,
       'streams.max': 10,
-      'grpc.server': 'synod',
       'call.deadline': 1_000,
     },
     ports: {
