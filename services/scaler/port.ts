@@ -4,7 +4,7 @@ import type { IncomingMessage, Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
-import { boundHandshakes, CHEAP_HELLOS, distrust } from '../../shared/grpc-server/handshakes.ts';
+import { boundHandshakes, FULL_HANDSHAKES } from '../../shared/grpc-server/handshakes.ts';
 import { boundCallers } from '../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/platform/http-server.ts';
 import { Certificates } from '../../shared/platform/tls/certificates.ts';
@@ -55,7 +55,7 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
     key: certificates.own?.key,
     ca: certificates.ca,
     minVersion: 'TLSv1.3',
-    ...CHEAP_HELLOS,
+    ...FULL_HANDSHAKES,
     requestCert: true,
     // Probes have no certificate.
     rejectUnauthorized: false,
@@ -63,7 +63,6 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
   const acceptorAt = (socket: TLSSocket): Known => {
     const known = knownAt(socket, identities);
     if ('caller' in known && known.caller.role === 'acceptor' && certificates.admits(socket)) return known;
-    distrust(socket);
     if ('unknown' in known) return known;
     const { role, name } = known.caller;
     return { unknown: `its certificate is of ${name}${role === 'acceptor' ? ', and revoked' : ''}` };

@@ -236,14 +236,6 @@ describe.each(['grpc', 'members', 'http'] as const)('at the %s port', (port) => 
       expect([address, await shakesHands(address, right, 'TLSv1.3')]).toEqual([address, true]);
   });
 
-  test('a costly key exchange is refused', async () => {
-    const right = await shown();
-    for (const address of addresses()) {
-      const taken = await Promise.all(['P-521', 'P-256'].map((group) => shakesHands(address, right, 'TLSv1.3', group)));
-      expect([address, ...taken]).toEqual([address, false, true]);
-    }
-  });
-
   test('plain HTTP/2 gets no connection', async () => {
     for (const address of addresses()) expect([address, await getsConnection(address, {})]).toEqual([address, false]);
   });

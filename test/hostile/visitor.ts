@@ -121,16 +121,11 @@ export function post(address: string, path: string, body: string, { ca, pair }: 
 }
 
 /** Whether a server agrees to a version of TLS. */
-export function shakesHands(
-  address: string,
-  { ca, pair }: Shown,
-  version: SecureVersion,
-  ecdhCurve = 'auto',
-): Promise<boolean> {
+export function shakesHands(address: string, { ca, pair }: Shown, version: SecureVersion): Promise<boolean> {
   const [host = '', port] = address.split(':');
   const shown = pair === undefined ? {} : { cert: pair.certificate, key: pair.key };
   return new Promise((resolve) => {
-    const versions = { minVersion: version, maxVersion: version, ecdhCurve };
+    const versions = { minVersion: version, maxVersion: version };
     const socket = connect({ host, port: Number(port), servername: 'localhost', ca, ...shown, ...versions }, () => {
       resolve(true);
       socket.destroy();

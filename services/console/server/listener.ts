@@ -7,7 +7,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { boundHandshakes, CHEAP_HELLOS, distrust } from '../../../shared/grpc-server/handshakes.ts';
+import { boundHandshakes, FULL_HANDSHAKES } from '../../../shared/grpc-server/handshakes.ts';
 import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
@@ -63,7 +63,7 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
     cert: certificates.own?.cert,
     key: certificates.own?.key,
     minVersion: 'TLSv1.3',
-    ...CHEAP_HELLOS,
+    ...FULL_HANDSHAKES,
     // The login refuses, and says why. Probes have no certificate.
     ...(users === undefined ? {} : { ca: certificates.clientsCa, requestCert: true, rejectUnauthorized: false }),
   });
@@ -71,7 +71,6 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
   boundHandshakes(server);
   server.prependListener('secureConnection', (socket) => {
     if (!socket.authorized || certificates.admits(socket)) return;
-    distrust(socket);
     log.warn({ peer: socket.remoteAddress }, 'a connection is closed: its certificate is revoked');
     socket.destroy();
   });

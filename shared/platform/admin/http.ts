@@ -18,7 +18,6 @@ import { endsOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
-import { boundParsing } from '../../grpc-server/pieces.ts';
 import { boundWrites } from '../../grpc-server/tls-writes.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -151,17 +150,13 @@ interface Visit extends Holder {
   hasAsked: boolean;
 }
 
-/** Bounds the connections of a server for HTTP/1 to `max`, and what it parses of them in one turn. */
-export function boundCallers(server: Server, secured: Naming | undefined, max = CONNECTIONS_MAX): void {
-  boundParsing(server);
-  makeRoom(server, secured, max);
-}
-
 /**
+ * Bounds the connections of a server for HTTP/1 to `max`.
+ *
  * A new connection always finds a place, at the cost of the caller that gives way: its oldest connection that has not asked for anything yet,
  * and if there is none, its oldest. Otherwise connections that say nothing would keep out those who ask whether the process is alive.
  */
-function makeRoom(server: Server, secured: Naming | undefined, max: number): void {
+export function boundCallers(server: Server, secured: Naming | undefined, max = CONNECTIONS_MAX): void {
   server.maxConnections = SOCKETS_MAX;
   // By their ends: over TLS, a request comes from another socket than the one that was accepted.
   const open = new Map<string, Visit>();

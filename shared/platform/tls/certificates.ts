@@ -9,18 +9,8 @@ import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { CHAIN_MAX } from '../../grpc-server/flight.ts';
-import { USUAL } from '../../grpc-server/usual.ts';
 import { isShortage } from '../../ports/disk.ts';
-import {
-  canSignInTls13,
-  countDamaged,
-  endOfChain,
-  hasHugeUsages,
-  hasUnusual,
-  isValidNow,
-  leadsToRoot,
-} from './chain.ts';
+import { canSignInTls13, countDamaged, endOfChain, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
 import { callerContext, shakeHands } from './handshake.ts';
 import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
@@ -289,12 +279,6 @@ export class Certificates {
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
     requireFitForTls(cert, x509, files.cert);
-    // This reads every authority, so it is not repeated for files that have not changed.
-    const isChecked = old?.own?.cert.equals(cert) === true && old.ca.equals(ca) && old.clientsCa.equals(clientsCa);
-    if (!isChecked && this.#options.use !== 'server' && [ca, clientsCa].some((each) => hasUnusual(cert, each)))
-      throw refusal(
-        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have ${USUAL}, and the chain may have up to ${CHAIN_MAX} certificates: issue another chain`,
-      );
     if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
     if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))
       throw refusal(

@@ -1,7 +1,5 @@
 /** What can be said of certificates without a handshake: at a start, or where their authority is not known. */
 import { X509Certificate } from 'node:crypto';
-import { CHAIN_MAX } from '../../grpc-server/flight.ts';
-import { isUsual } from '../../grpc-server/usual.ts';
 
 /** So long before a certificate expires, warnings begin. The alert `SynodCertificateExpiresSoon` has the same number. */
 export const SOON_DAYS = 14;
@@ -37,14 +35,6 @@ export function canSignInTls13({ publicKey }: X509Certificate): boolean {
 /** Node 20 ends the process when it converts a usage with a very long id, also for `keyUsage`. So this looks at the bytes. */
 export function hasHugeUsages(file: Buffer): boolean {
   return certificatesInPem(file).some(({ raw }) => HUGE_USAGES.test(raw.toString('hex')));
-}
-
-/** Whether servers would refuse a caller with this chain (`isUsual`, `CHAIN_MAX`). OpenSSL completes a chain from `ca`, with the root. */
-export function hasUnusual(cert: Buffer, ca: Buffer): boolean {
-  const [chain, known] = [new Set(certificatesInPem(cert)), certificatesInPem(ca)];
-  // The loop also reaches what it adds.
-  for (const { issuer } of chain) for (const each of known) if (each.subject === issuer) chain.add(each);
-  return chain.size > CHAIN_MAX || [...chain].some(({ raw }) => !isUsual(raw));
 }
 
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {

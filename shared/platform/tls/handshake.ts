@@ -1,13 +1,11 @@
-/** The handshake of a caller. Whoever listens at an address is a stranger until it has ended, and gets the limits of one. */
+/** The handshake of a caller. */
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, TLSSocket } from 'node:tls';
 import type { ConnectionOptions, DetailedPeerCertificate, SecureContext, SecureContextOptions } from 'node:tls';
-import { NO_COMPRESSION } from '../../grpc-server/flight.ts';
-import { boundHandshakeWithServer } from '../../grpc-server/handshakes.ts';
 
 /** For `shakeHands`. Making one parses all certificates, so keep it for all connections with the same certificates. */
 export function callerContext(options: SecureContextOptions): SecureContext {
-  return createSecureContext({ ...options, minVersion: 'TLSv1.3', secureOptions: NO_COMPRESSION });
+  return createSecureContext({ ...options, minVersion: 'TLSv1.3' });
 }
 
 /**
@@ -16,11 +14,6 @@ export function callerContext(options: SecureContextOptions): SecureContext {
  */
 export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
-    // Node would hand these bytes to OpenSSL unseen.
-    if (socket.readableLength > 0) {
-      socket.destroy();
-      throw new Error('the other side does not speak TLS');
-    }
     const secured = connect({
       ALPNProtocols: ['h2'],
       ...options,
@@ -30,7 +23,6 @@ export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<
     });
     // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. It gets only the first, which was verified.
     secured.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(secured) as DetailedPeerCertificate;
-    boundHandshakeWithServer(secured);
     secured.on('error', reject).once('secureConnect', () => {
       resolve(secured);
     });

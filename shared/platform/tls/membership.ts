@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
-import { CHEAP_HELLOS, distrust } from '../../grpc-server/handshakes.ts';
+import { FULL_HANDSHAKES } from '../../grpc-server/handshakes.ts';
 import { peerOf } from '../../grpc-server/peer.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
@@ -144,7 +144,7 @@ export class TlsMembership implements Membership {
       key: own?.key,
       ca: facing === 'members' ? ca : clientsCa,
       minVersion: 'TLSv1.3',
-      ...CHEAP_HELLOS,
+      ...FULL_HANDSHAKES,
       requestCert: true,
       // So that we can say what is wrong with a certificate: a client hears it in the answer to its call.
       rejectUnauthorized: false,
@@ -154,7 +154,6 @@ export class TlsMembership implements Membership {
   #known(socket: TLSSocket): Known {
     const known = knownAt(socket, this.#identities);
     if ('caller' in known && this.certificates.admits(socket)) return known;
-    distrust(socket);
     return 'unknown' in known ? known : { unknown: `its certificate, of ${known.caller.name}, is revoked` };
   }
 
@@ -184,7 +183,6 @@ export class TlsMembership implements Membership {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
     const known = this.#known(socket);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
-    distrust(socket);
     return {
       unknown: `members call at the port ${String(MEMBERS_PORT)} above this one, and its certificate is of ${known.caller.name}`,
     };
@@ -272,7 +270,7 @@ function callerOf(identity: unknown): string | undefined {
  * `getPeerX509Certificate` never frees the rest of the chain. So the result of the check answers where it can.
  */
 function hasCertificate(socket: TLSSocket): boolean {
-  // Without a certificate, only a resumed session would count as authorized, and none is resumed (`CHEAP_HELLOS`).
+  // Without a certificate, only a resumed session would count as authorized, and none is resumed (`FULL_HANDSHAKES`).
   if (socket.authorized) return Object.keys(socket.getPeerCertificate()).length > 0;
   // Node says this of no certificate, and of one that is signed by an authority of ours whose root is missing.
   if (String(socket.authorizationError) !== 'UNABLE_TO_GET_ISSUER_CERT') return true;

@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream';
 import { connect, createServer } from 'node:tls';
 import type { DetailedPeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
-import { CERTIFICATES_BYTES_MAX } from '../../grpc-server/flight.ts';
+import { CERTIFICATES_BYTES_MAX } from '../../grpc-server/handshakes.ts';
 
 /** As what a process shows its certificate. A member is both server and client. */
 export type Use = 'member' | 'client' | 'server';

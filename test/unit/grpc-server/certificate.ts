@@ -17,33 +17,12 @@ export const ODD_USAGE = der(
   der(BYTES, der(LIST, der(ID, Buffer.alloc(700, 0xff), '\x01'))),
 );
 
-/** A CRL distribution point whose name is an address, or is relative to the issuer. */
-export function distributionPoint(name: 'full' | 'relative'): Buffer {
-  const given = name === 'full' ? der(0xa0, der(0x86, 'http://localhost/crl')) : der(0xa1);
-  return der(LIST, der(ID, '\x55\x1d\x1f'), der(BYTES, der(LIST, der(LIST, der(0xa0, given)))));
-}
-
 /** An extension that only takes room. */
 export const padding = (bytes: number): Buffer => der(LIST, der(ID, '\x2a\x03'), der(BYTES, Buffer.alloc(bytes)));
 
-/** A key of RSA whose exponent has so many bytes. Nobody has its private part. */
-export function rsaKey(exponentBytes: number): Buffer {
-  const numbers = der(LIST, der(INTEGER, Buffer.alloc(256, 0x7f)), der(INTEGER, Buffer.alloc(exponentBytes, 1)));
-  return der(LIST, der(LIST, der(ID, '\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01'), der(5)), der(BITS, '\0', numbers));
-}
-
 /** Key and certificate as PEM. */
 export function makeCertificate(...extensions: readonly Buffer[]): { readonly key: string; readonly cert: string } {
-  return certificateWith({ namedCurve: 'P-256' }, extensions);
-}
-
-/** The same with a key on this curve. `shownKey` takes its place in the certificate. */
-export function certificateWith(
-  curve: { readonly namedCurve: string; readonly paramEncoding?: 'explicit' },
-  extensions: readonly Buffer[] = [],
-  shownKey?: Buffer,
-): { readonly key: string; readonly cert: string } {
-  const { privateKey, publicKey } = generateKeyPairSync('ec', curve);
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const ecdsaWithSha256 = der(LIST, der(ID, '\x2a\x86\x48\xce\x3d\x04\x03\x02'));
   const name = der(LIST, der(SET, der(LIST, der(ID, '\x55\x04\x03'), der(TEXT, 'localhost'))));
   const otherNames = der(LIST, der(ID, '\x55\x1d\x11'), der(BYTES, der(LIST, der(0x82, 'localhost'))));
@@ -55,7 +34,7 @@ export function certificateWith(
     name,
     der(LIST, der(TIME, '20000101000000Z'), der(TIME, '99991231235959Z')),
     name,
-    shownKey ?? publicKey.export({ type: 'spki', format: 'der' }),
+    publicKey.export({ type: 'spki', format: 'der' }),
     der(0xa3, der(LIST, otherNames, ...extensions)),
   );
   const signature = sign('sha256', content, privateKey);

@@ -1,7 +1,7 @@
 /** Goal: a caller by HTTP/1 makes Node do little for the bytes that it sends. Method: real sockets; work is counted, never timed. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { Server, ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -126,42 +126,6 @@ test.each(['/read', '/refused'])('a body in very many tiny pieces ends its conne
   caller.write(rest.join(''));
   await until(() => caller.closed || answers.length === 2);
   expect(answers).toHaveLength(1);
-});
-
-const [CALLERS, MANY] = [80, 40];
-
-/** Many callers send a body at the same moment. Waits for all bodies, and gives how many were begun in the first turn of the event loop. */
-async function begunInOneTurn(): Promise<number> {
-  const body = Buffer.alloc(32_000);
-  const begun = new Set<IncomingMessage>();
-  let bytes = 0;
-  server.on('request', (request: IncomingMessage) =>
-    request.on('data', (piece: Buffer) => {
-      begun.add(request);
-      bytes += piece.length;
-    }),
-  );
-  const callers = Array.from({ length: CALLERS }, () => connect((server.address() as AddressInfo).port, '127.0.0.1'));
-  try {
-    for (const each of callers) each.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n`);
-    await until(() => answers.length === CALLERS);
-    for (const each of callers) each.write(body);
-    while (begun.size === 0) await nextTurn();
-    const count = begun.size;
-    await until(() => bytes === CALLERS * body.length);
-    return count;
-  } finally {
-    for (const each of callers) each.destroy();
-  }
-}
-
-test('the bodies of many connections are parsed in several turns, and arrive whole', async () => {
-  boundCallers(server, undefined, 2 * CALLERS);
-  expect(await begunInOneTurn()).toBeLessThan(MANY);
-});
-
-test('Node by itself parses many in one turn (control)', async () => {
-  expect(await begunInOneTurn()).toBeGreaterThanOrEqual(MANY);
 });
 
 testOfTwins('two connections from one address and port count as two', async () => {

@@ -21,7 +21,7 @@ import type { Use } from '../../../shared/platform/tls/trial.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { certificateWith, makeCertificate, ODD_USAGE, padding } from '../grpc-server/certificate.ts';
+import { ODD_USAGE, padding } from '../grpc-server/certificate.ts';
 
 let authority: Pair;
 let [first, second]: Pair[] = [];
@@ -69,18 +69,6 @@ function open(use: Use = 'member'): { readonly certificates: Certificates; reado
   opened.push(certificates);
   return { certificates, said };
 }
-
-test('a chain is refused if others would refuse the key of its authority', () => {
-  // Both are named localhost, so the second passes for the authority of the first.
-  const { cert, key } = makeCertificate();
-  writePair({ certificate: cert, key });
-  const load = (namedCurve: string): void => {
-    write('ca', certificateWith({ namedCurve }).cert);
-    new Certificates({ files: { ca: file('ca'), cert: file('cert'), key: file('key') }, use: 'client' }).close();
-  };
-  expect(() => load('secp256k1')).toThrow(/each of its authorities in tls.ca, must have a key of/);
-  load('P-384');
-});
 
 test('a new certificate that is revoked is not used', async () => {
   const { certificates, said } = open();
