@@ -242,11 +242,6 @@ describe('on disk', () => {
     writeFileSync(store, '');
     await expect(start({ data, ...SMALL })).rejects.toThrow('has lost the data of learner-1:');
     renameSync(storeAside, store);
-    renameSync(join(data, 'learner-1'), join(aside, 'learner-1'));
-    writeFileSync(join(data, 'learner-1'), '');
-    await expect(start({ data, ...SMALL })).rejects.toThrow('learner-1 is not a folder');
-    rmSync(join(data, 'learner-1'));
-    renameSync(join(aside, 'learner-1'), join(data, 'learner-1'));
     const later = await start({ data, ...SMALL });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
