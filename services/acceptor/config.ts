@@ -62,13 +62,6 @@ export const acceptorSettings = z
         max: LIMITS.logsMax,
       }),
     ),
-    'inherit.ended.max': integer({
-      describe:
-        'how many more ended logs than the others an acceptor may name when this one inherits from it; each takes about 90 bytes of the heap for good',
-      default: String(LIMITS.inheritEndedMax),
-      min: LIMITS.inheritEndedMax,
-      max: 10_000_000,
-    }),
     'trim.holders': integer({
       describe: 'how many learner disks must hold a slot before acceptors drop it',
       default: String(ACCEPTOR_DEFAULTS.holders),

@@ -64,8 +64,6 @@ interface Follower {
   configuration?: string;
   /** The acceptor's membership in that configuration, which seals the positions of frames. */
   membership?: Membership;
-  /** Its learner could not follow a change of configuration. */
-  isEarlier?: boolean;
   /** Known after the hello, if the learner names one. */
   incarnation: string | undefined;
   /** From the hello until the learner is confirmed. */
@@ -143,12 +141,6 @@ export class Followers {
     let behind = 0;
     for (const { dirty } of this.#byToken.values()) if (dirty.size > 0) behind++;
     return behind;
-  }
-
-  /** For people: the learners that could not follow a change of configuration. */
-  get earlier(): string[] {
-    const followers = [...this.#byToken.values()].filter(({ isEarlier }) => isEarlier === true);
-    return followers.map(({ greeted }) => `learner ${String(greeted?.learner)}`);
   }
 
   /** The learner whose stream a token names. */
@@ -380,7 +372,6 @@ export class Followers {
     follower.greeted = greeted;
     follower.membership = core.membership;
     follower.configuration = header.configuration;
-    follower.isEarlier = header.configurationNumber === undefined;
     follower.incarnation = incarnation;
     follower.values = values;
     follower.stream.write(encodeFollowWelcome(core.welcome()));

@@ -57,8 +57,6 @@ interface Session {
   /** Known after the hello. */
   owner: Owner | undefined;
   configuration?: string;
-  /** Its proposer could not follow a change of configuration. */
-  isEarlier?: boolean;
   readonly echo: Echo;
   /** When its last frame came. */
   heardAt: number;
@@ -97,11 +95,6 @@ export class Sessions {
   *status(): IterableIterator<SessionStatus> {
     for (const [proposer, session] of this.#byProposer)
       yield { proposer, peer: session.context.peer, queuedBytes: session.writer.queuedBytes, heardAt: session.heardAt };
-  }
-
-  /** For people: the proposers that could not follow a change of configuration. */
-  get earlier(): string[] {
-    return [...this.#byProposer].flatMap(([id, { isEarlier }]) => (isEarlier === true ? `proposer ${String(id)}` : []));
   }
 
   /** True while this start of a proposer has a session. */
@@ -198,7 +191,6 @@ export class Sessions {
     const owner = ownerOf(hello, this.#ports.expected, session.context);
     this.#ports.core().membership.admit();
     session.configuration = hello.configuration;
-    session.isEarlier = hello.configurationNumber === undefined;
     const before = this.#byProposer.get(owner.proposer);
     const other = before?.owner?.incarnation === owner.incarnation ? undefined : before?.owner;
     // Two processes would take the session from each other without end. A start whose host vanished has closed nothing, but is silent.
@@ -252,7 +244,7 @@ export class Sessions {
 
 /**
  * The newest configuration, if the hello of a stream names an earlier one (R17). Throws UNAVAILABLE if it names a later one, of which this
- * acceptor is about to hear, and FAILED_PRECONDITION if its sender would not understand the answer, or has another origin.
+ * acceptor is about to hear, and FAILED_PRECONDITION if its sender has another origin.
  */
 export function newerThan(
   hello: Header | undefined,
@@ -269,11 +261,6 @@ export function newerThan(
     throw new SynodError(
       'FAILED_PRECONDITION',
       `${role} ${String(hello.id)} ${OTHER_ORIGIN}: its acceptors began with other disks than these${role === 'learner' ? `. ${FOREIGN_LEARNER}` : ''}`,
-    );
-  if (newest !== undefined && hello.configurationNumber === undefined)
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `the cluster is in configuration ${String(newest.number)}, and ${role} ${String(hello.id)} runs an earlier version of Synod, which knows only the first: upgrade it`,
     );
   const own = newest?.number ?? 1;
   // A caller without an origin takes that of the first configuration that it is told, and keeps it.

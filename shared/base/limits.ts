@@ -12,12 +12,6 @@ export const LIMITS = {
   ownLogsMax: 5_000,
   /** Logs that were ended. A few bytes of each stay at every acceptor and learner, for ever. */
   endedLogsMax: 1_000_000,
-  /** The default of `inherit.ended.max`. More than can be ended, so only made-up tombstones reach it. */
-  inheritEndedMax: 2_000_000,
-  /** Bytes of values that an heir takes on the word of one source alone, before it prefers the others. */
-  loneVotesBytesMax: 64 * 1024 * 1024,
-  /** Small records of votes above which an acceptor inherits only a few more for each log: about 160 MB of its heap. A sound journal of 1 GiB keeps fewer. */
-  scatteredVotesMax: 2_000_000,
   /** Values of one Accept. */
   batchValuesMax: 1_000,
   /** Bytes of one Accept; one value of any legal size always fits. */

@@ -21,8 +21,6 @@ import type { Register } from '../../paxos/membership/successor.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Contacts, Own } from './contacts.ts';
-import { earlierAmong, refuseEarlier } from './earlier.ts';
-import type { EarlierPorts } from './earlier.ts';
 import { withoutReplaceAdvice } from '../../paxos/membership/refusals.ts';
 import { gather, pause, setOf } from './peer.ts';
 import { plan } from './plan.ts';
@@ -45,7 +43,7 @@ export interface ReachPorts {
   readonly unreached?: (change: Succession) => Promise<readonly string[]>;
 }
 
-export interface ChangesPorts extends EarlierPorts, ReachPorts {
+export interface ChangesPorts extends ReachPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -56,9 +54,6 @@ export interface ChangesPorts extends EarlierPorts, ReachPorts {
 /** Ballots that one request tries, and the longest wait between them. */
 const TRIES = 3;
 const RETRY_MS = 200;
-/** Further ballots for acceptors that are far behind, and the wait after each: they rise by one step a second. */
-const LIFTS_MAX = 40;
-const LIFT_MS = 250;
 /** Acceptors act by themselves this long after one another, in the order of their ids, and no more often. Milliseconds. */
 const TURN_MS = 2_000;
 /** A spare that has not answered for this long is not there any more. Milliseconds. */
@@ -71,12 +66,8 @@ export class Changes {
   readonly #contacts: Contacts;
   readonly #options: ChangesOptions;
   readonly #ports: ChangesPorts;
-  /** The next ballot is in the round after this one. */
+  /** The next ballot is in the round after this one. It only rises (R2). */
   #round = 0;
-  /** The greatest round that a quorum has granted. Only such ballots get a value, and all later ones are above it (R2). */
-  #grantedIn = 0;
-  /** The greatest round for which an acceptor promised less than was asked for. */
-  #liftedIn = 0;
   #isBusy = false;
   /** True from the plan of an automatic replacement to its end. It keeps the next one from starting, but not an operator's change. */
   #isReplacing = false;
@@ -95,7 +86,6 @@ export class Changes {
   /** The configuration that would follow, and the one that it follows. */
   async plan(wish: Wish): Promise<{ present: Configuration; successor: Configuration }> {
     const present = this.#present();
-    await this.#requireUpgraded(present);
     return { present, successor: await plan(present, wish, this.#own.listed, this.#contacts, this.#own.history) };
   }
 
@@ -188,13 +178,6 @@ export class Changes {
     throw new SynodError('UNAVAILABLE', 'this acceptor knows no configuration yet: the cluster has not formed');
   }
 
-  /** In later configurations, an earlier version cannot take part. */
-  async #requireUpgraded({ number, members }: Configuration): Promise<void> {
-    if (number > 1) return;
-    const acceptors = await earlierAmong(members, this.#contacts);
-    refuseEarlier([...acceptors, ...(this.#ports.earlier?.() ?? [])]);
-  }
-
   /** This may take seconds, again and again. So it is not done `#alone`, where it would keep an operator's change out. */
   async #objectionTo(planned: Configuration): Promise<SynodError | undefined> {
     const present = this.#present();
@@ -220,7 +203,6 @@ export class Changes {
       );
     const wanted = successorOf(present, { ...planned, by, atMs: Math.floor(this.#ports.wallNow()) });
     return this.#alone(async () => {
-      await this.#requireUpgraded(present);
       await this.#reserve(wanted, (member) => present.members[positionIn(present, member)]?.address !== member.address);
       return this.#decide(present, wanted, wanted);
     });
@@ -275,9 +257,7 @@ export class Changes {
   async #decide(present: Configuration, wanted: Configuration, reserved?: Configuration): Promise<Configuration> {
     const { clock, random } = this.#ports;
     let isSent = false;
-    // A round that was only heard of may be false, so it is not kept from one change to the next.
-    [this.#round, this.#liftedIn] = [this.#grantedIn, 0];
-    for (let [tries, lifts] = [0, 0]; ;) {
+    for (let tries = 1; ; tries++) {
       const owner = { proposer: this.#own.acceptor, incarnation: this.#options.incarnation };
       const ballot = ballotIn(++this.#round, owner, CLASSIC);
       try {
@@ -290,10 +270,8 @@ export class Changes {
         await this.#contacts.ask(present.members);
         const chosen = this.#chosenAfter(present.id);
         if (chosen !== undefined) return chosen;
-        // A promise that is far behind the others is raised in steps.
-        const isLifting = this.#liftedIn === ballot.round && ++lifts < LIFTS_MAX;
-        if (!isLifting && ++tries === TRIES) throw notChosen(error, isSent);
-        await pause(clock, isLifting ? LIFT_MS : random.next() * RETRY_MS);
+        if (tries === TRIES) throw notChosen(error, isSent);
+        await pause(clock, random.next() * RETRY_MS);
       }
     }
   }
@@ -331,25 +309,16 @@ export class Changes {
       const positions = setOf(granted.map(({ position }) => position));
       return successor === undefined ? hasBothQuorums(quorum, positions) : quorum.isPhase2(positions);
     };
-    const heard: Granted[] = [];
     const ask = async (member: ConfigurationMember, position: number): Promise<Granted> => {
       const { disk, promised, vote } = await this.#own.peerOf(member).ballot(present.id, ballot, successor);
       if (disk !== member.disk) throw new SynodError('FAILED_PRECONDITION', `it has disk ${disk}, not ${member.disk}`);
-      heard.push({ promised, vote, position });
-      if (promised.round < ballot.round) this.#liftedIn = Math.max(this.#liftedIn, ballot.round);
+      this.#round = Math.max(this.#round, promised.round);
       if (!sameBallot(promised, ballot)) throw new SynodError('ABORTED', 'it has promised another ballot');
       return { promised, vote, position };
     };
     const calls = present.members.map((member, position) => [member.acceptor, ask(member, position)] as const);
     const { answers, failures } = await gather(calls, waitsForAll ? undefined : isEnough);
-    if (isEnough(answers)) {
-      this.#grantedIn = ballot.round;
-      return answers;
-    }
-    // No higher than a quorum needs: one acceptor that names a false round must not lead this one away from the others.
-    heard.sort((a, b) => a.promised.round - b.promised.round);
-    const needed = heard.find((_, at) => isEnough(heard.slice(0, at + 1)));
-    this.#round = Math.max(this.#round, needed?.promised.round ?? 0);
+    if (isEnough(answers)) return answers;
     throw new SynodError(
       'UNAVAILABLE',
       `too few acceptors of configuration ${String(present.number)} agree to a change (${quorum.name}): ${withoutReplaceAdvice(failures.join('; '))}`,

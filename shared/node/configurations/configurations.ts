@@ -14,7 +14,7 @@ import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
 import { SPARE_CHANGES_CLUSTER, whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
 import type { Finding } from '../../paxos/membership/roster.ts';
-import { NO_CHANGE, PacedGrants, withNewer } from '../../paxos/membership/successor.ts';
+import { grant, NO_CHANGE, withNewer } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import { ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import type { Header } from '../../wire/codec/header.ts';
@@ -33,8 +33,6 @@ import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
 import { Contacts } from './contacts.ts';
 import type { Own, Place } from './contacts.ts';
-import { refuseEarlier } from './earlier.ts';
-import type { EarlierPorts } from './earlier.ts';
 import { Founding } from './founding.ts';
 import type { FoundingPorts } from './founding.ts';
 import { HandOver } from './hand-over.ts';
@@ -51,12 +49,10 @@ export interface ConfigurationsOptions
   extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs' | 'bootstrap'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
-  /** `inherit.ended.max`. */
-  readonly inheritEndedMax?: number;
 }
 
 export interface ConfigurationsPorts
-  extends EarlierPorts, FoundingPorts, ReachPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
+  extends FoundingPorts, ReachPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
   /** Whether the disk is too full for a further journal. Default: it is not. */
@@ -86,7 +82,6 @@ export class Configurations implements Own, Peer {
   readonly #journals: Journals;
   readonly #founding: Founding;
   readonly #overtaken: Overtaken;
-  readonly #grants = new PacedGrants();
   readonly #parts = new Map<number, Part>();
   /** What is known to be chosen. The disk follows. */
   #history: readonly Configuration[];
@@ -430,10 +425,7 @@ export class Configurations implements Own, Peer {
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
     return new Heir(
       core,
-      new Sources(previous, own, (member) => this.peerOf(member), {
-        endedMax: this.#options.inheritEndedMax,
-        clock: this.#ports.clock,
-      }),
+      new Sources(previous, own, (member) => this.peerOf(member)),
       {
         ...this.#ports,
         onComplete: () => {
@@ -514,8 +506,6 @@ export class Configurations implements Own, Peer {
   #reserve(after: number, present: Configuration | undefined): Promise<void> | undefined {
     if (present?.origin !== this.history.at(-1)?.origin)
       throw new SynodError('ABORTED', `${this.#name} has gone over to another cluster`);
-    // The acceptor that was asked for the change may be one that they have not reached.
-    refuseEarlier(this.#ports.earlier?.());
     return after === this.#number ? this.#journals.reserve(after + 1) : undefined;
   }
 
@@ -536,7 +526,7 @@ export class Configurations implements Own, Peer {
           'UNAVAILABLE',
           this.silentBecause ?? 'it has not inherited all logs of the last change yet',
         );
-      const register = this.#grants.grant(state.register, ballot, successor, this.#ports.clock.now());
+      const register = grant(state.register, ballot, successor);
       if (register !== state.register) await this.#journals.save({ ...state, register });
       return { ...register, disk: this.disk };
     });

@@ -11,9 +11,8 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Core } from '../acceptor/core.ts';
 import { InheritanceGate } from './gate.ts';
 import { CALL_MS, pause } from './peer.ts';
-import { ScatteredVotes } from './scattered-votes.ts';
 import { tombstonesIn } from './sources.ts';
-import type { Broken, Settled, Sources } from './sources.ts';
+import type { Broken, Sources } from './sources.ts';
 
 export interface HeirPorts {
   readonly clock: Clock;
@@ -55,7 +54,6 @@ export class Heir {
   readonly #sources: Sources;
   readonly #ports: HeirPorts;
   readonly #gate: InheritanceGate;
-  readonly #scattered: ScatteredVotes;
   /** Logs that a round is copying. */
   readonly #busy = new Set<string>();
   /** Where the logs go on that this start has stored a part of. */
@@ -73,8 +71,6 @@ export class Heir {
   #trouble: { readonly since: number; why: string; isLogged: boolean } | undefined;
   /** The broken log that was logged last. */
   #warnedOf: string | undefined;
-  #hasSettled = false;
-  #isSlow = false;
   #isStopped = false;
 
   /** Puts its gate before the core. */
@@ -82,15 +78,14 @@ export class Heir {
     this.#core = core;
     this.#sources = sources;
     this.#ports = ports;
-    this.#scattered = new ScatteredVotes(core.machine);
     this.#gate = core.gate = new InheritanceGate(core, () => {
       this.#hurry();
     });
   }
 
-  /** Why copying has stalled, or is slow; undefined otherwise. */
+  /** Why copying has stalled; undefined otherwise. */
   get trouble(): string | undefined {
-    return this.#isStopped ? undefined : (this.#trouble?.why ?? this.#sources.slowness);
+    return this.#isStopped ? undefined : this.#trouble?.why;
   }
 
   start(): void {
@@ -151,8 +146,8 @@ export class Heir {
     this.logs = list.logs.length;
     this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.has(log)));
     this.#early.clear();
-    await this.#copy(begun, 'begun');
-    await this.#copy(list.logs, 'listed');
+    await this.#copy(begun);
+    await this.#copy(list.logs, true);
     this.#coming.clear();
     await this.#patiently(() => this.#bury(list.tombstones));
     await this.#patiently(() => this.#copyBroken());
@@ -170,18 +165,17 @@ export class Heir {
   }
 
   /** Makes these logs whole, and leaves most of the time to the requests of clients. */
-  async #copy(logs: readonly string[], kind: 'begun' | 'listed' | 'broken'): Promise<void> {
+  async #copy(logs: readonly string[], areListed = false): Promise<void> {
     const { clock } = this.#ports;
     const isLeft = (log: string): boolean => !this.#gate.isWhole(log) && !this.#broken.has(log);
     for (let at = 0; at < logs.length; at += LOGS_AT_ONCE) {
       const some = logs.slice(at, at + LOGS_AT_ONCE);
       for (let left = some.filter(isLeft); left.length > 0 && !this.#isStopped; left = left.filter(isLeft)) {
         const began = clock.now();
-        // A source that is slower than the quorum may tell which of two values is chosen.
-        await this.#patiently(() => this.#round(left, kind === 'broken'));
+        await this.#patiently(() => this.#round(left));
         await pause(clock, Math.min(RETRY_MS.max, Math.max(1, REST_FACTOR * (clock.now() - began))));
       }
-      if (kind === 'listed') this.copied += some.length;
+      if (areListed) this.copied += some.length;
     }
   }
 
@@ -189,8 +183,7 @@ export class Heir {
   async #copyBroken(): Promise<void> {
     const logs = [...this.#broken.keys()];
     this.#broken.clear();
-    if (logs.length > 0) this.#scattered.recount();
-    await this.#copy(logs, 'broken');
+    await this.#copy(logs);
     for (const [log, why] of this.#broken) {
       const message = `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. Start all acceptors of the configuration before, if their disks are left. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`;
       // The rounds of each attempt succeed, so this never lasts as `#onTrouble` sees it.
@@ -215,7 +208,7 @@ export class Heir {
   // ── one round ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Inherits the next part of each log that no other round is copying. False if there is none. */
-  async #round(names: readonly string[], mayWait = false): Promise<boolean> {
+  async #round(names: readonly string[]): Promise<boolean> {
     const logs = names.filter((log) => !this.#busy.has(log));
     if (logs.length === 0) return false;
     for (const log of logs) this.#busy.add(log);
@@ -223,8 +216,7 @@ export class Heir {
       const { machine } = this.#core;
       const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? machine.storedBelow(log) }));
       const bytesMax = Math.min(RECORD_BYTES_MAX, this.#core.journal.entryBytesMax / 4);
-      const windows = await this.#sources.windows(wanted, bytesMax, mayWait);
-      this.#warnOfSlowness();
+      const windows = await this.#sources.windows(wanted, bytesMax);
       const taken = await Promise.allSettled([...windows].map(([log, window]) => this.#take(log, window)));
       for (const each of taken) if (each.status === 'rejected') throw each.reason;
       return true;
@@ -235,41 +227,21 @@ export class Heir {
     }
   }
 
-  async #take(log: string, window: Window | Settled | Broken): Promise<void> {
+  async #take(log: string, window: Window | Broken): Promise<void> {
     // Without the gate, the acceptor may have voted in a log that is not whole. Nothing was chosen there, or a list would have named it.
     if (this.#isStopped) return;
     if ('why' in window) return void this.#broken.set(log, window.why);
-    if ('broke' in window) this.#onSettled(log, window.broke);
     const { records, next } = window;
-    const why = this.#scattered.whyNot(log, records);
-    if (why !== undefined) return void this.#broken.set(log, why);
     if (this.#coming !== undefined) this.#coming.delete(log);
     else if (records.length > 0) this.#early.add(log);
     if (records.length > 0) await this.#store(records);
     // Requests for a new log pass the gate next, and it must not take the place of one that is coming.
     else if (this.#told !== this.#comingCount) await this.#offer([]);
-    this.#scattered.count(log);
     if (next !== undefined) return void this.#next.set(log, next);
     const isEmpty = !this.#core.machine.has(log);
     if (!isEmpty) await this.#store([wholeRecord(log)]);
     this.#next.delete(log);
     this.#gate.open(log, isEmpty);
-  }
-
-  #warnOfSlowness(): void {
-    const error = this.#isSlow ? undefined : this.#sources.slowness;
-    if (error === undefined) return;
-    this.#isSlow = true;
-    this.#ports.log.warn({ error }, 'logs are inherited slowly');
-  }
-
-  #onSettled(log: string, error: string): void {
-    if (this.#hasSettled) return;
-    this.#hasSettled = true;
-    this.#ports.log.warn(
-      { log, error },
-      'a log has several values at one ballot; one of them is inherited. Look for a faulty proposer or acceptor, and check that the learners agree',
-    );
   }
 
   /** Until there is a list, the logs that an earlier start has inherited count twice: they look like those that were begun here. */

@@ -5,7 +5,6 @@ import type { Configuration, ConfigurationMember } from '../../paxos/membership/
 import { changeText } from '../../paxos/membership/differences.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import type { Contacts, Place } from './contacts.ts';
-import { isOfEarlier } from './earlier.ts';
 
 export interface Newcomer {
   readonly acceptor: number;
@@ -92,10 +91,10 @@ async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Pro
   try {
     return { ...place, disk: (await contacts.exchange(place)).disk };
   } catch (error) {
-    if (isOfEarlier(error))
+    if (error instanceof SynodError && error.code === 'UNIMPLEMENTED')
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `what answers at ${place.address} is no acceptor, or one of an earlier version of Synod, which cannot follow a change of configuration: check the address of acceptor ${String(place.acceptor)}, or upgrade it`,
+        `what answers at ${place.address} is no acceptor: check the address of acceptor ${String(place.acceptor)}`,
       );
     const why = messageOf(error);
     const advice = why.includes(' is revoked')

@@ -162,7 +162,6 @@ export class LearnerNode {
       clock,
       send: (acceptor, question) => this.acceptors.send(acceptor, question),
       connected: () => bitCount(this.acceptors.connected),
-      isEnded: (log) => store.isEnded(log),
     });
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();

@@ -6,7 +6,7 @@
  * meantime wait for the next one. A question is repeated until a quorum has replied, and replies to a repetition count as well.
  */
 import { LOCAL_READ_ADVICE, SynodError } from '../../base/errors.ts';
-import { areWitnesses, bitCount } from '../../paxos/quorum/quorum.ts';
+import { bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import { ENDED_TIP } from '../../paxos/messages.ts';
 import type { Tip, TipQuestion } from '../../paxos/messages.ts';
@@ -23,8 +23,6 @@ interface Question {
   readonly id: number;
   /** Acceptors that replied, as a set of positions. */
   answered: number;
-  /** Those that said instead that the log was ended. They have dropped their votes, so they count for no quorum. */
-  ended: number;
   tip: number;
   readonly readers: Set<Reader>;
 }
@@ -43,8 +41,6 @@ export interface TipsOptions {
   readonly send: (acceptor: number, question: TipQuestion) => void;
   /** Number of connected acceptors, for errors. */
   readonly connected: () => number;
-  /** Whether this learner has applied a command that ends the log. */
-  readonly isEnded: (log: string) => boolean;
 }
 
 export class Tips {
@@ -91,12 +87,7 @@ export class Tips {
     const question = state?.asked;
     // A reply to an old question.
     if (state === undefined || question?.id !== id) return;
-    if (tip >= ENDED_TIP) {
-      question.ended |= 1 << acceptor;
-      const { quorum, isEnded } = this.#options;
-      if (areWitnesses(quorum, question.ended) || isEnded(log)) this.#answer(state, ENDED_TIP);
-      return;
-    }
+    if (tip >= ENDED_TIP) return this.#answer(state, ENDED_TIP);
     question.answered |= 1 << acceptor;
     question.tip = Math.max(question.tip, tip);
     if (!this.#options.quorum.isPhase1(question.answered)) return;
@@ -123,8 +114,7 @@ export class Tips {
   }
 
   #send(acceptor: number, { log, asked }: LogQuestions): void {
-    // Acceptors end a log at different times: once one has, those that have answered may say so, too.
-    if (asked !== undefined && (asked.ended !== 0 || (asked.answered & (1 << acceptor)) === 0))
+    if (asked !== undefined && (asked.answered & (1 << acceptor)) === 0)
       this.#options.send(acceptor, { kind: 'tip?', log, id: asked.id });
   }
 
@@ -142,7 +132,7 @@ export class Tips {
       return;
     }
     const id = ++this.#lastId;
-    state.asked = { id, answered: 0, ended: 0, tip: -1, readers: state.gathering };
+    state.asked = { id, answered: 0, tip: -1, readers: state.gathering };
     state.gathering = new Set();
     this.#sendUntilAnswered(state);
   }

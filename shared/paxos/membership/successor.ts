@@ -2,8 +2,6 @@
  * The successor of a configuration is one decree, which its acceptors choose by Basic Paxos (R17). The promise and the vote are stored
  * beside the journal, not in a log. So no proposer can fill the place with a no-op, and a full journal does not stand in the way.
  */
-import { LIMITS } from '../../base/limits.ts';
-import { climb, isFarAbove } from '../acceptor/log.ts';
 import { BALLOT_ZERO, compareBallots } from '../ballot.ts';
 import type { Ballot } from '../ballot.ts';
 import { HISTORY_MAX } from './configuration.ts';
@@ -32,29 +30,9 @@ export const NO_CHANGE: ConfigurationState = {
 };
 
 /** Phase 1 without a successor, phase 2 with one. The request is granted if its ballot is the promise afterwards. */
-function grant(register: Register, ballot: Ballot, successor: Configuration | undefined): Register {
+export function grant(register: Register, ballot: Ballot, successor: Configuration | undefined): Register {
   if (compareBallots(ballot, register.promised) < 0) return register;
-  // No single request can use the rounds up. An acceptor that has long tried in vain is far ahead, and is caught up with in steps.
-  const round = register.promised.round + LIMITS.roundsAheadMax;
-  if (ballot.round > round) return { ...register, promised: { ...ballot, round } };
   return { promised: ballot, vote: successor === undefined ? register.vote : { ballot, successor } };
-}
-
-/**
- * Grants at the pace of logs. Otherwise a faulty member could take one acceptor further in a minute than correct ones, which wait for all
- * answers at each step, take the others in hours. A rise that comes too early changes nothing.
- */
-export class PacedGrants {
-  #climbedAt = -Infinity;
-
-  grant(register: Register, ballot: Ballot, successor: Configuration | undefined, now: number): Register {
-    const granted = grant(register, ballot, successor);
-    const pace = { promised: register.promised, voted: BALLOT_ZERO, climbedAt: this.#climbedAt };
-    if (isFarAbove(pace, granted.promised, now)) return register;
-    climb(pace, granted.promised, now);
-    this.#climbedAt = pace.climbedAt;
-    return granted;
-  }
 }
 
 /** R8: the value of the highest vote in these promises; undefined if any value may be proposed. */

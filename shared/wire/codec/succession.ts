@@ -69,7 +69,6 @@ export interface Listed {
   /** Ascending. */
   readonly names: readonly string[];
   readonly more: boolean;
-  readonly total: number;
 }
 
 export interface Wanted {
@@ -81,7 +80,7 @@ export interface HandedOver {
   readonly source: Source;
   readonly pages: readonly Promised[];
   readonly ended: readonly string[];
-  /** How many logs the source has; 0 from earlier versions. */
+  /** How many logs the source has. */
   readonly logs: number;
 }
 
@@ -147,13 +146,13 @@ export function writeListed(listed: Listed): wire.ListResponse {
 }
 
 /** Throws INVALID_ARGUMENT unless it continues the list that was asked for. */
-export function readListed({ source, names, more, total }: wire.ListResponse, asked: Listing): Listed {
+export function readListed({ source, names, more }: wire.ListResponse, asked: Listing): Listed {
   for (const [at, name] of names.entries()) {
     if (asked.tombstones ? !/^[\da-f]{32}$/.test(name) : logName(name) !== name) refuse('names has no tombstone');
     if (name <= (names[at - 1] ?? asked.after)) refuse('names do not ascend from where they were asked for');
   }
   if (more && names.length === 0) refuse('names is empty, and more are said to follow');
-  return { source: readSource(source), names, more, total };
+  return { source: readSource(source), names, more };
 }
 
 export function readWanted(logs: readonly wire.WantedLog[]): Wanted[] {

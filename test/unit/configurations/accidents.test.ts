@@ -503,14 +503,6 @@ test('a newcomer that cannot connect to the members is not added', async () => {
   expect((await cluster.change({ add })).number).toBe(2);
 });
 
-test('a change succeeds although the promises for the successor were driven far apart', async () => {
-  const cluster = await Cluster.formed();
-  const high = { ...classic(1, 3), round: 2 ** 40 };
-  for (let step = 0; step < 20; step++) await cluster.wait(cluster.own(1).ballot(cluster.newest(1).id, high));
-  cluster.stop(3);
-  expect((await cluster.change({ remove: [3], add: await cluster.newcomers(4) })).number).toBe(2);
-});
-
 test('a call whose event was dropped ends after a minute, whatever its deadline', async () => {
   const clock = new ManualClock();
   const calls = new Calls(clock, () => undefined);

@@ -114,39 +114,9 @@ describe('a successor', () => {
   test('is chosen although one acceptor has tried for weeks without the others', async () => {
     const cluster = await Cluster.formed();
     const { id } = cluster.newest(1);
-    for (const steps of [1, 2]) await cluster.wait(cluster.own(1).ballot(id, classic(steps * LIMITS.roundsAheadMax)));
+    await cluster.wait(cluster.own(1).ballot(id, classic(2_000_000)));
     await cluster.wipe(3);
-    const change = (): Promise<Configuration> => cluster.change({ replace: [{ acceptor: 3 }] });
-    expect((await change().catch(change)).number).toBe(2);
-  });
-
-  describe('after a faulty member has asked one acceptor for 100 very high ballots at once', () => {
-    async function raised(): Promise<{ cluster: Cluster; ask: (round: number) => Promise<number>; reached: number }> {
-      const cluster = await Cluster.formed();
-      const request = async (round: number): Promise<number> =>
-        (await cluster.own(1).ballot(cluster.newest(1).id, classic(round))).promised.round;
-      const rounds = await cluster.wait(Promise.all(Array.from({ length: 100 }, () => request(2 ** 40))));
-      return { cluster, ask: (round) => cluster.wait(request(round)), reached: Math.max(...rounds) };
-    }
-
-    test('has a promise that rose four steps, and rises one more in a second', async () => {
-      const { cluster, ask, reached } = await raised();
-      expect(reached).toBe(4 * LIMITS.roundsAheadMax);
-      await cluster.run(1_000);
-      expect([await ask(2 ** 40), await ask(2 ** 40)]).toEqual([5, 5].map((steps) => steps * LIMITS.roundsAheadMax));
-    });
-
-    test('gets the next round promised at once (control)', async () => {
-      const { ask, reached } = await raised();
-      expect(await ask(reached + 1)).toBe(reached + 1);
-    });
-
-    test('is chosen by one request, although that went on for five seconds and the member is gone', async () => {
-      const { cluster, ask } = await raised();
-      for (let second = 0; second < 5; second++) await cluster.run(1_000).then(() => ask(2 ** 40));
-      await cluster.wipe(3);
-      expect((await cluster.change({ replace: [{ acceptor: 3 }] })).number).toBe(2);
-    });
+    expect((await cluster.change({ replace: [{ acceptor: 3 }] })).number).toBe(2);
   });
 
   test('is never proposed with a ballot that an earlier change has asked votes for (R2)', async () => {
@@ -165,39 +135,6 @@ describe('a successor', () => {
     const [used] = rounds.splice(0);
     await expect(cluster.change({ add: [second!] })).rejects.toThrow('too few acceptors');
     expect(rounds[0]).toBeGreaterThan(used!);
-  });
-
-  /** Acceptor 3 refuses every ballot, and names a round that nobody has used. */
-  function withFalseRound(cluster: Cluster): void {
-    cluster.network = async ({ to, method }, send) => {
-      const answer = (await send()) as object;
-      return to === 3 && method === 'ballot' ? { ...answer, promised: classic(2 ** 45) } : answer;
-    };
-  }
-
-  test('is chosen although one acceptor names a false, very high round', async () => {
-    const cluster = await Cluster.formed();
-    // The first ballot fails, so that all answers are waited for.
-    await cluster.wait(cluster.own(2).ballot(cluster.newest(1).id, classic(5)));
-    withFalseRound(cluster);
-    expect((await cluster.change({ add: await cluster.newcomers(4) })).number).toBe(2);
-  });
-
-  test('is chosen once a quorum is back, although the only other acceptor named a false round meanwhile', async () => {
-    const cluster = await Cluster.formed();
-    const wish = { add: await cluster.newcomers(4) };
-    withFalseRound(cluster);
-    const disk = cluster.stop(2);
-    // Acceptor 1 would raise its own promise in thousands of steps, which takes a second here.
-    const own = cluster.own(1);
-    const ballots = jest
-      .spyOn(own, 'ballot')
-      .mockImplementation((_, promised) => Promise.resolve({ disk: own.disk, promised, vote: undefined }));
-    await expect(cluster.change(wish)).rejects.toThrow('too few acceptors');
-    ballots.mockRestore();
-    await cluster.start(2, disk);
-    await cluster.until(() => cluster.own(2).standing.speaks);
-    expect((await cluster.change(wish)).number).toBe(2);
   });
 
   test('takes the place of a lost disk by itself, after replace.after', async () => {

@@ -264,7 +264,7 @@ describe('while a member copies', () => {
     expect(post).toHaveBeenCalledTimes(Number(isKept));
   });
 
-  test('calls for the ends of made-up logs leave room for other requests', () => {
+  test('calls for the ends of many unknown logs leave room for other requests', () => {
     const post = jest.fn();
     const gate = new InheritanceGate({ machine: new Acceptor(0), post }, () => undefined);
     const fetch = { kind: 'fetch', from: 0, to: 0, values: false } as const;
@@ -308,14 +308,6 @@ describe('while a member copies', () => {
     expect(await cluster.find([4, 2])).toBe(new Array(24).fill(value).join(' '));
   });
 
-  test('two values at one ballot in the log of a probe, which nobody can end, keep no member incomplete', async () => {
-    const cluster = await Cluster.formed();
-    await cluster.vote([1], 'x', 'synod.probe.9');
-    await cluster.vote([2], 'y', 'synod.probe.9');
-    await cluster.complete(await cluster.replace(3));
-    expect(await cluster.tip(cluster.own(3).core!, 'synod.probe.9')).toBe(0);
-  });
-
   test('a log with two values at one ballot holds up no other log, and is named until it is ended', async () => {
     const cluster = await Cluster.formed();
     await cluster.vote([1], 'x', 'broken');
@@ -333,100 +325,6 @@ describe('while a member copies', () => {
     await cluster.complete(second);
   });
 
-  test.each([
-    ['the one that is chosen', ['x', 'y', 'y'], /^y$/],
-    ['the one that is chosen in each slot', ['a b', 'd c', 'a c'], /^a c$/],
-    ['any, if none is chosen', ['x', 'y', 'z'], /^[xyz]$/],
-  ])('of several values at one ballot it takes %s, once the slowest source has answered', async (_, values, found) => {
-    const cluster = await Cluster.formed();
-    for (const [at, each] of values.entries()) await cluster.vote([at + 1], each);
-    cluster.network = async (call, send) => {
-      if (call.method === 'handOver' && call.to === 3) await pause(cluster.clock, 200);
-      return send();
-    };
-    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
-    expect(await cluster.find([1, 2, 4])).toMatch(found);
-    expect(cluster.warnings).toContainEqual({ log: LOG, error: expect.stringContaining('R8: two values') });
-  });
-
-  test('of two values at one ballot that are not chosen there, it takes the one with an earlier vote', () => {
-    const page = (round: number, value: string) => promised(classic(3), { votes: [vote(0, classic(round), value)] });
-    const taken = (earlier: string): unknown => {
-      const pages = new Map([page(2, 'x'), page(2, 'y'), page(1, earlier)].entries());
-      return fromRivals(pages, majority(3), 0, 1_000).records.flatMap((each) =>
-        'batch' in each ? words(each.batch) : [],
-      );
-    };
-    expect([taken('x'), taken('y')]).toEqual([['x'], ['y']]);
-  });
-
-  test.each([
-    ['a majority of 3', majority(3)],
-    ['a majority of 4', majority(4)],
-    ['quorums of 4 and 2 of 5', bySize(5, 4, 2)],
-    ['quorums of 2 and 3 of 4', bySize(4, 2, 3)],
-    ['a grid', grid(4, 2, 2)],
-  ])('of several values at one ballot, no sources yield another one than is chosen there, with %s', (_, quorum) => {
-    const kinds = [vote(0, classic(2), 'x'), vote(0, classic(2), 'y'), vote(0, classic(1), 'y'), undefined];
-    const positions = Array.from({ length: quorum.size }, (_, at) => at);
-    const taken = new Set<string>();
-    for (let world = 0; world < 4 ** quorum.size; world++) {
-      const kindAt = (at: number): number => (world >> (2 * at)) & 3;
-      if (!quorum.isPhase2(setOf(positions.filter((at) => kindAt(at) === 0)))) continue;
-      const pages = positions.map((at) => promised(classic(2), { votes: [kinds[kindAt(at)] ?? []].flat() }));
-      for (let set = 0; set < 1 << quorum.size; set++) {
-        if (!hasBothQuorums(quorum, set)) continue;
-        const answers = new Map([...pages.entries()].filter(([at]) => set & (1 << at)).reverse());
-        try {
-          const { records } = fromRivals(answers, quorum, 0, 1_000);
-          taken.add(String(records.flatMap((each) => ('batch' in each ? words(each.batch) : []))));
-        } catch (error) {
-          taken.add(String(error).includes('two values') ? 'waits' : String(error));
-        }
-      }
-    }
-    expect([...taken].filter((each) => each !== 'waits')).toEqual(['x']);
-  });
-
-  test('two values at one ballot are settled a few thousand slots at a time, and not while both may be chosen', () => {
-    const page = (value: string) =>
-      promised(classic(1), { votes: [vote(9_000, classic(1), value), vote(20_000, classic(1), 'last')] });
-    const pages = [...[page('x'), page('y'), page('y')].entries()];
-    expect(fromRivals(new Map(pages), majority(3), 0, 1_000)).toMatchObject({
-      records: [{ kind: 'log' }, { first: 9_000 }],
-      next: 13_096,
-    });
-    expect(() => fromRivals(new Map(pages.slice(0, 2)), majority(3), 0, 1_000)).toThrow('two values');
-    expect(() => fromRivals(new Map(pages), majority(5), 0, 1_000)).toThrow('two values');
-  });
-
-  test.each([
-    [20, 20],
-    [100, 40],
-  ])(
-    'with a limit of %i votes that have holes between them, %i are inherited, and other logs go on',
-    async (most, count) => {
-      const limit = jest.replaceProperty(LIMITS, 'scatteredVotesMax', most as never);
-      try {
-        const cluster = await Cluster.formed({ ...SMALL_PAGES, bytesMax: 64 * SEGMENT_BYTES });
-        for (let slot = 0; slot < 80; slot += 2) await cluster.vote([1, 2], 'x', 'holes', slot);
-        for (let slot = 0; slot < 30; slot++) await cluster.vote([1, 2], 'v'.repeat(4_100), LOG, slot);
-        const second = await cluster.replace(3);
-        const { machine } = cluster.own(3).core!;
-        await cluster.until(() => machine.has(LOG) && machine.isWhole(LOG));
-        await cluster.run(5_000);
-        expect(machine.kept('holes').records).toBe(count);
-        expect(cluster.own(3).standing.trouble.startsWith('log "holes" cannot be inherited: it has 21 or')).toBe(
-          count < 40,
-        );
-        for (const id of [1, 2, 3]) await cluster.end(id, 'holes');
-        await cluster.complete(second);
-      } finally {
-        limit.restore();
-      }
-    },
-  );
-
   test('a journal that nobody needs makes room for the next one', async () => {
     const cluster = await Cluster.formed();
     cluster.network = (call, send) => (isInheriting(call) && call.from === 3 ? refuse() : send());
@@ -436,109 +334,6 @@ describe('while a member copies', () => {
     disk.capacity = disk.used + SEGMENT_BYTES / 2;
     const third = await cluster.change({ remove: [4] });
     expect([third.previous, cluster.own(3).standing.speaks]).toEqual([second.id, true]);
-  });
-});
-
-describe('a source that is faster than the others', () => {
-  const first = firstOf([1, 2, 3], 'majority');
-  const second = nextOf(first, [3, 6, 7]);
-  const KIB = 'x'.repeat(1_024);
-  const nothing = (from: number): Promised => promised(classic(1), { from });
-  const one = (from: number, value: string): Promised =>
-    promised(classic(1), { from, until: from + 1, votes: [vote(from, classic(1), value)] });
-
-  /** Copies a log in at most 200 rounds. Acceptor 3 answers first, for the configuration `of`; the others are `silent`, `down` or have `sound`. */
-  async function copy(
-    fast: (from: number) => Promised,
-    { sound = nothing, of = first, down = 0, silent = 0, silentUntil = 1e9 } = {},
-  ): Promise<{ rounds: number; ms: number; slowness: string | undefined }> {
-    const clock = new ManualClock();
-    const began = clock.now();
-    const peerOf = ({ acceptor, disk }: { acceptor: number; disk: string }): Peer => {
-      const answer = (configuration: string, page: Promised) =>
-        ({ source: { disk, configuration }, pages: [page], ended: [], logs: 1 }) as const;
-      const handOver = async (_: number, [wanted]: readonly Wanted[]): Promise<unknown> => {
-        if (acceptor === 3) return answer(of.id, fast(wanted!.from));
-        await pause(clock, acceptor === silent ? Math.max(10, began + silentUntil - clock.now()) : 10);
-        return acceptor > 3 || acceptor === down ? refuse() : answer(first.id, sound(wanted!.from));
-      };
-      return { handOver } as unknown as Peer;
-    };
-    const sources = new Sources(first, second, peerOf, { clock });
-    let rounds = 0;
-    for (let from: number | undefined = 0; from !== undefined && rounds < 200; rounds++) {
-      const got: Window[] = [];
-      void sources.windows([{ log: LOG, from }], 1e6).then((windows) => got.push(windows.get(LOG) as Window));
-      await setImmediate();
-      while (got.length === 0) {
-        clock.advance(10);
-        await setImmediate();
-      }
-      from = got[0]!.next;
-    }
-    return { rounds, ms: clock.now() - began, slowness: sources.slowness };
-  }
-
-  describe('and has votes that they lack', () => {
-    const lone = (from: number): Promised => one(from, KIB);
-    beforeEach(() => void jest.replaceProperty(LIMITS, 'loneVotesBytesMax', 10_000));
-    afterEach(() => void jest.restoreAllMocks());
-
-    test.each([
-      ['closed', first],
-      ['complete', second],
-    ])('gives way to them at a limit, if it says that it is %s', async (_, of) => {
-      expect((await copy(lone, { of })).rounds).toBe(11);
-    });
-
-    test('goes on, without a delay, if it is needed because another one is down', async () => {
-      expect(await copy(lone, { down: 2 })).toMatchObject({ rounds: 200, ms: 2_000 });
-    });
-
-    test('waits only once for another one that is silent', async () => {
-      expect(await copy(lone, { silent: 2 })).toMatchObject({ rounds: 200, ms: 199 * 10 + 250 });
-    });
-
-    test('waits only once for a silent one, too, if it is sound and the only one that is complete', async () => {
-      expect(await copy(lone, { of: second, sound: lone, silent: 2 })).toMatchObject({
-        rounds: 200,
-        ms: 189 * 10 + 250,
-      });
-    });
-
-    test('gives way again once the silent one has answered', async () => {
-      expect((await copy(lone, { silent: 2, silentUntil: 500 })).rounds).toBeLessThan(30);
-    });
-
-    test('control: is not held back for votes that they have, too', async () => {
-      expect(await copy(lone, { sound: lone, silent: 2 })).toMatchObject({ rounds: 200, ms: 2_000 });
-    });
-  });
-
-  test('is named if it hands over one slot in each answer, also with padding', async () => {
-    const named = /^acceptor 3 has handed over very little in 200 answers/;
-    expect((await copy((from) => one(from, 'x'))).slowness).toMatch(named);
-    const padded = (from: number): Promised => {
-      const page = one(from, 'x');
-      return { ...page, votes: [...page.votes, vote(from + 1, classic(1), KIB.repeat(100))] };
-    };
-    expect((await copy(padded)).slowness).toMatch(named);
-  });
-
-  test('control: is not named for full answers', async () => {
-    expect(await copy((from) => one(from, KIB.repeat(100)))).toMatchObject({ rounds: 200, slowness: undefined });
-  });
-
-  test('is named in the status and the log of an heir if it hands over one log in each answer', async () => {
-    const cluster = await Cluster.formed({ bytesMax: 64 * SEGMENT_BYTES });
-    for (let log = 0; log < 128; log++) await cluster.vote([1, 2], 'v', `log-${String(log)}`);
-    cluster.network = async (call, send) => {
-      const answer = (await send()) as HandedOver;
-      return call.method === 'handOver' && call.to === 2 ? { ...answer, pages: answer.pages.slice(0, 1) } : answer;
-    };
-    await cluster.replace(3);
-    await cluster.until(() => cluster.own(3).standing.trouble.startsWith('acceptor 2 has handed over very little'));
-    expect(JSON.stringify(cluster.warnings)).toContain('acceptor 2 has handed over very little');
   });
 });
 
@@ -553,24 +348,4 @@ describe('what a complete member hands over', () => {
     ]);
     expect(next).toBe(3);
   });
-});
-
-test('at the limit of votes with holes, a log with a few is still inherited, and one with more once another has ended', () => {
-  const kept = new Map([['holes', { records: LIMITS.scatteredVotesMax, bytes: 0 }]]);
-  const machine = {
-    get names() {
-      return kept.keys();
-    },
-    kept: (log: string) => kept.get(log) ?? { records: 0, bytes: 0 },
-  };
-  const [byCount, byRecount] = [new ScatteredVotes(machine), new ScatteredVotes(machine)];
-  const takes = (scattered: ScatteredVotes, count: number): boolean => {
-    const votes = Array.from({ length: count }, (_, at) => vote(2 * at, classic(1), 'x'));
-    return scattered.whyNot(LOG, fromComplete(promised(classic(1), { votes }), 0, 1_000).records) === undefined;
-  };
-  expect([takes(byCount, 16), takes(byCount, 17)]).toEqual([true, false]);
-  kept.clear();
-  byCount.count('holes');
-  byRecount.recount();
-  expect([takes(byCount, 17), takes(byRecount, 17)]).toEqual([true, true]);
 });

@@ -1,4 +1,4 @@
-// Goal: the histories that broke earlier versions of R17 end well. Method: each is played on the shipped classes, and again as a negative
+// Goal: the histories that break simpler forms of R17 end well. Method: each is played on the shipped classes, and again as a negative
 // control without the rule that prevents it. Where a history cannot arise at all, the test shows why. C1, C2 and C3 follow one another.
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { saidTogether } from '../../../shared/node/configurations/founding.ts';
@@ -688,14 +688,14 @@ describe('a disk that went back to before a change', () => {
   });
 });
 
-test('the tombstones that sources name take 16 bytes each, in few arrays however short their answers are', async () => {
+test('the tombstones that sources name take 16 bytes each', async () => {
   const first = firstOf([1, 2, 3], 'majority');
   const names = Array.from({ length: 1_001 }, (_, n) => n.toString(16).padStart(32, '0'));
   const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
     const list = ({ tombstones, after }: Listing): Promise<unknown> => {
       const rest = tombstones ? names.filter((name) => name > after) : [];
-      const page = { source: { disk, configuration: first.id }, names: rest.slice(0, 2), more: rest.length > 2 };
-      return acceptor <= 2 ? Promise.resolve({ ...page, total: names.length }) : refuse();
+      const page = { source: { disk, configuration: first.id }, names: rest.slice(0, 1_000), more: rest.length > 1_000 };
+      return acceptor <= 2 ? Promise.resolve(page) : refuse();
     };
     return { list } as unknown as Peer;
   });
@@ -704,68 +704,18 @@ test('the tombstones that sources name take 16 bytes each, in few arrays however
   expect(tombstones.flatMap(tombstonesIn)).toEqual([...names, ...names]);
 });
 
-describe('sources with made-up tombstones', () => {
+describe('an acceptor that is slow to name all its logs', () => {
   const first = firstOf([1, 2, 3], 'majority');
-  const second = nextOf(first, [5, 6, 7]);
-
-  /** `has`: how many each acceptor that answers has; 5 is complete. They come 4 a page, and `said` may deny their number. */
-  function sourcesWith(has: Record<number, number>, endedMax: number, said?: number) {
-    const pages: number[] = [];
-    const peerOf = ({ acceptor, disk }: { acceptor: number; disk: string }): Peer => {
-      const source = { disk, configuration: acceptor === 5 ? second.id : first.id };
-      const all = Array.from({ length: has[acceptor] ?? 0 }, (_, n) => n.toString(16).padStart(32, '0'));
-      const list = ({ tombstones, after }: Listing): Promise<unknown> => {
-        const rest = tombstones ? all.filter((name) => name > after) : [];
-        if (tombstones) pages.push(acceptor);
-        return Promise.resolve({ source, names: rest.slice(0, 4), more: rest.length > 4, total: said ?? all.length });
-      };
-      const handOver = (): Promise<unknown> =>
-        acceptor === 5 ? Promise.resolve({ source, pages: [], ended: [LOG], logs: 0 }) : refuse();
-      return (acceptor in has ? { list, handOver } : { list: refuse, handOver: refuse }) as unknown as Peer;
-    };
-    const sources = new Sources(first, second, peerOf, { endedMax });
-    const count = (): Promise<unknown> =>
-      sources.list().then(({ tombstones }) => new Set(tombstones.flatMap(tombstonesIn)).size, String);
-    return { sources, count, pages };
-  }
-
-  test('are inherited from, however many they have, if another one has about as many', async () => {
-    const { count } = sourcesWith({ 1: 50, 2: 45 }, 10);
-    await count();
-    expect(await count()).toBe(50);
-  });
-
-  test('are refused at their first page if they alone have so many, until the limit is raised', async () => {
-    const { count, pages } = sourcesWith({ 1: 50, 2: 3 }, 10);
-    await count();
-    expect(await count()).toMatch(/acceptor 1: it names 50 ended logs, and no other more than 3; .* inherit.ended.max/);
-    expect(pages).toEqual([1, 2, 1, 2]);
-    expect(await sourcesWith({ 1: 50, 2: 3 }, 50).count()).toBe(50);
-  });
-
-  test('are refused also if they deny their number', async () => {
-    expect(await sourcesWith({ 1: 50, 2: 3 }, 10, 0).count()).toContain('acceptor 1: it names 16 ended logs');
-  });
-
-  test('are not the only ones that are asked for their list because they were complete first', async () => {
-    const { sources, count } = sourcesWith({ 1: 3, 2: 3, 5: 50 }, 100);
-    await sources.windows([{ log: LOG, from: 0 }], 1_000);
-    expect(await count()).toBe(3);
-  });
-});
-
-describe('an acceptor whose list of logs never ends', () => {
-  const first = firstOf([1, 2, 3], 'majority');
-  const PAGE = Array.from({ length: 10_000 }, () => 'made up');
+  const PAGE = Array.from({ length: 10_000 }, (_, n) => `log-${String(n)}`);
 
   /** The list of a new member, and how many pages it took from acceptor 3. */
-  async function listed(honest: number[]): Promise<{ list: unknown; pages: number }> {
+  async function listed(): Promise<{ list: unknown; pages: number }> {
     let pages = 0;
     const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
       const source = { disk, configuration: first.id };
       const list = (): Promise<unknown> => {
         if (acceptor === 3 && ++pages < 1_000) return Promise.resolve({ source, names: PAGE, more: true });
-        return honest.includes(acceptor) ? Promise.resolve({ source, names: [], more: false, total: 0 }) : refuse();
+        return acceptor <= 2 ? Promise.resolve({ source, names: [], more: false }) : refuse();
       };
       return { list } as unknown as Peer;
     });
@@ -775,87 +725,9 @@ describe('an acceptor whose list of logs never ends', () => {
   }
 
   test('is not asked any further once enough others have answered', async () => {
-    const { list, pages } = await listed([1, 2]);
+    const { list, pages } = await listed();
     expect(list).toEqual({ logs: [], tombstones: [] });
     expect(pages).toBeLessThan(20);
   });
 
-  test('is given up at a limit if they have not', async () => {
-    const { list, pages } = await listed([1]);
-    expect(list).toContain('acceptor 3: it names more than 420000 logs');
-    expect(pages).toBe(43);
-  });
-});
-
-describe.each([
-  ['no page', []],
-  ['a page of another log', [promised(classic(1), { log: 'other' })]],
-  ['a page that ends where it begins', [promised(classic(1), { until: 0 })]],
-  ['such a page after a sound one', [promised(classic(1)), promised(classic(1), { until: 0 })]],
-])('a source that hands over %s, faster than the others,', (_, lies) => {
-  const first = firstOf([1, 2, 3], 'majority');
-
-  function windows(honest: number[]): Promise<unknown> {
-    const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
-      const answer = { source: { disk, configuration: first.id }, ended: [], logs: 1 };
-      const handOver = async (): Promise<unknown> => {
-        if (acceptor === 3) return { ...answer, pages: lies };
-        await new Promise(setImmediate);
-        return honest.includes(acceptor) ? { ...answer, pages: [promised(classic(1))] } : refuse();
-      };
-      return { handOver } as unknown as Peer;
-    });
-    return sources.windows([{ log: LOG, from: 0 }], 1_000).then((all) => [...all.keys()], String);
-  }
-
-  test('takes no place in the quorum', async () => {
-    expect(await windows([1, 2])).toEqual([LOG]);
-  });
-
-  test('is named if the others are too few', async () => {
-    expect(await windows([1])).toContain(`acceptor 3: its answer lacks log "${LOG}" from slot 0 on`);
-  });
-});
-
-test.each([
-  ['does not make a log look broken if two sound ones answer later', [1, 2], 'records'],
-  ['leaves that log aside, and fails no request, if the others are too few', [1], 'why'],
-])('a source whose votes reach further than any can %s', async (_, honest, field) => {
-  const first = firstOf([1, 2, 3], 'majority');
-  const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
-    const answer = { source: { disk, configuration: first.id }, ended: [], logs: 1 };
-    const handOver = async (): Promise<unknown> => {
-      if (acceptor === 3) return { ...answer, pages: [promised(classic(1), { highest: 70_000 })] };
-      await new Promise(setImmediate);
-      return honest.includes(acceptor) ? { ...answer, pages: [promised(classic(1))] } : refuse();
-    };
-    return { handOver } as unknown as Peer;
-  });
-  expect((await sources.windows([{ log: LOG, from: 0 }], 1_000)).get(LOG)).toHaveProperty(field);
-});
-
-test('a complete member whose votes reach further than any can is no longer the only one that is asked', async () => {
-  const first = firstOf([1, 2, 3], 'majority');
-  const second = nextOf(first, [5, 6, 7]);
-  let highest = 0;
-  const sources = new Sources(first, second, ({ acceptor, disk }) => {
-    const answer = (of: string, page: object): object => ({
-      source: { disk, configuration: of },
-      ended: [],
-      logs: 1,
-      pages: [page],
-    });
-    const handOver = async (): Promise<unknown> => {
-      if (acceptor === 5)
-        return answer(second.id, promised(classic(1), { highest, votes: [vote(0, classic(1), 'lie')] }));
-      await new Promise(setImmediate);
-      return acceptor <= 3 ? answer(first.id, promised(classic(1))) : refuse();
-    };
-    return { handOver } as unknown as Peer;
-  });
-  const records = async (): Promise<unknown> => (await sources.windows([{ log: LOG, from: 0 }], 1_000)).get(LOG);
-  expect(await records()).toMatchObject({ records: [{ kind: 'log' }, { kind: 'vote' }] });
-  highest = 70_000;
-  await expect(records()).rejects.toThrow('too few acceptors');
-  expect(await records()).toMatchObject({ records: [] });
 });

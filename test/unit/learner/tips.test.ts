@@ -25,14 +25,13 @@ class ManualClock implements Clock {
   }
 }
 
-function setUp(isEnded = false): { tips: Tips; sent: { acceptor: number; id: number }[]; clock: ManualClock } {
+function setUp(): { tips: Tips; sent: { acceptor: number; id: number }[]; clock: ManualClock } {
   const sent: { acceptor: number; id: number }[] = [];
   const clock = new ManualClock();
   const tips = new Tips({
     quorum: majority(3),
     clock,
     connected: () => 3,
-    isEnded: () => isEnded,
     send: (acceptor, { id }) => sent.push({ acceptor, id }),
   });
   return { tips, sent, clock };
@@ -124,34 +123,9 @@ describe('the question for the end of a log', () => {
   });
 });
 
-describe('an acceptor that says that the log was ended', () => {
-  test('counts for no quorum, and the others give the end', async () => {
-    const { tips } = setUp();
-    const read = tips.ask('x', 1_000);
-    for (const said of [ENDED_TIP, ENDED_TIP + 1]) tips.onTip(2, tip(1, said));
-    tips.onTip(0, tip(1, 4));
-    expect(await now(read)).toBeUndefined();
-    tips.onTip(1, tip(1, 7));
-    expect(await now(read)).toBe(7);
-  });
-
-  test('is believed with a second one, which is asked again if it had not ended the log yet', async () => {
-    const { tips, clock, sent } = setUp();
-    const read = tips.ask('x', 5_000);
-    tips.onTip(0, tip(1, ENDED_TIP));
-    tips.onTip(1, tip(1, 4));
-    sent.length = 0;
-    clock.advance(1_000);
-    expect(sent).toContainEqual({ acceptor: 1, id: 1 });
-    expect(await now(read)).toBeUndefined();
-    tips.onTip(1, tip(1, ENDED_TIP));
-    expect(await now(read)).toBe(ENDED_TIP);
-  });
-
-  test('is believed alone if this learner knows it, too', async () => {
-    const { tips } = setUp(true);
-    const read = tips.ask('x', 1_000);
-    tips.onTip(0, tip(1, ENDED_TIP));
-    expect(await now(read)).toBe(ENDED_TIP);
-  });
+test('one acceptor that says that the log was ended answers the question', async () => {
+  const { tips } = setUp();
+  const read = tips.ask('x', 1_000);
+  tips.onTip(0, tip(1, ENDED_TIP));
+  expect(await now(read)).toBe(ENDED_TIP);
 });
