@@ -1,5 +1,4 @@
 /** The other acceptors, of whatever configuration, over gRPC. */
-import { isOfEarlier } from '../../shared/node/configurations/earlier.ts';
 import type { Named, Peer } from '../../shared/node/configurations/peer.ts';
 import { CALL_MS } from '../../shared/node/configurations/peer.ts';
 import type { Method } from '../../shared/platform/grpc/methods.ts';
@@ -123,8 +122,7 @@ async function call<Req, Res, T>(
     member.heard();
     return answer;
   } catch (error) {
-    // An acceptor of an earlier version lacks these methods. A new connection would only end the other calls to it.
-    if (!isOfEarlier(error) || method.path === AcceptorServiceService.introduce.path) member.lookAgain(error);
+    member.lookAgain(error);
     throw error;
   }
 }

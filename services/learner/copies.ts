@@ -21,10 +21,8 @@ const decode = answerDecoder(LearnerServiceService.catchUp);
 
 /** The giver may wait `STALL_MS` for the end of a command before its first part. Milliseconds. */
 const PATIENCE_MS = STALL_MS + 10_000;
-/** What arrives earns more patience, so a trickle does not keep a copy alive. */
-const BYTES_A_SECOND_MIN = 16 * 1024;
 
-/** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still, or nearly so. */
+/** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still. */
 export function openCopy(connection: Connection, header: Header, question: CopyQuestion): Copy {
   const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
   const stream = connection.serverStream(UNDECODED, request);
@@ -44,16 +42,15 @@ export async function* inTime(
   clock: Clock = realClock,
 ): AsyncGenerator<Buffer> {
   const messages = stream[Symbol.asyncIterator]();
-  for (let leftMs = PATIENCE_MS; ;) {
-    const [coming, since] = [messages.next(), clock.now()];
-    if (!(await within(clock, Math.max(0, leftMs), coming)))
+  for (;;) {
+    const coming = messages.next();
+    if (!(await within(clock, PATIENCE_MS, coming)))
       throw new SynodError(
         'DEADLINE_EXCEEDED',
-        `the copy from ${from} has stood still, or nearly so, for ${String(PATIENCE_MS / 1_000)} s`,
+        `the copy from ${from} has stood still for ${String(PATIENCE_MS / 1_000)} s`,
       );
     const next = await coming;
     if (next.done === true) return;
-    leftMs = Math.min(PATIENCE_MS, leftMs - (clock.now() - since) + (1_000 * next.value.length) / BYTES_A_SECOND_MIN);
     yield next.value;
   }
 }
@@ -81,53 +78,23 @@ function isServiceError(error: unknown): error is ServiceError {
 const UNREAD_MS = 60_000;
 /** Meanwhile, the space that the copy costs is looked at so often. Milliseconds. */
 const LOOK_MS = 1_000;
-/** Of the eight copies that are served at a time. A learner asks for four, and may ask again before an end is seen here. */
-const ONE_LEARNER_MAX = 6;
 
-/** Answers other learners, as fast as they read. */
-export class CopyStreams {
-  readonly #node: Pick<LearnerNode, 'copies' | 'applier'>;
-  readonly #clock: Clock;
-  /** By the id of the learner that asks. */
-  readonly #open = new Map<number, number>();
-
-  constructor(node: Pick<LearnerNode, 'copies' | 'applier'>, clock: Clock = realClock) {
-    this.#node = node;
-    this.#clock = clock;
-  }
-
-  async serve(
-    learner: number,
-    request: CatchUpRequest,
-    stream: ServerWritableStream<unknown, CatchUpResponse>,
-  ): Promise<void> {
-    const open = this.#open.get(learner) ?? 0;
-    if (open >= ONE_LEARNER_MAX)
-      throw new SynodError(
-        'RESOURCE_EXHAUSTED',
-        `learner ${String(learner)} is copying ${String(open)} logs from here, which is the limit for one learner`,
-      );
-    this.#open.set(learner, open + 1);
-    try {
-      await this.#send(request, stream);
-    } finally {
-      const left = (this.#open.get(learner) ?? 1) - 1;
-      if (left > 0) this.#open.set(learner, left);
-      else this.#open.delete(learner);
+/** Answers another learner, as fast as it reads. */
+export async function serveCopy(
+  { copies, applier }: Pick<LearnerNode, 'copies' | 'applier'>,
+  request: CatchUpRequest,
+  stream: ServerWritableStream<unknown, CatchUpResponse>,
+  clock: Clock = realClock,
+): Promise<void> {
+  for await (const part of copies.partsInTurn(request, applier)) {
+    const written = writeTo(stream, { part });
+    const until = clock.now() + UNREAD_MS;
+    while (!(await within(clock, LOOK_MS, written))) {
+      if (clock.now() >= until)
+        throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${String(UNREAD_MS / 1_000)} s`);
+      copies.requirePace(request);
     }
+    if (!(await written)) return;
   }
-
-  async #send(request: CatchUpRequest, stream: ServerWritableStream<unknown, CatchUpResponse>): Promise<void> {
-    for await (const part of this.#node.copies.partsInTurn(request, this.#node.applier)) {
-      const written = writeTo(stream, { part });
-      const until = this.#clock.now() + UNREAD_MS;
-      while (!(await within(this.#clock, LOOK_MS, written))) {
-        if (this.#clock.now() >= until)
-          throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${String(UNREAD_MS / 1_000)} s`);
-        this.#node.copies.requirePace(request);
-      }
-      if (!(await written)) return;
-    }
-    stream.end();
-  }
+  stream.end();
 }

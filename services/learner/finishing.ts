@@ -3,7 +3,6 @@
  * notices if none can be called, or all refuse this learner.
  */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { FINISH_SLOTS } from '../../shared/paxos/learner-options.ts';
 import type { Asked } from '../../shared/platform/discovery/arrival.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
 import { Member } from '../../shared/platform/member.ts';
@@ -14,13 +13,6 @@ import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.
 const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
-/**
- * Limit for the slots in large requests, per second, over all logs. A faulty proposer can make long gaps in thousands of logs,
- * and their no-ops would crowd out everything else. What a leader leaves unfinished is no more than this.
- */
-const LARGE_SLOTS_MAX = 10_000;
-/** Smaller requests do not count, and never wait. A request reaches up to the log's last vote, so that of a busy log may be large, too. */
-const LARGE_SLOTS = FINISH_SLOTS / 10;
 /** So many looks in a row without a proposer mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
 const MISSES_MAX = 10;
 /** Something else may take a connection, so proposers are asked for their status: at every so many looks, and with ample time for a busy one. */
@@ -47,9 +39,6 @@ export class Finishing {
   #isRefused = false;
   #at = 0;
   #looks = 0;
-  #largeSlots = 0;
-  /** Large requests that wait for their turn, by log. */
-  readonly #waiting = new Map<string, readonly [from: number, to: number]>();
   #misses = 0;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
@@ -94,12 +83,6 @@ export class Finishing {
   /** To be called once a second. Keeps a connection to some proposer, and warns if there is none: clients of etcd hear only of a timeout. */
   look(): void {
     const { log } = this.#ports;
-    this.#largeSlots = 0;
-    for (const [name, range] of this.#waiting) {
-      if (this.#largeSlots >= LARGE_SLOTS_MAX) break;
-      this.#waiting.delete(name);
-      this.ask(name, ...range);
-    }
     if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
     if (this.#isConnected) {
@@ -180,13 +163,6 @@ export class Finishing {
   /** Asks for the slots [from, to) of a log to be completed. There is at most one request per log in flight. */
   ask(log: string, from: number, to: number): void {
     if (this.#running.has(log) || this.#running.size >= RUNNING_MAX) return;
-    if (to - from >= LARGE_SLOTS) {
-      if (this.#largeSlots >= LARGE_SLOTS_MAX) {
-        this.#waiting.set(log, [from, to]);
-        return;
-      }
-      this.#largeSlots += to - from;
-    }
     this.#running.add(log);
     // Never rejects.
     void this.#ask(log, from, to).finally(() => this.#running.delete(log));

@@ -331,7 +331,7 @@ class LearnerProcess implements RunningLearner {
   #askOthers(): void {
     const { links } = this.#peers;
     this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
-    this.#node.comparison.askAbout(this.#stalled, this.#stuck.filling(this.#host.clock.now()));
+    this.#node.comparison.askAbout(this.#stalled);
     const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
     void this.#absent?.look(this.#withSoundSlots(wanted), this.#presentDisks());
   }
@@ -370,7 +370,7 @@ class LearnerProcess implements RunningLearner {
     const connected = others.filter((id) => this.#peers.isUp(id));
     const heldUp = this.#node.heldUpEverywhere(connected);
     const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
-    return this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
+    return this.#node.lag([...this.#node.lost(others), ...heldUp, ...noFurther]);
   }
 
   #checkCopies(): true | string {
@@ -577,7 +577,6 @@ class LearnerProcess implements RunningLearner {
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {
-          this.#stuck.asked(log, to, this.#host.clock.now());
           this.#finishing.ask(log, from, to);
         },
         lateBecause: () => this.#deafness() ?? this.#data.lateBecause,

@@ -17,7 +17,7 @@ import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_se
 import type { SessionsRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { raw, served } from '../../shared/wire/raw.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
-import { CopyStreams } from './copies.ts';
+import { serveCopy } from './copies.ts';
 import type { Forgetting } from './forgetting.ts';
 import type { LearnerMetrics, ReadKind } from './metrics.ts';
 import type { Machines } from './machines.ts';
@@ -69,7 +69,6 @@ export function learnerService(parts: ServiceParts): ServedService {
     requireWelcome();
     return request;
   };
-  const copyStreams = new CopyStreams(copies);
   return service(DEFINITION, {
     read: (request, call) => {
       guardStore(request.log, call);
@@ -112,9 +111,9 @@ export function learnerService(parts: ServiceParts): ServedService {
       peers.serve(stream, call, requireWelcome);
     },
     catchUp: (request, stream, call) => {
-      const { id } = checkHeader(readHeader(request.header), expected, ['learner'], call);
+      checkHeader(readHeader(request.header), expected, ['learner'], call);
       requireWelcome();
-      return copyStreams.serve(id, request, stream);
+      return serveCopy(copies, request, stream);
     },
   });
 }

@@ -5,14 +5,6 @@ import { FINISH_SLOTS } from './learner-options.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import { everybody, voterOf } from './tally.ts';
 
-export interface Sources {
-  readonly quorum: QuorumSystem;
-  /** The position of the acceptor that the learner asks for values. */
-  readonly source: number;
-  /** Other learners are believed about the slots below this one. */
-  readonly believedBelow: number;
-}
-
 export interface Requests {
   readonly effects: readonly LearnerEffect[];
   /** The learner's source from now on. */
@@ -21,19 +13,18 @@ export interface Requests {
   readonly askedForValues: number;
 }
 
-/** The requests for the slots [log.next, to) at the log's present step. */
-export function requestsFor(log: LearnerLog, to: number, sources: Sources): Requests {
-  const { quorum, believedBelow } = sources;
+/** The requests for the slots [log.next, to) at the log's present step. `preferred`: the position of the acceptor that is asked for values. */
+export function requestsFor(log: LearnerLog, to: number, quorum: QuorumSystem, preferred: number): Requests {
   const { name, next: from, floor, step } = log;
   const effects: LearnerEffect[] = [];
   const note = (asked: 'acceptors' | 'learners' | 'finish'): void => {
     effects.push({ kind: 'note', note: { kind: 'gap', log: name, from, to, asked } });
   };
-  if (from < floor || (step % 4 === 2 && from < believedBelow)) {
+  if (from < floor || step % 4 === 2) {
     effects.push({ kind: 'catch-up', log: name, from, floor });
     note('learners');
-    // The floor may be one acceptor's mistake, so now and then all are asked again.
-    if (from < floor && (step === 0 || step % 4 !== 0)) return { effects, source: sources.source, askedForValues: 0 };
+    // Other acceptors may not have trimmed yet, and the learners that have the slots may be down. So now and then all are asked again.
+    if (from < floor && (step === 0 || step % 4 !== 0)) return { effects, source: preferred, askedForValues: 0 };
   }
   const chosen = chosenWithoutValue(log, quorum);
   if (step % 4 === 3 || (step % 4 === 1 && chosen === undefined)) {
@@ -42,7 +33,7 @@ export function requestsFor(log: LearnerLog, to: number, sources: Sources): Requ
     effects.push({ kind: 'finish', log: name, from, to: Math.min(to, from + FINISH_SLOTS) });
     note('finish');
   }
-  const source = step > 0 && step % 4 === 0 ? (sources.source + 1) % quorum.size : sources.source;
+  const source = step > 0 && step % 4 === 0 ? (preferred + 1) % quorum.size : preferred;
   const voter = chosen === undefined ? source : voterOf(chosen, source, quorum.size);
   const askedForValues = step >= 2 ? everybody(quorum) : 1 << voter;
   for (let acceptor = 0; acceptor < quorum.size; acceptor++) {

@@ -6,8 +6,8 @@ import type { QuorumSystem } from './quorum/quorum.ts';
 import type { NoteEffect } from './step.ts';
 
 export type LearnerEvent =
-  /** From the acceptor at this position in the configuration. `isDropped`: the head stands for votes that had no room or no time, and names no floor. */
-  | { readonly kind: 'acceptor'; readonly from: number; readonly message: ToLearner; readonly isDropped?: true }
+  /** From the acceptor at this position in the configuration. */
+  | { readonly kind: 'acceptor'; readonly from: number; readonly message: ToLearner }
   | { readonly kind: 'acceptor-down'; readonly acceptor: number }
   /** R17: the acceptors are others from now on. `source`: the position of the one that sends values. */
   | { readonly kind: 'configured'; readonly quorum: QuorumSystem; readonly source: number }

@@ -1,5 +1,3 @@
-import { allLogsMax } from '../base/limits.ts';
-
 /** Limits for the votes that a learner keeps, and its timeouts. */
 export interface LearnerOptions {
   /** Votes are kept for this many slots above the applied ones. Later slots are fetched when their turn comes. */
@@ -16,10 +14,6 @@ export interface LearnerOptions {
   readonly fetchSlots: number;
   /** Number of logs that catch up at once. */
   readonly catchUpLogs: number;
-  /** Number of logs that a cluster can have. */
-  readonly logsMax: number;
-  /** Number of logs that are asked for on the word of one acceptor, for each acceptor. */
-  readonly loneLogsMax: number;
 }
 
 export const LEARNER_DEFAULTS: LearnerOptions = {
@@ -30,11 +24,7 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   retryMs: 300,
   fetchSlots: 10_000,
   catchUpLogs: 64,
-  logsMax: allLogsMax(),
-  loneLogsMax: 2_000,
 };
 
 /** Limit for the slots that a proposer is asked to complete at once. */
 export const FINISH_SLOTS = 1_000;
-/** After so many requests without progress, every source was asked twice. */
-export const IN_VAIN_STEPS = 8;

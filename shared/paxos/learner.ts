@@ -11,19 +11,19 @@ import { Fetches } from './fetches.ts';
 import { requestsFor } from './gap.ts';
 import { identityOfOne } from './identity.ts';
 import { logOf, type LearnerEffect, type LearnerEvent } from './learner-events.ts';
-import { LearnerLogs, patienceOf, readHead, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
-import { IN_VAIN_STEPS, LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
-import type { Fetched, Head, ToLearner, Votes } from './messages.ts';
+import { newLog, patienceOf, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
+import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
+import type { Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment } from './step.ts';
 import { takeChosen } from './taken.ts';
-import { assertOneChosen, bytesOf, isChosen, Named, withFewVotes, type Tally } from './tally.ts';
+import { assertOneChosen, bytesOf, isChosen, type Tally } from './tally.ts';
 import { VoteMemory } from './vote-memory.ts';
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
   readonly #options: LearnerOptions;
-  readonly #logs: LearnerLogs;
+  readonly #logs = new Map<string, LearnerLog>();
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
   /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
@@ -44,7 +44,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#fetches = new Fetches(quorum);
     this.#source = source % quorum.size;
     this.#options = { ...LEARNER_DEFAULTS, ...options };
-    this.#logs = new LearnerLogs(this.#options, this.#onHead.bind(this));
   }
 
   /** Continues a log whose slots below `next` are applied. Only before the first step. */
@@ -63,7 +62,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#fetches.onAnswer(event.message.log, event.from);
     const isForStopped = event.kind === 'replaced' || event.kind === 'ended';
     if (name !== undefined && !isForStopped && this.#logs.get(name)?.isStopped === true) {
-      if (event.kind === 'acceptor') this.#noteForStopped(event.from, event.message, event.isDropped !== true);
+      if (event.kind === 'acceptor') this.#noteForStopped(event.message);
       return this.#out;
     }
     try {
@@ -79,8 +78,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #forget(name: string): void {
-    const log = this.#logs.end(name);
+    const log = this.#logs.get(name);
     if (log === undefined) return;
+    this.#logs.delete(name);
     this.#hold(log, -log.bytes);
     this.#behind.delete(log);
     this.#touched.delete(log);
@@ -101,11 +101,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   /** A stopped log counts no votes and asks for nothing. But acceptors do not say again how far it reaches when it goes on. */
-  #noteForStopped(from: number, message: ToLearner, hasFloor: boolean): void {
-    const log = this.#log(message.log);
-    const last = message.kind === 'votes' ? message.first + message.count - 1 : readHead(log, from, message, hasFloor);
-    this.#onNamed(log, from, last);
-    this.#behind.delete(log);
+  #noteForStopped(message: ToLearner): void {
+    this.#behind.delete(this.#onNamed(message));
   }
 
   #forgetVotes(log: LearnerLog): void {
@@ -116,7 +113,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #handle(event: LearnerEvent): void {
     switch (event.kind) {
       case 'acceptor':
-        return this.#onAcceptor(event.from, event.message, event.isDropped !== true);
+        return this.#onAcceptor(event.from, event.message);
       case 'acceptor-down':
         this.#heard &= ~(1 << event.acceptor);
         this.#fetches.onDown(event.acceptor);
@@ -134,10 +131,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'dropped':
         return this.#onReplaced(event.log, event.next);
       case 'wanted': {
-        // The slot may be the word of one acceptor. If the log exists, acceptors name it.
-        if (!this.#logs.hasPlace(event.log)) return;
         const log = this.#log(event.log);
-        this.#raiseHead(log, event.slot);
+        this.#reach(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
         // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
         if (log.step >= 8) log.step = 4 + (log.step % 4);
@@ -159,42 +154,46 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     for (const log of this.#logs.values()) {
       if (!log.isStopped && !this.#touched.has(log)) continue;
       log.tallies.clear();
-      Object.assign(log, { bytes: 0, head: log.next - 1, ownHead: log.next - 1, named: new Named() });
+      log.bytes = 0;
+      log.head = log.next - 1;
     }
     [this.#quorum, this.#source, this.#fetches] = [quorum, source, new Fetches(quorum)];
     this.#heard = this.#heldBytes = 0;
     this.#behind.clear();
-    this.#logs.onConfigured();
   }
 
   #log(name: string): LearnerLog {
-    const log = this.#logs.open(name, this.#now);
+    let log = this.#logs.get(name);
+    if (log === undefined) {
+      log = newLog(name, this.#now);
+      this.#logs.set(name, log);
+    }
     this.#touched.add(log);
     return log;
   }
 
   // ── counting ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
+  #onAcceptor(from: number, message: ToLearner): void {
     this.#heard |= 1 << from;
-    if (!this.#logs.admits(from, message, hasFloor)) return;
+    // A log that has only promises has nothing to learn.
+    if (lastSlotOf(message) < 0 && !this.#logs.has(message.log)) return;
+    const log = this.#onNamed(message);
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
-        return this.#onVotes(from, message);
+        return this.#onVotes(log, from, message);
       case 'head':
-        return this.#onHead(from, message, hasFloor);
+        return;
       case 'fetched':
-        return this.#onFetched(from, message);
+        return this.#onFetched(log, message);
       default:
         return assertNever(message);
     }
   }
 
-  #onVotes(acceptor: number, votes: Votes): void {
-    const log = this.#log(votes.log);
+  #onVotes(log: LearnerLog, acceptor: number, votes: Votes): void {
     const end = votes.first + votes.count;
-    this.#onNamed(log, acceptor, end - 1);
     const from = Math.max(votes.first, log.next);
     const limit = log.applied + this.#options.windowSlots;
     // Votes beyond the limits stay at the acceptors, and are fetched when their turn comes (R14).
@@ -241,27 +240,14 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         );
       const merged = [...tallies.filter((t) => t !== mine), next];
       assertOneChosen(merged, this.#quorum, log.name, a, b);
-      return withFewVotes(
-        merged,
-        bit,
-        (t) => isChosen(t, this.#quorum),
-        (bytes) => this.#hold(log, -bytes),
-      );
+      return merged;
     });
-  }
-
-  /**
-   * Other learners are believed about the slots below this one. Every chosen slot is known to some acceptor of a quorum, and each request
-   * asks them again. A learner that hears no quorum has only the other learners to follow.
-   */
-  #believedBelow(log: LearnerLog): number {
-    return this.#quorum.isPhase1(this.#heard) ? Math.max(log.named.greatest + 1, log.floor) : Infinity;
   }
 
   #onChosen(name: string, first: number, batch: Batch, ballot: Ballot): void {
     const log = this.#log(name);
-    const end = Math.min(first + batch.count, this.#believedBelow(log));
-    this.#raiseHead(log, end - 1);
+    const end = first + batch.count;
+    this.#reach(log, end - 1);
     const from = Math.max(first, log.next);
     if (from >= end || from > log.applied + this.#options.windowSlots) return;
     const part = batch.slice(from - first, Math.min(end, from + LIMITS.slotsAheadMax) - first);
@@ -294,17 +280,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (log.next > log.head) this.#behind.delete(log);
   }
 
-  /** An acceptor says that the log reaches this slot. */
-  #onNamed(log: LearnerLog, acceptor: number, slot: number): void {
-    // Requests for what only others claimed do not count: the acceptors get their turn before a learner is asked.
-    if (log.named.greatest < log.next && slot >= log.next) this.#behind.delete(log);
-    this.#logs.onNamed(log, acceptor, slot, this.#quorum);
-    this.#raiseHead(log, slot);
-  }
-
-  #raiseHead(log: LearnerLog, head: number): void {
-    log.ownHead = Math.max(log.ownHead, head);
-    this.#reach(log, head);
+  /** Notes how far an acceptor says that a log reaches, and where it begins. */
+  #onNamed(message: ToLearner): LearnerLog {
+    const log = this.#log(message.log);
+    if (message.kind !== 'votes') log.floor = Math.max(log.floor, message.floor);
+    this.#reach(log, lastSlotOf(message));
+    return log;
   }
 
   /** The slots up to this one are asked for if they do not come. */
@@ -321,7 +302,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const { applied: first } = log;
     if (next > first)
       this.#out.push({ kind: 'note', note: { kind: 'applied', log: name, first, count: next - first } });
-    this.#logs.onApplied(log, next);
+    log.applied = Math.max(log.applied, next);
     if (next > log.next) {
       // Copied from another learner.
       log.next = next;
@@ -349,14 +330,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   // ── gaps ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onHead(acceptor: number, head: Head | Fetched, hasFloor: boolean): void {
-    const log = this.#log(head.log);
-    this.#onNamed(log, acceptor, readHead(log, acceptor, head, hasFloor));
-  }
-
-  #onFetched(acceptor: number, fetched: Fetched): void {
-    const log = this.#log(fetched.log);
-    this.#onHead(acceptor, fetched, true);
+  #onFetched(log: LearnerLog, fetched: Fetched): void {
     // The whole reply was useful and more slots are missing: request the next part immediately, but only once.
     const isDone = log.next >= fetched.until && log.next > log.askedFrom && fetched.from === log.askedFrom;
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);
@@ -367,8 +341,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     let active = 0;
     for (const log of this.#fetches.inLine(this.#behind, this.#logs)) {
       if (active >= this.#options.catchUpLogs || !this.#fetches.hasPlace(log.name, this.#heard)) break;
-      // Nobody gives what another learner claimed. If it does have more, it says so again.
-      if (log.step >= IN_VAIN_STEPS) log.head = log.ownHead;
       if (log.next > log.head) {
         this.#behind.delete(log);
         continue;
@@ -388,8 +360,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #ask(log: LearnerLog): void {
     const to = Math.min(log.head + 1, log.next + this.#options.fetchSlots);
-    const sources = { quorum: this.#quorum, source: this.#source, believedBelow: this.#believedBelow(log) };
-    const { effects, source, askedForValues } = requestsFor(log, to, sources);
+    const { effects, source, askedForValues } = requestsFor(log, to, this.#quorum, this.#source);
     this.#out.push(...effects);
     this.#source = source;
     log.progressAt = this.#now;
@@ -418,16 +389,16 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return this.status(Array.from(this.#touched, ({ name }) => name));
   }
 
-  /** The logs of which acceptors have dropped slots that are not applied, with the first that wait for a place. Much faster than a search in `unsettled`. */
+  /** The logs of which acceptors have dropped slots that are not applied. Much faster than a search in `unsettled`. */
   belowFloor(): IterableIterator<LearnerLogStatus> {
     const names: string[] = [];
     for (const { name, applied, floor } of this.#touched) if (applied < floor) names.push(name);
-    return [...this.status(names), ...this.#logs.waitingBelowFloor()].values();
+    return this.status(names);
   }
 
-  /** Every log that has begun, stopped ones too. `withWaiting`: before them, those that wait for a place. */
-  names(withWaiting = false): Iterable<string> {
-    return withWaiting ? [...this.#logs.waiting(), ...this.#logs.keys()] : this.#logs.keys();
+  /** Every log that has begun, stopped ones too. */
+  names(): Iterable<string> {
+    return this.#logs.keys();
   }
 
   /** One above the last slot that is known to have a vote or to be chosen. */
@@ -435,20 +406,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return (this.#logs.get(log)?.head ?? -1) + 1;
   }
 
-  /** The same, as far as two acceptors say so, or one that is a quorum, or it is learned. No single member can raise it. */
-  confirmed(name: string): number {
-    const log = this.#logs.get(name);
-    return log === undefined ? 0 : Math.max(log.next, log.named.confirmed + 1);
-  }
-
-  /** The greatest floor that an acceptor names now. */
+  /** The greatest floor that an acceptor has named. */
   floor(log: string): number {
-    return this.#logs.floor(log);
-  }
-
-  /** Whether a phase-1 quorum of these acceptors says that it has dropped nothing from this slot on. Between them, they have every chosen value. */
-  isKept(log: string, slot: number, acceptors: number): boolean {
-    return this.#quorum.isPhase1((this.#logs.get(log)?.named.keeping(slot) ?? 0) & acceptors);
+    return this.#logs.get(log)?.floor ?? 0;
   }
 
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */
@@ -459,4 +419,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   get behind(): number {
     return this.#behind.size;
   }
+}
+
+/** The last slot that a message says to have a vote or to be chosen; −1 for none. */
+function lastSlotOf(message: ToLearner): number {
+  return message.kind === 'votes'
+    ? message.first + message.count - 1
+    : Math.max(message.highest, message.watermark - 1);
 }

@@ -22,28 +22,6 @@ export function bytesOf(tallies: readonly Tally[]): number {
   return tallies.reduce((sum, { batch }) => sum + (batch?.bytes.length ?? 0), 0);
 }
 
-/** The votes of one acceptor that count in one slot, beside its vote for the chosen value. */
-const VOTES_MAX = 8;
-
-/**
- * The tallies of a slot, without the oldest vote of this acceptor if it has too many (R14). An acceptor itself keeps only its last vote,
- * so nothing depends on the older ones. The first tally that is chosen stays as it is. `onFreed` gets the bytes of the values that go.
- */
-export function withFewVotes(
-  tallies: readonly Tally[],
-  bit: number,
-  isChosen: (tally: Tally) => boolean,
-  onFreed: (bytes: number) => void,
-): readonly Tally[] {
-  if (tallies.length <= VOTES_MAX) return tallies;
-  const chosen = tallies.find(isChosen);
-  const own = tallies.filter((t) => t !== chosen && (t.voters & bit) !== 0);
-  if (own.length <= VOTES_MAX) return tallies;
-  const kept = tallies.map((t) => (t === own[0] ? { ...t, voters: t.voters & ~bit } : t)).filter((t) => t.voters !== 0);
-  onFreed(bytesOf(tallies) - bytesOf(kept));
-  return kept;
-}
-
 /** True if two tallies are certainly for different values. */
 export function differ(a: Tally, b: Tally): boolean {
   if (a.batch !== undefined && b.batch !== undefined) return !a.batch.equals(b.batch);
@@ -89,39 +67,4 @@ export function voterOf(tally: Tally, preferred: number, size: number): number {
     if ((tally.voters & (1 << acceptor)) !== 0) return acceptor;
   }
   return preferred;
-}
-
-/** How far acceptors say that a log reaches, and where it begins. */
-export class Named {
-  /** The greatest slot that two acceptors have named or passed, or one that is a quorum; −1 for none. */
-  confirmed = -1;
-  #greatest = -1;
-  /** The position of the acceptor that named the greatest slot. */
-  #acceptor = -1;
-  /** By the position of the acceptor. */
-  readonly #floors: number[] = [];
-
-  /** The greatest slot that any acceptor has named; −1 for none. */
-  get greatest(): number {
-    return this.#greatest;
-  }
-
-  /** Returns the greatest floor of all. The latest word of each acceptor counts: a false one lasts until that acceptor sends a head again. */
-  floor(acceptor: number, floor: number): number {
-    this.#floors[acceptor] = floor;
-    return this.#floors.reduce((a, b) => Math.max(a, b));
-  }
-
-  /** The acceptors whose latest floor is at or below this slot, as bits. One that has named none is not among them. */
-  keeping(slot: number): number {
-    return this.#floors.reduce((set, floor, acceptor) => (floor <= slot ? set | (1 << acceptor) : set), 0);
-  }
-
-  by(acceptor: number, slot: number, quorum: QuorumSystem): void {
-    if (acceptor !== this.#acceptor) this.confirmed = Math.max(this.confirmed, Math.min(slot, this.#greatest));
-    if (slot <= this.#greatest) return;
-    this.#greatest = slot;
-    this.#acceptor = acceptor;
-    if (quorum.isPhase2(1 << acceptor)) this.confirmed = slot;
-  }
 }

@@ -1,6 +1,6 @@
 /**
- * Bounds the memory of the votes that a learner holds (R14). A log always takes the votes for its next slot, and an acceptor can name any
- * log, so the limits for taking votes are not enough. Forgetting votes is safe: acceptors keep them, and the learner fetches them again.
+ * Bounds the memory of the votes that a learner holds (R14). A log always takes the votes for its next slot, and there may be
+ * 100,000 logs, so the limits for taking votes are not enough. Forgetting votes is safe: acceptors keep them, and the learner fetches them again.
  */
 import type { Batch } from '../base/batch.ts';
 import type { LearnerLog } from './learner-log.ts';
@@ -30,32 +30,15 @@ export class VoteMemory {
   excess(logs: Iterable<LearnerLog>, heldBytes: number): readonly LearnerLog[] {
     if (this.#unmeasuredBytes < MEASURE_AFTER_BYTES) return NONE;
     this.#unmeasuredBytes = 0;
-    return overLimit(logs, heldBytes);
+    return largestBeyond(logs, 2 * heldBytes);
   }
 }
 
-interface Measured {
-  readonly log: LearnerLog;
-  readonly bytes: number;
-}
-
-/**
- * Logs whose next slot no second acceptor has named may keep half of `heldBytes`, and the others one and
- * a half times as much as `heldBytes`. So logs that one acceptor makes up displace no others.
- */
-function overLimit(logs: Iterable<LearnerLog>, heldBytes: number): LearnerLog[] {
-  const confirmed: Measured[] = [];
-  const unconfirmed: Measured[] = [];
-  for (const log of logs)
-    if (log.tallies.size > 0)
-      (log.named.confirmed < log.next ? unconfirmed : confirmed).push({ log, bytes: memoryOf(log) });
-  return [...largestBeyond(unconfirmed, heldBytes / 2), ...largestBeyond(confirmed, 1.5 * heldBytes)];
-}
-
-function largestBeyond(logs: Measured[], bytesMax: number): LearnerLog[] {
+function largestBeyond(logs: Iterable<LearnerLog>, bytesMax: number): LearnerLog[] {
+  const measured = [...logs].filter(({ tallies }) => tallies.size > 0).map((log) => ({ log, bytes: memoryOf(log) }));
   const beyond: LearnerLog[] = [];
   let sum = 0;
-  for (const { log, bytes } of logs.sort((a, b) => a.bytes - b.bytes)) {
+  for (const { log, bytes } of measured.sort((a, b) => a.bytes - b.bytes)) {
     sum += bytes;
     if (sum > bytesMax) beyond.push(log);
   }

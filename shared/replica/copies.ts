@@ -4,11 +4,9 @@
  */
 import { bytesEqual, compareBytes } from '../base/batch.ts';
 import { partOf } from '../base/bytes.ts';
-import { messageOf, SynodError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
+import { SynodError } from '../base/errors.ts';
 import { toHex } from '../machine/bytes.ts';
 import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
-import { checkSteeringRow } from '../machine/steering-rows.ts';
 import { Contents } from './contents.ts';
 import { readState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -26,13 +24,6 @@ export const NO_DIGEST = new Uint8Array(0);
  */
 export const COPY_LAYOUT = 1;
 
-/** Rows of these kinds are read many at a time. A session with a full window has about 18 KiB, and entries come in one message. */
-const ROW_BYTES_MAX: Readonly<Record<number, number>> = {
-  [KINDS.state]: 4 * 1024,
-  [KINDS.checkpoint]: 4 * 1024,
-  [KINDS.session]: 32 * 1024,
-  [KINDS.batch]: 2 * LIMITS.messageBytesMax,
-};
 /** Rows are written once so many bytes have come together: those that are mended from here may be far larger than their message. */
 const COMMIT_BYTES = 8 * 1024 * 1024;
 /** Rows in one part, however short they are: a message has a limit on its fields. */
@@ -131,7 +122,7 @@ export class CopyIn {
   #state: Uint8Array | undefined;
   #entry: LogEntry | undefined;
   readonly #contents = new Contents();
-  readonly #pieces: Pieces;
+  readonly #pieces = new Pieces();
   /** By kind. */
   readonly #lastKeys = new Map<number, Uint8Array>();
 
@@ -140,7 +131,6 @@ export class CopyIn {
     this.#header = header;
     this.#number = number;
     this.#ports = ports;
-    this.#pieces = new Pieces(header.log);
   }
 
   /** Checks rows as `add` does, and writes none. After this, the copy cannot be finished. */
@@ -183,7 +173,7 @@ export class CopyIn {
     await this.#ports.rows.commit(changes, this.#noSpace);
   }
 
-  /** The giver chooses how large a row is. A copy that waited for space would hold up the saves of all logs, and its own removal. */
+  /** A copy that waited for space would hold up the saves of all logs, and its own removal. */
   readonly #noSpace = (): SynodError =>
     new SynodError(
       'RESOURCE_EXHAUSTED',
@@ -223,7 +213,7 @@ export class CopyIn {
       throw this.#fault(`does not say that it ends at slot ${String(next)}`);
     const missing = this.#contents.missing(entry, this.#ports.block);
     if (missing !== undefined) throw this.#fault(missing);
-    // A learner of an older version does not count them, and one that is removing dropped entries sends some of those.
+    // The giver may not have counted them yet, or is removing dropped entries and sends some of those.
     entry.bytes = this.#contents.bytes;
     return entry;
   }
@@ -248,19 +238,9 @@ export class CopyIn {
     const { kind, value } = row;
     if (value.length === 0 || (kind !== KINDS.state && !CONTENT_KINDS.includes(kind)))
       throw this.#fault(`has a row of kind ${String(kind)} that belongs to no log`);
-    const bytesMax = ROW_BYTES_MAX[kind] ?? Infinity;
-    if (value.length > bytesMax)
-      throw this.#fault(
-        `has a row (${nameOfKind(kind)}) of ${String(value.length)} bytes; the limit is ${String(bytesMax)}`,
-      );
-    try {
-      if (kind === KINDS.machine) checkSteeringRow(this.#header.log, row);
-    } catch (error) {
-      throw this.#fault(`has a row that its state machine cannot read: ${messageOf(error)}`);
-    }
     const missing = this.#contents.add(kind, row);
     if (missing !== undefined) throw this.#fault(missing);
-    // Rows that fall between earlier ones would make the disk write far more pages than it counts on.
+    // A key that changed on the giver's disk is out of order.
     const last = this.#lastKeys.get(kind);
     if (last !== undefined && compareBytes(last, row.key) >= 0)
       throw this.#fault(`has rows (${nameOfKind(kind)}) twice, or out of order`);

@@ -60,12 +60,11 @@ export class Mending {
   #foundBytes = 0;
   /** The slots that the other learner should have. */
   #copied: Pick<LogEntry, 'first' | 'next'> | undefined;
-  #pieces: Pieces;
+  #pieces = new Pieces();
 
   constructor(entry: LogEntry, ports: MendingPorts) {
     this.#entry = entry;
     this.#ports = ports;
-    this.#pieces = new Pieces(entry.name);
   }
 
   /** The first slot without a sound entry; undefined if there is none. */
@@ -93,7 +92,7 @@ export class Mending {
   /** Frees what was kept of a copy. */
   forget(): void {
     [this.#at, this.#reached, this.#foundBytes] = [0, 0, 0];
-    [this.#found, this.#copied, this.#pieces] = [[], undefined, new Pieces(this.#entry.name)];
+    [this.#found, this.#copied, this.#pieces] = [[], undefined, new Pieces()];
   }
 
   *#findGaps(): Generator<void, void> {

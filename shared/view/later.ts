@@ -1,14 +1,13 @@
 /** What the members' statuses say of a later configuration than the first (R17), and which acceptors have no place in it. */
 import { SynodError } from '../base/errors.ts';
-import { firstConfiguration, originOf } from '../paxos/membership/configuration.ts';
+import { originOf } from '../paxos/membership/configuration.ts';
 import type { Configuration } from '../paxos/membership/configuration.ts';
 import { spareKind } from '../paxos/membership/refusals.ts';
-import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
 import { readDisks } from '../wire/codec/introduction.ts';
 import { RosterState } from '../wire/gen/synod/v1/acceptor.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
-import { believed, withoutLoneClaims } from './believed.ts';
+import { believed } from './believed.ts';
 import { clustersOf } from './identities.ts';
 import type { Member, Said } from './member.ts';
 
@@ -73,10 +72,7 @@ function newestOf(members: readonly Member[]): Configuration | First | undefined
     const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
     return { address, isGuessed, names: acceptors.map((each) => each.address) };
   });
-  const named = withoutLoneClaims(known, ({ said, later }) => ({
-    later: later ?? rosterIn(said),
-    disk: diskOf(said),
-  })).flatMap(({ said, later }) => {
+  const named = known.flatMap(({ said, later }) => {
     const configuration: Configuration | First | undefined = later ?? firstOf(said);
     const heard = said.status.links.filter(({ role, connected }) => role === Role.ROLE_ACCEPTOR && connected).length;
     return configuration === undefined ? [] : { configuration, heard };
@@ -141,17 +137,10 @@ function namedBy({ status }: Said): Configuration | undefined {
 function firstOf(said: Said): First | undefined {
   const { origin } = said.status.header ?? {};
   if (said.role !== 'acceptor') return origin && { origin: Buffer.from(origin).toString('hex'), number: 1 };
-  const first = rosterIn(said);
-  return first && { origin: first.origin, number: 1 };
-}
-
-/** The first configuration of an acceptor that takes part. Its roster does not name the quorum system, so a majority stands in. */
-function rosterIn(said: Said): Configuration | undefined {
-  const roster = said.role === 'acceptor' && said.status.speaks ? said.status.introduction?.roster : undefined;
+  const roster = said.status.speaks ? said.status.introduction?.roster : undefined;
   if (roster?.state !== RosterState.ROSTER_STATE_COMPLETE) return undefined;
   const disks = unlessMalformed(() => readDisks(roster.members, 'roster'));
-  if (disks === undefined || disks.size < ACCEPTORS_MIN || disks.size > ACCEPTORS_MAX) return undefined;
-  return firstConfiguration(originOf(disks), 'majority', new Map(), disks);
+  return disks && { origin: originOf(disks), number: 1 };
 }
 
 /** What `read` returns; undefined if it refuses what a member has sent. */

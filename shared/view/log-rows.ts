@@ -133,7 +133,7 @@ function stateText(state: number | undefined): LogRow['state'] {
   }
 }
 
-/** A malformed ballot is shown as such, because operators use these views to find a faulty member. */
+/** A malformed ballot is shown as such, and spoils no other row. */
 export function ballotText(ballot: Ballot | undefined): string | null {
   if (ballot === undefined) return null;
   return unlessMalformed(() => formatBallot(readBallot(ballot, 'ballot'))) ?? 'malformed';

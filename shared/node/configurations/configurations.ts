@@ -423,16 +423,12 @@ export class Configurations implements Own, Peer {
   }
 
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
-    return new Heir(
-      core,
-      new Sources(previous, own, (member) => this.peerOf(member)),
-      {
-        ...this.#ports,
-        onComplete: () => {
-          this.#onComplete(own.number);
-        },
+    return new Heir(core, new Sources(previous, own, (member) => this.peerOf(member)), {
+      ...this.#ports,
+      onComplete: () => {
+        this.#onComplete(own.number);
       },
-    );
+    });
   }
 
   #onRefused(reason: string, finding?: Finding): void {

@@ -19,7 +19,6 @@ const COMPLETE = -1;
 
 const TOMBSTONE_BYTES = 16;
 
-
 /** Answers by the position of their source in the configuration before. */
 type Answers<T> = ReadonlyMap<number, T>;
 
@@ -48,11 +47,7 @@ export class Sources {
   #complete: ConfigurationMember | undefined;
 
   /** `previous`: undefined if it is not known. Then only complete members count. */
-  constructor(
-    previous: Configuration | undefined,
-    own: Configuration,
-    peerOf: (member: ConfigurationMember) => Peer,
-  ) {
+  constructor(previous: Configuration | undefined, own: Configuration, peerOf: (member: ConfigurationMember) => Peer) {
     this.#previous = previous;
     this.#own = own;
     this.#quorum = previous === undefined ? undefined : quorumOf(previous);
@@ -139,11 +134,7 @@ export class Sources {
 }
 
 /** Both lists must come from the same journal: a log that only one source has ended would be in neither if another one named the tombstones. */
-async function namesAt(
-  peer: Peer,
-  number: number,
-  isWanted: () => boolean,
-): Promise<Names> {
+async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
   const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
   let source: Source | undefined;
   for (const list of ['logs', 'tombstones'] as const)
@@ -173,12 +164,7 @@ export function tombstonesIn(page: Uint8Array): string[] {
   return Array.from({ length }, (_, at) => toHex(page.subarray(TOMBSTONE_BYTES * at, TOMBSTONE_BYTES * (at + 1))));
 }
 
-function orBroken(
-  pages: Answers<Promised>,
-  quorum: QuorumSystem,
-  from: number,
-  bytesMax: number,
-): Window | Broken {
+function orBroken(pages: Answers<Promised>, quorum: QuorumSystem, from: number, bytesMax: number): Window | Broken {
   try {
     return fromClosed(pages, quorum, from, bytesMax);
   } catch (error) {

@@ -161,7 +161,7 @@ export class Agreement {
     return true;
   }
 
-  /** Learners that were equal at this slot or above count from the start of a dispute. Otherwise one learner could stop the log again and again. */
+  /** Learners that were equal at this slot or above count from the start of a dispute. Otherwise one that has diverged would stop the log here each time that it differs anew. */
   #equalAt(log: string, slot: number, mine: Uint8Array): Dispute['theirs'] {
     const theirs = new Map<number, Uint8Array>();
     for (const [learner, logs] of this.#equal) {

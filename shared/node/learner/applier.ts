@@ -158,7 +158,7 @@ export class Applier {
   isFarBehind(log: string): boolean {
     const work = this.#work.get(log);
     if (work === undefined) return false;
-    const slots = this.#machine.confirmed(log) - this.#applied(log);
+    const slots = this.#machine.seen(log) - this.#applied(log);
     return slots >= BEHIND_SLOTS || work.bytes >= BEHIND_BYTES || this.#isFullFor(log);
   }
 
@@ -524,5 +524,5 @@ export class Applier {
 /** R14: the votes stay at the acceptor, and are fetched later. The machine only learns that their slots exist. */
 function withoutVotes(from: number, { log, first, count, watermark }: Votes): LearnerEvent {
   const message = { kind: 'head', log, highest: first + count - 1, watermark, floor: 0 } as const;
-  return { kind: 'acceptor', from, message, isDropped: true };
+  return { kind: 'acceptor', from, message };
 }

@@ -79,7 +79,7 @@ export class Barrier {
   /** Resolves once all slots of the log below `next` are applied here. Rejects like `linearizable`. */
   applied(log: string, next: number, timeoutMs: number, waiter: WaiterKind = 'reader'): Promise<void> {
     const until = this.#ports.clock.now() + beforeDeadline(timeoutMs);
-    // `next` is the caller's claim, not a quorum's: it hastens only the requests for slots that acceptors have named.
+    // A client may name any `next`, so it hastens only the requests for slots that are known to exist.
     return this.#within(log, waiter, () => this.#applied(log, next, until, false, waiter));
   }
 

@@ -37,8 +37,6 @@ export interface ComparisonPorts {
 }
 
 const LOGS_A_TICK = 1_000;
-/** Learners that follow the filling of a gap are a few parts apart at any moment. */
-const FILLING_LEAD_SLOTS = 10_000;
 /** Logs that have come to rest, in one tick. With the longest names, the message still fits. The others wait for the next tick. */
 const RESTED_LOGS_A_TICK = 2_000;
 /** Idle logs that are told of in each tick: those on which the others do not agree yet keep the acceptors' journals from being trimmed. */
@@ -70,8 +68,6 @@ export class Comparison {
   readonly #idle = new Map<IdleKind, Iterator<LogProgress>>();
   /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
   #stalled = new Map<string, Map<number, number>>();
-  /** Those of them that do go on, as fast as proposers fill a gap. */
-  #filling = new Set<string>();
   #disputes: Iterator<Dispute & { readonly log: string }> | undefined;
   #isLoading = false;
   /** Logs that were loaded with pauses. That is done only once, because a log might be dropped each time before it is compared. The store keeps the digest of one that gives way. */
@@ -114,14 +110,8 @@ export class Comparison {
     this.#rested.delete(log);
   }
 
-  /**
-   * These logs do not go on here, or only as fast as proposers fill a gap. The next tick asks how far the others are, unless one has said
-   * that it has more. Call it now and then.
-   */
-  askAbout(stalled: readonly string[], filling: Iterable<string> = []): void {
-    this.#filling = new Set(filling);
-    for (const log of stalled) this.#filling.delete(log);
-    const logs = [...stalled, ...this.#filling];
+  /** These logs do not go on here. The next tick asks how far the others are, unless one has said that it has more. Call it now and then. */
+  askAbout(logs: readonly string[]): void {
     this.#stalled = new Map(logs.map((log) => [log, this.#stalled.get(log) ?? new Map<number, number>()]));
     for (const [log, said] of this.#stalled) if (!this.#isFurtherElsewhere(log, said)) this.changed(log);
   }
@@ -138,8 +128,7 @@ export class Comparison {
   }
 
   #isFurtherElsewhere(log: string, said: ReadonlyMap<number, number>): boolean {
-    const lead = Math.max(0, ...said.values()) - (this.#ports.store.progress(log)?.next ?? 0);
-    return lead > (this.#filling.has(log) ? FILLING_LEAD_SLOTS : 0);
+    return Math.max(0, ...said.values()) > (this.#ports.store.progress(log)?.next ?? 0);
   }
 
   /** Call every `compare.interval`. */

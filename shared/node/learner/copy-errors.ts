@@ -24,12 +24,9 @@ export function noSpaceError(log: string): SynodError {
   );
 }
 
-/** `hadAll`: this copy could use nearly all the space. */
-export function tooLargeError(log: string, hadAll: boolean): SynodError {
+export function tooLargeError(log: string): SynodError {
   return new SynodError(
     'RESOURCE_EXHAUSTED',
-    hadAll
-      ? `a copy of log "${log}" does not fit on this learner's disk: give the disk more space`
-      : `a copy of log "${log}" would leave this learner's disk nearly full. The next copy may use nearly all the space if it comes from another learner, or if the others lack the log. If one of them keeps failing, stop it, or give this disk more space`,
+    `a copy of log "${log}" does not fit on this learner's disk: give the disk more space`,
   );
 }

@@ -9,7 +9,6 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Hash } from '../../replica/digest.ts';
 import { endedError } from '../../replica/damage.ts';
 import type { Mending } from '../../replica/mending.ts';
-import type { CopiedRow } from '../../replica/pieces.ts';
 import { isShort } from '../../replica/rows.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
@@ -96,8 +95,6 @@ export class Copying {
   readonly #mendings = new Map<string, Mending>();
   /** Learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
   readonly #slow = new Set<number>();
-  /** Logs of which a first copy has not left enough space, and the learner that gave it. */
-  readonly #large = new Map<string, number>();
   #at = 0;
   #isStopped = false;
 
@@ -329,8 +326,7 @@ export class Copying {
     for (const lacking of this.#lacking.values()) lacking.delete(learner);
     for (const log of missing) {
       if (!this.#failures.delete(log) && !this.#lacking.has(log)) continue;
-      const hasHadItsTurn = this.#slow.has(learner) || this.#large.get(log) === learner;
-      if (!this.#givers.has(log) && !hasHadItsTurn) this.#givers.set(log, learner);
+      if (!this.#givers.has(log) && !this.#slow.has(learner)) this.#givers.set(log, learner);
       this.ask(log);
     }
   }
@@ -342,7 +338,6 @@ export class Copying {
     this.#lacking.delete(log);
     this.#givers.delete(log);
     this.#mendings.delete(log);
-    this.#large.delete(log);
   }
 
   stop(): void {
@@ -371,7 +366,7 @@ export class Copying {
       if (head.to < next)
         throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${String(head.to)} at ${copy.from}`);
       if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
-      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts, learner));
+      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
     } catch (error) {
       const code = error instanceof SynodError ? error.code : undefined;
       // Only space is lacking.
@@ -408,26 +403,12 @@ export class Copying {
     return store.space.left >= LAST_BYTES + 2 * batch.bytes.length;
   }
 
-  /**
-   * A first copy may use nearly all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
-   * without an end, so a copy from a second one must have run short, too, if there is one that has the log.
-   */
-  #mayFill(log: string, learner: number): boolean {
-    const first = this.#large.get(log);
-    const others = this.#ports.learners().filter((each) => each !== learner);
-    return first !== undefined && (first !== learner || others.every((each) => this.#lacking.get(log)?.has(each)));
-  }
-
-  #tooLarge(log: string, learner: number, hadAll: boolean): SynodError {
-    this.#large.set(log, learner);
-    return tooLargeError(log, hadAll);
-  }
-
-  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts, learner: number): Promise<void> {
+  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
     const { store, stopped } = this.#ports;
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
-    const mayFill = !isBesideOwn && this.#mayFill(log, learner);
-    const isFull = (): boolean => store.space.left < Math.min(store.space.margin, FULL_BYTES);
+    // A first copy may use nearly all the space: the disks of the others may be nearly full with the same log.
+    const isFull = (): boolean =>
+      isBesideOwn ? isShort(store.space, BESIDE_MARGINS) : store.space.left < Math.min(store.space.margin, FULL_BYTES);
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;
     try {
@@ -436,9 +417,8 @@ export class Copying {
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (isShort(store.space, BESIDE_MARGINS) && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        taken += weightOf(rows);
-        if (taken > SMALL_PARTS && (mayFill ? isFull() : isShort(store.space, BESIDE_MARGINS))) fits = false;
-        if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner, mayFill);
+        if (++taken > SMALL_PARTS && isFull()) fits = false;
+        if (!fits && !isBesideOwn) throw tooLargeError(log);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
         else if (digest.length === 0) copy.skip(rows);
@@ -459,10 +439,4 @@ export class Copying {
       copy.close();
     }
   }
-}
-
-/** How many parts of the usual size these rows count for: the giver chooses the size. */
-function weightOf(rows: readonly CopiedRow[]): number {
-  const bytes = rows.reduce((all, { key, value }) => all + key.length + value.length, 0);
-  return Math.max(1, Math.floor(bytes / COPY_LIMITS.partBytes));
 }

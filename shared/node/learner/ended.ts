@@ -3,11 +3,9 @@
  * was away meanwhile still reports such a log, and is told again: so no late message and no old disk brings a log back.
  */
 import { SynodError } from '../../base/errors.ts';
-import { allLogsMax } from '../../base/limits.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
-import { isLogName } from '../../wire/codec/fields.ts';
 import type { Acceptors } from './acceptors.ts';
 
 export interface EndedLogsPorts {
@@ -23,8 +21,6 @@ export interface EndedLogsPorts {
 
 /** Logs that the acceptors are told of in one tick. */
 const TOLD_AT_ONCE = 1_000;
-/** As many as a cluster has. Only a faulty member ends more at a time; acceptors that have one of those report it, and are reminded. */
-const OPEN_MAX = allLogsMax();
 /** Every acceptor. */
 const ALL = -1;
 
@@ -33,8 +29,6 @@ export class EndedLogs {
   /** The acceptors that have dropped a log, as far as is known, by log, until all that are heard have. */
   readonly #open = new Map<string, number>();
   readonly #waiting = new Set<() => void>();
-  /** Whether an end once had no place in `#open`. A log that is missing there may then still take values. */
-  #hasOverflowed = false;
 
   constructor(ports: EndedLogsPorts) {
     this.#ports = ports;
@@ -57,10 +51,7 @@ export class EndedLogs {
     if (!store.isEnded(log)) return;
     store.end(log);
     onEnded(log);
-    // A faulty member's command can name anything. No acceptor has such a log, and each would end the stream that names it.
-    if (!isLogName(log)) return;
-    if (this.#open.size < OPEN_MAX) this.#open.set(log, 0);
-    else this.#hasOverflowed = true;
+    this.#open.set(log, 0);
     this.#tell(log, 0);
   }
 
@@ -102,10 +93,6 @@ export class EndedLogs {
    * they will.
    */
   over(log: string, timeoutMs: number): Promise<void> {
-    if (this.#hasOverflowed && !this.#open.has(log)) {
-      this.#open.set(log, 0);
-      this.#tell(log, 0);
-    }
     const isOver = (): boolean => {
       const by = this.#open.get(log);
       return by === undefined || this.#isOver(by);

@@ -1,9 +1,7 @@
-/** What one acceptor says of a floor, held against what the others say. */
+/** Asks acceptors for the floors of logs that fetch nothing. */
 import type { Learner } from '../../paxos/learner.ts';
-import type { LearnerStore } from '../../replica/store.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { Applier } from './applier.ts';
-import type { StoppedLogs } from './stopped.ts';
 
 /** An acceptor serves only some dozen fetches of a learner at a time. */
 const FLOORS_AT_ONCE = 16;
@@ -12,8 +10,6 @@ interface Parts {
   readonly machine: Learner;
   readonly applier: Applier;
   readonly acceptors: Acceptors;
-  readonly store: LearnerStore;
-  readonly stopped: StoppedLogs;
 }
 
 export class Floors {
@@ -35,16 +31,5 @@ export class Floors {
     for (const { log, next } of logs.slice(from, this.#floorsAsked))
       for (const { position } of this.#node.acceptors.all)
         this.#node.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
-  }
-
-  /**
-   * Logs whose floor does not count for readiness, because a quorum still has all that is not on disk here. Only those of
-   * `askForFloors`: for any other log, what the quorum said may be old.
-   */
-  keptByAcceptors(): Set<string> {
-    const { answering } = this.#node.acceptors;
-    const isKept = (log: string): boolean =>
-      this.#node.machine.isKept(log, this.#node.store.progress(log)?.held ?? 0, answering);
-    return new Set(this.#node.applier.withoutFetches().filter((log) => isKept(log) && !this.#node.stopped.has(log)));
   }
 }

@@ -1,6 +1,6 @@
 /** Drops the old entries of logs: of those with a state machine or probes, and of those for which people have set limits. */
 import { SynodError } from '../../base/errors.ts';
-import { isProbeLog, LIMITS } from '../../base/limits.ts';
+import { isProbeLog } from '../../base/limits.ts';
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { RETENTION_LOG } from '../../machine/machines.ts';
 import { changeOf, endedBy, hasLimits } from '../../machine/retention.ts';
@@ -37,11 +37,6 @@ const KEPT_BYTES_MAX = 128 * 1024 * 1024;
 const LIMITS_MS = 5_000;
 /** What is above a limit in bytes is read to find where it ends. After this much, others have their turn. */
 const TURN_BYTES = 1024 * 1024;
-/**
- * Operators can set limits for every log, and for as many that have no values yet. Only a faulty member sets more: those are not held
- * in memory (R14), and drop no entries.
- */
-export const RETAINED_MAX = 2 * LIMITS.logsMax;
 
 export class Keeping {
   readonly #parts: KeepingParts;
@@ -166,11 +161,9 @@ export class Keeping {
       if (more) this.#parts.store.requireWhole(RETENTION_LOG);
       for (let after: string | undefined; more;) {
         const page = decodeJson(this.#parts.store.ask(RETENTION_LOG, encodeJson({ after }))) as RetentionList;
-        const known = all.size;
         for (const { log, ...limits } of page.logs) all.set(log, limits);
         after = page.logs.at(-1)?.log;
-        // Rows that a faulty learner gave may lead back to an earlier page.
-        more = page.more && all.size > known && all.size < RETAINED_MAX;
+        more = page.more;
       }
       this.#retention = all;
     });
@@ -180,8 +173,7 @@ export class Keeping {
   onRetention(command: Uint8Array, result: Uint8Array): void {
     const { log, kept } = changeOf(command, result);
     if (kept.ended === true) this.#retention?.delete(log);
-    else if (this.#retention?.has(log) === true || (this.#retention?.size ?? 0) < RETAINED_MAX)
-      this.#retention?.set(log, kept);
+    else this.#retention?.set(log, kept);
     const ended = endedBy(command);
     if (ended !== undefined) this.#parts.ended.drop(ended);
   }

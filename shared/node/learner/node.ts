@@ -32,7 +32,6 @@ import { Floors } from './floors.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
 import { Keeping } from './keeping.ts';
-import { lagOf, missingOf } from './lag.ts';
 import { Results } from './results.ts';
 import { StoppedLogs } from './stopped.ts';
 import { Tips } from './tips.ts';
@@ -253,21 +252,19 @@ export class LearnerNode {
 
   /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
   overtaken(): string | undefined {
-    const kept = this.#floors.keptByAcceptors();
     for (const { log, floor, next } of this.machine.belowFloor())
-      if (floor <= next && !kept.has(log))
+      if (floor <= next)
         return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
     return undefined;
   }
 
-  /** Slots that are known to have votes and are not applied here, over all logs. */
-  lag(): number {
-    return lagOf(this.machine);
-  }
-
-  /** The part of the lag that counts for readiness: without these logs, and without slots that only one member claims. */
-  missing(without: readonly string[]): number {
-    return missingOf(this.machine, new Set(without));
+  /** Slots that are known to have votes and are not applied here, over all logs but these. */
+  lag(without: readonly string[] = []): number {
+    const excused = new Set(without);
+    let lag = 0;
+    for (const { log, head, applied } of this.machine.unsettled())
+      if (!excused.has(log)) lag += Math.max(0, head + 1 - applied);
+    return lag;
   }
 
   /**
@@ -275,8 +272,7 @@ export class LearnerNode {
    * other learners. Logs that none of them can give do not count: there is nothing to wait for.
    */
   toCopy(others: readonly number[]): string[] {
-    const kept = this.#floors.keptByAcceptors();
-    return this.lacking().filter((log) => !kept.has(log) && !this.#isNowhere(log, others));
+    return this.lacking().filter((log) => !this.#isNowhere(log, others));
   }
 
   /**
@@ -370,7 +366,7 @@ export class LearnerNode {
       if (this.applier.needsSave) this.#save();
     });
     every(WANTED_MS, () => {
-      for (const [log, slot] of this.waiting.impatient((name) => this.machine.confirmed(name)))
+      for (const [log, slot] of this.waiting.impatient((name) => this.machine.seen(name)))
         this.applier.post({ kind: 'wanted', log, slot });
     });
     every(HELD_MS, () => {
@@ -557,7 +553,7 @@ export class LearnerNode {
       quorum: this.#options.quorum,
       acceptors: this.acceptors,
       clock: this.#ports.clock,
-      heard: () => this.machine.names(true),
+      heard: () => this.machine.names(),
       onEnded: (log) => {
         this.applier.post({ kind: 'ended', log });
         this.agreement.drop(log);

@@ -1,6 +1,6 @@
 /**
  * The logs that are stopped at this learner, and why: an entry that cannot be applied, two values in one slot (R9), a damaged row, or a
- * digest that differs from that of other learners (R11). All other logs continue. A faulty proposer can stop 100,000 logs, so
+ * digest that differs from that of other learners (R11). All other logs continue. A damaged disk can stop 100,000 logs, so
  * what is asked several times a second should go only through those that it needs.
  */
 import { shortened } from '../../base/errors.ts';

@@ -120,15 +120,15 @@ export class Waiting {
   }
 
   /**
-   * The greatest slot of each log that somebody has been waiting for too long. What only the caller says counts below `confirmed`, the end of
+   * The greatest slot of each log that somebody has been waiting for too long. What only the caller says counts below `seen`, the end of
    * the slots that are known to exist.
    */
-  impatient(confirmed: (log: string) => number): Map<string, number> {
+  impatient(seen: (log: string) => number): Map<string, number> {
     const out = new Map<string, number>();
     const before = this.#clock.now() - PATIENCE_MS;
     for (const [log, waiters] of this.#waiters)
       for (const { next, since, wanted } of waiters) {
-        const end = wanted ? next : Math.min(next, confirmed(log));
+        const end = wanted ? next : Math.min(next, seen(log));
         if (end > 0 && since <= before) out.set(log, Math.max(out.get(log) ?? 0, end - 1));
       }
     return out;

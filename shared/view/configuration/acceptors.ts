@@ -19,7 +19,7 @@ import { readConfiguration, readHistory, writeConfiguration } from '../../wire/c
 import { readStanding } from '../../wire/codec/succession.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
-import { believed, withoutLoneClaims } from '../believed.ts';
+import { believed } from '../believed.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 import { shellText } from '../text.ts';
@@ -309,12 +309,11 @@ function membersIn({ answers, present }: Seen): Seen['answers'][number][] {
 /** A disk of an earlier cluster with the same id may know a higher number, so the origin counts that most answers have. */
 function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen {
   const knowing = given.filter(({ history }) => history.length > 0);
-  const named = believed(knowing, ({ address, history }) => ({
+  const answers = believed(knowing, ({ address, history }) => ({
     address,
     isGuessed: guessed.includes(address),
     names: history.slice(-1).flatMap(addressesIn),
   }));
-  const answers = withoutLoneClaims(named, ({ history, standing }) => ({ later: history.at(-1), disk: standing.disk }));
   const originOf = ({ history }: Answer): string | undefined => history.at(-1)?.origin;
   const support = (answer: Answer): number => answers.filter((each) => originOf(each) === originOf(answer)).length;
   const [best] = [...answers].sort(

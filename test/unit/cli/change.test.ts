@@ -439,29 +439,6 @@ describe('a listener at a free port of a local cluster', () => {
   });
 });
 
-test('status takes no configuration that one acceptor names against a quorum of an earlier one', () => {
-  const second = nextOf(firstOf(), [1, 2, 3]);
-  const forged = nextOf(second, [11, 12, 13]);
-  const at = (id: number, configuration: Configuration): Member => {
-    const introduction = { disk: Buffer.from(memberOf(id).disk, 'hex') };
-    const status = { process: { configuration: writeConfiguration(configuration) }, introduction, links: [] };
-    const place = { role: 'acceptor', id, address: `acceptor-${String(id)}:1`, listening: true } as const;
-    return { place, id, said: { role: 'acceptor', status } as unknown as Said };
-  };
-  expect(laterOf([at(1, second), at(2, second), at(4, forged)])?.number).toBe(2);
-  const disks = new Map([1, 2, 3].map((id) => [id, memberOf(id).disk]));
-  const roster = { state: RosterState.ROSTER_STATE_COMPLETE, members: writeDisks(disks) };
-  const inFirst = (id: number): Member => {
-    const status = { speaks: true, introduction: { disk: Buffer.from(memberOf(id).disk, 'hex'), roster }, links: [] };
-    return { ...at(id, second), said: { role: 'acceptor', status } as unknown as Said };
-  };
-  expect(laterOf([inFirst(1), inFirst(2), at(4, forged)])).toBeUndefined();
-  // Controls: there is no quorum, or two name it.
-  expect(laterOf([inFirst(1), at(4, forged)])?.number).toBe(3);
-  expect(laterOf([at(1, second), at(4, forged)])?.number).toBe(3);
-  expect(laterOf([at(1, second), at(2, second), at(3, forged), at(4, forged)])?.number).toBe(3);
-});
-
 test('status takes no configuration from a member of an earlier cluster with the same id, and names that member', async () => {
   const second = nextOf(firstOf(), [1, 2, 4]);
   const at = (id: number, role: Said['role'], status: object): Member => ({

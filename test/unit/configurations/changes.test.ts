@@ -1,6 +1,5 @@
 // Goal: one successor is chosen, and a change that was begun is finished (R17). Method: shipped acceptors on disks in memory.
-import { describe, expect, jest, test } from '@jest/globals';
-import { LIMITS } from '../../../shared/base/limits.ts';
+import { describe, expect, test } from '@jest/globals';
 import type { Contacts } from '../../../shared/node/configurations/contacts.ts';
 import { plan } from '../../../shared/node/configurations/plan.ts';
 import type { Wish } from '../../../shared/node/configurations/plan.ts';

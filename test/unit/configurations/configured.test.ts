@@ -82,7 +82,6 @@ describe('a learner in a new configuration', () => {
       quorum: majority(3),
       clock,
       connected: () => 3,
-      isEnded: () => false,
       send: (_, asked) => (id = asked.id),
     });
     const ports = { tips, clock, waiting: new Waiting(clock, 9), waitsFor: () => '' };

@@ -1,29 +1,17 @@
 // Goal: a member inherits all that is chosen, whatever happens while it copies (R17). Method: shipped acceptors on disks in memory, with
 // calls that are held back at the worst moment, and crashes all through a change.
-import { setImmediate } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { LIMITS } from '../../../shared/base/limits.ts';
+import { describe, expect, jest, test } from '@jest/globals';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { CALL } from '../../../shared/node/acceptor/calls.ts';
 import { InheritanceGate } from '../../../shared/node/configurations/gate.ts';
-import { pause, setOf } from '../../../shared/node/configurations/peer.ts';
-import type { Peer } from '../../../shared/node/configurations/peer.ts';
-import { ScatteredVotes } from '../../../shared/node/configurations/scattered-votes.ts';
-import { Sources } from '../../../shared/node/configurations/sources.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../shared/paxos/acceptor/inheritance.ts';
-import type { Window } from '../../../shared/paxos/acceptor/inheritance.ts';
-import { fromRivals } from '../../../shared/paxos/acceptor/rivals.ts';
-import { hasBothQuorums } from '../../../shared/paxos/membership/configuration.ts';
-import type { Promised } from '../../../shared/paxos/messages.ts';
-import { bySize, grid, majority } from '../../../shared/paxos/quorum/quorum.ts';
-import type { HandedOver, Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
-import { ManualClock } from '../../support/manual-clock.ts';
-import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote, words } from '../paxos/support.ts';
+import type { Listing, Wanted } from '../../../shared/wire/codec/succession.ts';
+import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote } from '../paxos/support.ts';
 import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from './cluster.ts';
 import type { Call } from './cluster.ts';
-import { closedPage, firstOf, heirOf, nextOf } from './support.ts';
+import { closedPage, heirOf } from './support.ts';
 
 /** One vote a page. */
 const SMALL_PAGES = { machine: { pageBytes: 1 } };

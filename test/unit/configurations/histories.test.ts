@@ -694,7 +694,11 @@ test('the tombstones that sources name take 16 bytes each', async () => {
   const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
     const list = ({ tombstones, after }: Listing): Promise<unknown> => {
       const rest = tombstones ? names.filter((name) => name > after) : [];
-      const page = { source: { disk, configuration: first.id }, names: rest.slice(0, 1_000), more: rest.length > 1_000 };
+      const page = {
+        source: { disk, configuration: first.id },
+        names: rest.slice(0, 1_000),
+        more: rest.length > 1_000,
+      };
       return acceptor <= 2 ? Promise.resolve(page) : refuse();
     };
     return { list } as unknown as Peer;
@@ -729,5 +733,4 @@ describe('an acceptor that is slow to name all its logs', () => {
     expect(list).toEqual({ logs: [], tombstones: [] });
     expect(pages).toBeLessThan(20);
   });
-
 });

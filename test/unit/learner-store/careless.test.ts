@@ -9,10 +9,10 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { briefBytes } from '../../../shared/base/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { ROW_VALUE_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
-import { VALUE_MAX } from '../../../shared/replica/pieces.ts';
 import { newEntry } from '../../../shared/replica/head.ts';
 import type { LogEntry } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
@@ -104,7 +104,7 @@ test('a long command keeps no readers while it pauses, and its ranges go on wher
 });
 
 test('a row that no learner could copy is refused where it is written', async () => {
-  const value = Buffer.alloc(VALUE_MAX.bytes + 1);
+  const value = Buffer.alloc(ROW_VALUE_BYTES_MAX + 1);
   const store = await storeWith({
     apply(command, rows) {
       // The control: the command in slot 2 writes the largest row.

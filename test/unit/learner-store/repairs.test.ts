@@ -17,7 +17,7 @@ import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
 import { CopyIn, inParts } from '../../../shared/replica/copies.ts';
-import { VALUE_MAX, type CopiedRow } from '../../../shared/replica/pieces.ts';
+import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
@@ -240,17 +240,11 @@ describe('the rows of a copy', () => {
     value: new Uint8Array(bytes),
     more: true,
   });
-  const session = (bytes: number): CopiedRow => ({ ...piece(bytes, 16), kind: KINDS.session, more: false });
 
-  test.each([
-    ['the bytes of a value', () => [piece(VALUE_MAX.bytes)], piece(1)],
-    ['the pieces of a value', () => Array.from({ length: VALUE_MAX.pieces }, () => piece(0)), piece(0)],
-    ['the bytes of a key', () => [piece(1, 1_900)], piece(1, 1_901)],
-    ['the bytes of a session', () => [session(32_768)], session(32_769)],
-  ])('have a limit on %s', async (_name, within, beyond) => {
+  test('have a limit on the bytes of a key', async () => {
     const copy = (await openOn(new MemoryDisk())).copyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) });
-    await copy.add(within());
-    await expect(copy.add([beyond])).rejects.toThrow('the limit');
+    await copy.add([piece(1, 1_900)]);
+    await expect(copy.add([piece(1, 1_901)])).rejects.toThrow('the limit');
   });
 
   test('that are mended from here are written a few at a time', async () => {
@@ -286,19 +280,6 @@ describe('the rows of a copy', () => {
     expect(large).toHaveLength(2);
     large[1]!();
     expect((await added).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
-  });
-
-  test.each([
-    ['retention', 'orders', '{"below":3,"later":true}', ['no JSON', '{}', '{"below":0.5}', '{"below":3,"log":""}']],
-    ['stores', '~', '{"last":2,"revision":0}', ['null', '{"last":"2","revision":0}']],
-    ['stores', 'a', '{"name":"a","number":2,"port":10,"from":1}', ['{"name":7,"number":2,"port":10,"from":1}']],
-  ])('of %s are refused if the learner could not act on that of "%s"', async (machine, key, sound, unsound) => {
-    const header = { log: `synod.machine.${machine}`, next: 1, digest: new Uint8Array(0) };
-    const copy = (await openOn(new MemoryDisk())).copyIn(header);
-    const add = (value: string): Promise<void> =>
-      copy.add([{ kind: KINDS.machine, key: Buffer.from(key), value: Buffer.from(value), more: false }]);
-    await add(sound);
-    for (const value of unsound) await expect(add(value)).rejects.toThrow('its state machine cannot read');
   });
 
   test('are sent 10,000 at a time, however short they are', () => {

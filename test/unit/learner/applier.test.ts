@@ -19,7 +19,6 @@ import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { VoteMemory } from '../../../shared/paxos/vote-memory.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -715,8 +714,6 @@ test('a log is far behind with 20,000 commands behind a long one, however small 
   const isFarBehindWith = (slots: number): boolean => {
     for (const from of [0, 1])
       applier.heard(from, { kind: 'head', log: 'a', highest: slots, watermark: slots + 1, floor: 0 });
-    // What one acceptor says alone refuses no commands.
-    applier.heard(2, { kind: 'head', log: 'a', highest: 1e9, watermark: 0, floor: 0 });
     run(10);
     return applier.isFarBehind('a');
   };
@@ -804,41 +801,27 @@ describe('votes that wait for a quorum', () => {
   }
 
   test.each([
-    ['are forgotten if one acceptor sends values for 120 logs', 120, 90, false, false],
-    ['stay if it sends values for 60 logs (control)', 60, 40, false, true],
-    ['stay if a second acceptor names those 120 logs (control)', 120, 90, true, true],
-    ['are forgotten if two acceptors name 250 logs', 250, 220, true, false],
-  ])('%s, and those of a small log stay', async (_name, logs, probed, isNamed, expected) => {
+    ['are forgotten if large values come for 300 logs', 300, 280, false],
+    ['stay if they come for 250 logs (control)', 250, 220, true],
+  ])('%s, and those of a small log stay', async (_name, logs, probed, expected) => {
     const rig = await rigOf(0);
     rig.applier.heard(0, vote('small', SMALL));
-    for (let i = 0; i < logs; i++) {
-      rig.applier.heard(0, vote(`log ${i}`, LARGE));
-      if (isNamed) rig.applier.heard(2, { kind: 'head', log: `log ${i}`, highest: 0, watermark: 0, floor: 0 });
-    }
+    for (let i = 0; i < logs; i++) rig.applier.heard(0, vote(`log ${i}`, LARGE));
     expect([isHeld(rig, `log ${probed}`), isHeld(rig, 'small')]).toEqual([expected, true]);
-  });
-
-  test('are not measured again and again for votes that only claim many slots', async () => {
-    const { applier, run } = await rigOf(0);
-    const counting = jest.spyOn(VoteMemory.prototype, 'onTally');
-    for (const count of [19_000, 2 ** 30]) applier.heard(0, { ...vote('wide'), count });
-    run();
-    expect(counting).toHaveBeenCalledTimes(1);
-    counting.mockRestore();
   });
 
   test('are forgotten without values too, and are fetched again', async () => {
     const rig = await rigOf(1);
-    for (let i = 0; i < 7; i++) {
+    for (let i = 0; i < 20; i++) {
       rig.applier.heard(0, vote(`log ${i}`, SMALL));
       for (let slot = 1; slot < 15_000; slot++) rig.applier.heard(0, vote(`log ${i}`, undefined, slot));
     }
-    expect([isHeld(rig, 'log 0'), isHeld(rig, 'log 5')]).toEqual([true, false]);
+    expect([isHeld(rig, 'log 0'), isHeld(rig, 'log 18')]).toEqual([true, false]);
     rig.applier.tick();
     rig.run();
-    expect(rig.fetched).toContain('log 5');
-    rig.applier.heard(0, vote('log 5', SMALL));
-    expect(isHeld(rig, 'log 5')).toBe(true);
+    expect(rig.fetched).toContain('log 18');
+    rig.applier.heard(0, vote('log 18', SMALL));
+    expect(isHeld(rig, 'log 18')).toBe(true);
   });
 });
 

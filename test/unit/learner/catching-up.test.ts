@@ -6,7 +6,6 @@ import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
 import { SessionTables } from '../../../services/learner/session-tables.ts';
 import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
@@ -313,40 +312,13 @@ test('the slots of a log that no learner has can be left out of the lag', async 
   await learners.copy(second, 100);
   reaches(second, LOG, 100, [1, 2]);
   await learners.pass(1);
-  expect([second.lost([1]), second.lag(), second.missing([]), second.missing(second.lost([1]))]).toEqual([
-    [LOG],
-    100,
-    100,
-    0,
-  ]);
-});
-
-test('a log is no longer lost when the acceptor takes its floor back', async () => {
-  const learners = new Learners();
-  const [, second] = [await learners.start(1), await learners.start(2)];
-  await learners.copy(second, 100);
-  const lostAfter = async (acceptor: number): Promise<string[]> => {
-    reaches(second, LOG, 0, [acceptor]);
-    await learners.pass(1);
-    return second.lost([1]);
-  };
-  // The control: the others cannot take it back.
-  expect([await lostAfter(1), await lostAfter(0)]).toEqual([[LOG], []]);
+  expect([second.lost([1]), second.lag(), second.lag(second.lost([1]))]).toEqual([[LOG], 100, 0]);
 });
 
 /** These acceptors say that the log has so many slots. */
 function reaches({ applier }: LearnerNode, log: string, slots: number, acceptors = [0, 1]): void {
   for (const from of acceptors) applier.heard(from, { kind: 'head', log, highest: slots - 1, watermark: 0, floor: 0 });
 }
-
-test('slots that one acceptor or other learners claim alone are not missing for readiness', async () => {
-  const learners = new Learners();
-  const node = await learners.start(1);
-  reaches(node, 'a', 1e6, [0]);
-  node.applier.post({ kind: 'known', log: 'b', next: 1e6 });
-  await learners.pass(1);
-  expect([node.lag(), node.missing([])]).toEqual([2e6, 0]);
-});
 
 test.each([
   [
@@ -367,17 +339,6 @@ test.each([
   await learners.pass(2_000);
   expect([...new Set(learners.finishes)]).toEqual(finishes);
   expect([...node.machine.names()]).toEqual(['x']);
-});
-
-test.each([
-  { lead: 10_000, stalled: [], excused: ['gap'] },
-  { lead: 10_001, stalled: [], excused: [] },
-  { lead: 1, stalled: ['gap'], excused: [] },
-])('a log whose gap is being filled is excused while the others are about as far: %j', async (each) => {
-  const { comparison } = await new Learners().start(1);
-  comparison.askAbout(each.stalled, ['gap']);
-  comparison.hear(2, { digests: [], learned: [{ log: 'gap', watermark: each.lead, held: 0, first: 0 }] });
-  expect(comparison.noFurtherElsewhere([2])).toEqual(each.excused);
 });
 
 test('a stalled log is excused only once all connected learners have answered that they have no more of it', async () => {
@@ -452,38 +413,6 @@ test('a learner in a long command asks for the floor, and finds out when accepto
 });
 
 test.each([
-  ['within what is learned', 2],
-  ['beyond it', 9],
-])(
-  "one acceptor's floor %s does not count in a long command while a quorum of others keeps the values",
-  async (_, floor) => {
-    const { learners, node, run } = await inEndlessCommand();
-    const answering = jest.spyOn(node.acceptors, 'answering', 'get').mockReturnValue(0b111);
-    run(100);
-    await learners.pass(1_000);
-    const isReadyAfter = (from: number, floor: number): boolean => {
-      node.applier.heard(from, {
-        kind: 'fetched',
-        log: LOG,
-        from: 2,
-        until: 2,
-        highest: 1,
-        watermark: Math.max(2, floor),
-        floor,
-      });
-      run(3);
-      return node.overtaken() === undefined && node.toCopy([2]).length === 0;
-    };
-    expect([isReadyAfter(2, floor), isReadyAfter(0, 0), isReadyAfter(1, 0)]).toEqual([false, false, true]);
-    // Controls: the word of a silent acceptor may be old, and a second floor leaves no quorum.
-    answering.mockReturnValue(0b101);
-    expect(isReadyAfter(2, floor)).toBe(false);
-    answering.mockReturnValue(0b111);
-    expect([isReadyAfter(2, floor), isReadyAfter(0, 2)]).toEqual([true, false]);
-  },
-);
-
-test.each([
   ['after many logs in which a proposer left one vote', 200],
   ['control: in the first such log', 0],
 ])('a log is finished although a quorum had nothing of it, as a vote may go unheard: %s', async (_, before) => {
@@ -528,12 +457,12 @@ test('slots behind a long command are not missing, and the command is named as w
   reaches(node, LOG, 200_001);
   reaches(node, 'other', 7);
   run(3);
-  expect(node.missing(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
   run(100);
-  expect([node.lag(), node.missing(node.heldUpEverywhere([2]))]).toEqual([200_007, 7]);
+  expect([node.lag(), node.lag(node.heldUpEverywhere([2]))]).toEqual([200_007, 7]);
   // The control: another learner has come further, so this one is behind.
   node.agreement.holds(2, LOG, 2);
-  expect(node.missing(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
   expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
@@ -1252,20 +1181,15 @@ describe('a learner that is far behind', () => {
     },
   );
 
-  test('gives up a first copy that leaves too little space, and lets that of the next learner fill the disk', async () => {
+  test('lets a first copy use nearly all the space', async () => {
     const { learners } = await withOne();
-    await learners.choose([await learners.start(3)], 100);
     const second = await learners.start(2);
     Object.defineProperty(second.store, 'space', { value: { left: 110, forDeletion: 0, margin: 100 } });
     await learners.copy(second, 100);
-    expect(learners.warnings[0]).toMatchObject({
-      error: expect.stringContaining('may use nearly all the space if it comes from another learner') as unknown,
-    });
-    await learners.pass(10_000);
-    expect([learners.copies, rowsOf(second)]).toEqual([['failed', 'snapshot'], 99]);
+    expect([learners.copies, rowsOf(second)]).toEqual([['snapshot'], 99]);
   });
 
-  test('gives up that copy, too, before the disk is full, so that it can still remove it', async () => {
+  test('gives up that copy before the disk is full, so that it can still remove it', async () => {
     const { learners } = await withOne();
     await learners.choose([await learners.start(3)], 100);
     const second = await learners.start(2);
@@ -1274,27 +1198,6 @@ describe('a learner that is far behind', () => {
     await learners.pass(10_000);
     expect([new Set(learners.copies), learners.copies.length > 1]).toEqual([new Set(['failed']), true]);
   });
-
-  test.each([
-    [true, 0],
-    // The control.
-    [false, 100],
-  ])(
-    'lets the same learner fill its disk at a later try unless another one may have the log (%s)',
-    async (mayHave, next) => {
-      const { learners } = await withOne();
-      const third = await learners.start(3);
-      third.copies.parts = function* () {
-        yield* [];
-        throw new SynodError(mayHave ? 'UNAVAILABLE' : 'NOT_FOUND', 'no copy');
-      };
-      const second = await learners.start(2);
-      Object.defineProperty(second.store, 'space', { value: { left: 110, forDeletion: 0, margin: 100 } });
-      await learners.copy(second, 100);
-      await learners.pass(20_000);
-      expect(nextOf(second)).toBe(next);
-    },
-  );
 
   test.each([
     ['gets no copy that it reads slowly while that fills the disk of the giver', 11_000, true, 'failed'],

@@ -2,12 +2,12 @@
 import { Writable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
-import { CopyStreams, inTime } from '../../../services/learner/copies.ts';
+import { inTime, serveCopy } from '../../../services/learner/copies.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { SynodError } from '../../../shared/base/errors.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
-test('one learner gets six of the places for copies, and loses those that it does not read for a minute', async () => {
+test('a learner loses the places of copies that it does not read for a minute', async () => {
   let serving = 0;
   async function* partsInTurn(): AsyncGenerator<object> {
     serving++;
@@ -18,20 +18,19 @@ test('one learner gets six of the places for copies, and loses those that it doe
     }
   }
   const clock = new ManualClock();
-  const copies = new CopyStreams({ copies: { partsInTurn, requirePace: () => undefined } } as never, clock);
-  const ask = (learner: number, reads: boolean): Promise<string> => {
+  const node = { copies: { partsInTurn, requirePace: () => undefined } } as never;
+  const ask = (reads: boolean): Promise<string> => {
     const stream = new Writable({ objectMode: true, write: (_, __, done) => (reads ? done() : undefined) });
-    return copies.serve(learner, {} as never, stream as never).then(() => 'copied', messageOf);
+    return serveCopy(node, {} as never, stream as never, clock).then(() => 'copied', messageOf);
   };
-  const unread = Array.from({ length: 6 }, () => ask(2, false));
-  expect(await ask(2, true)).toContain('learner 2 is copying 6 logs from here');
-  expect(await ask(3, true)).toBe('copied');
+  const unread = Array.from({ length: 6 }, () => ask(false));
+  expect(await ask(true)).toBe('copied');
   await nextTurn();
   expect(serving).toBe(6);
   clock.advance(60_000);
   expect(await Promise.all(unread)).toEqual(Array<string>(6).fill('nothing of the copy was read for 60 s'));
   expect(serving).toBe(0);
-  expect(await ask(2, true)).toBe('copied');
+  expect(await ask(true)).toBe('copied');
 });
 
 test('a copy that is not read is ended as soon as it costs too much space', async () => {
@@ -48,8 +47,8 @@ test('a copy that is not read is ended as soon as it costs too much space', asyn
   };
   const clock = new ManualClock();
   const stream = new Writable({ objectMode: true, write: () => undefined });
-  const copies = new CopyStreams({ copies: { partsInTurn, requirePace } } as never, clock);
-  const outcome = copies.serve(2, {} as never, stream as never).catch(messageOf);
+  const node = { copies: { partsInTurn, requirePace } } as never;
+  const outcome = serveCopy(node, {} as never, stream as never, clock).catch(messageOf);
   await nextTurn();
   clock.advance(20_000);
   await nextTurn();
@@ -60,22 +59,21 @@ test('a copy that is not read is ended as soon as it costs too much space', asyn
 });
 
 test.each([
-  ['is given up if nothing comes', 41_000, 1_000_000, 0],
-  ['is given up if it only trickles', 15_000, 10, 2],
-  ['goes on while enough comes (control)', 15_000, 1_000_000, 5],
-])('a copy %s', async (_, gapMs, bytes, expected) => {
+  ['is given up if nothing comes', 41_000, 0],
+  ['goes on while parts come (control)', 15_000, 5],
+])('a copy %s', async (_, gapMs, expected) => {
   const clock = new ManualClock();
   async function* slowly(): AsyncGenerator<Buffer> {
     for (let part = 0; part < 5; part++) {
       await nextTurn();
       clock.advance(gapMs);
       await nextTurn();
-      yield Buffer.alloc(bytes);
+      yield Buffer.alloc(1);
     }
   }
   let parts = 0;
   const read = async (): Promise<void> => {
-    for await (const part of inTime(slowly(), 'learner-3:7301', clock)) parts += part.length / bytes;
+    for await (const part of inTime(slowly(), 'learner-3:7301', clock)) parts += part.length;
   };
   const code = await read().catch((error: unknown) => (error as SynodError).code);
   expect([parts, code]).toEqual([expected, expected < 5 ? 'DEADLINE_EXCEEDED' : undefined]);

@@ -8,7 +8,6 @@ import type { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import type { Said } from '../../../shared/platform/discovery/arrival.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
-import { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { Member } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { readClientHeader } from '../../../shared/wire/codec/header.ts';
@@ -62,22 +61,6 @@ function learner() {
   };
   return { finishing, lines, clock, look, find: (address: string, id = 2) => watcher!.onMember(id, address) };
 }
-
-test('long gaps of all logs together are filled in turn and at a bounded pace, and short ones do not wait for them', () => {
-  const { finishing, look } = learner();
-  const unary = jest.spyOn(Connection.prototype, 'unary').mockReturnValue(new Promise(() => undefined));
-  toClose.push(() => unary.mockRestore());
-  const sent = (name: string, slots: number): number => {
-    unary.mockClear();
-    for (let log = 0; log < 15; log++) finishing.ask(`${name}${String(log)}`, 0, slots);
-    return unary.mock.calls.length;
-  };
-  expect([sent('long', 1_000), sent('short', 99), sent('more', 1_000)]).toEqual([10, 15, 0]);
-  unary.mockClear();
-  look(1);
-  const served = unary.mock.calls.map(([, request]) => (request as { finish: { log: string } }).finish.log);
-  expect(served.join(' ')).toBe('long10 long11 long12 long13 long14 more0 more1 more2 more3 more4');
-});
 
 /** Takes connections. Its `Status` fails with `code`, unless that is OK. */
 async function listening(code: status): Promise<{ address: string; code: status; asked: number; origin: unknown }> {

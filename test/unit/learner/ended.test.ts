@@ -15,18 +15,17 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import { Keeping, RETAINED_MAX, type KeepingParts } from '../../../shared/node/learner/keeping.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../learner-store/support.ts';
 
 /** A learner that has applied the end of a log, and to which acceptors spoke of these logs. */
-async function learner(heard: readonly string[], name = 'x') {
+async function learner(heard: readonly string[]) {
   const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
   const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf });
   const end = { kind: 'command', client: clientOf(1), session: 0, sequence: 1, acknowledged: 0 } as const;
-  const entries = [open(1), { ...end, payload: encodeJson({ end: name }) }].map(encodeEntry);
+  const entries = [open(1), { ...end, payload: encodeJson({ end: 'x' }) }].map(encodeEntry);
   await applyAll(store, [{ log: RETENTION_LOG, first: 0, ballot: BALLOT, batch: Batch.of(entries) }]);
   const told: string[] = [];
   const forgotten: string[] = [];
@@ -52,52 +51,13 @@ test('a log that it only heard of is forgotten and told when the commands that e
   expect([forgotten, told]).toEqual([['x'], ['x 0', 'x 1', 'x 2']]);
 });
 
-describe('commands that only a faulty member sends in such numbers', () => {
-  test('do not make a learner keep more ends open than a cluster has logs', async () => {
-    const { ended, store, told } = await learner([]);
-    const most = LIMITS.logsMax + LIMITS.ownLogsMax;
-    Object.assign(store, { isEnded: () => true });
-    for (let i = 0; i <= most; i++) ended.drop(`made-up ${i}`);
-    expect(told.at(-1)).toBe(`made-up ${most} 2`);
-    told.length = 0;
-    // Only the one that had no place is told again. Whoever waits for it does not take it for over.
-    const overs = [most - 1, most].map((i) => ended.over(`made-up ${i}`, 1));
-    expect(told).toEqual([0, 1, 2].map((acceptor) => `made-up ${most} ${acceptor}`));
-    expect(await Promise.race([...overs, Promise.resolve('open')])).toBe('open');
-    for (const acceptor of [0, 1]) ended.dropped(acceptor, `made-up ${most}`);
-    await overs[1];
-  });
-
-  test('do not make it hold limits without end', () => {
-    const page = Array.from({ length: 1_000 }, (_, i) => i);
-    let pages = 0;
-    const ask = () => encodeJson({ logs: page.map((i) => ({ log: `${pages}/${i}`, below: 1 })), more: ++pages < 300 });
-    const store = { progress: () => ({}), view: () => true, requireWhole: () => undefined, ask };
-    const parts = { store, stopped: { of: () => undefined } } as unknown as KeepingParts;
-    const keeping = new Keeping(parts, { nearSlots: 1, soon: setImmediate, onFatal: () => undefined });
-    expect(keeping.retained).toBe(RETAINED_MAX);
-    keeping.onRetention(encodeJson({ trim: 'one more', below: 1 }), encodeJson({ below: 1 }));
-    expect(keeping.retained).toBe(RETAINED_MAX);
-  });
-
-  test('stop the log of these commands before tombstones fill the acceptors', () => {
-    const ending = (ended: number) => () => {
-      const get = (key: Uint8Array) => (key.length === 1 && key[0] === 0xff ? encodeJson({ ended }) : undefined);
-      retention.apply(encodeJson({ end: 'x' }), { get, range: () => [], set: jest.fn(), delete: jest.fn() });
-    };
-    expect(ending(LIMITS.endedLogsMax)).not.toThrow();
-    expect(ending(1_100_000)).toThrow('although 1100000 were ended');
-  });
-});
-
-test.each([
-  ['too long', `${storeLog(9)}${'9'.repeat(300)}`],
-  ['no UTF-8', 'x\ud800'],
-])('acceptors are not told of a name that is %s, for which they would end the stream of all logs', async (_, name) => {
-  const { ended, told, forgotten } = await learner([], name);
-  ended.drop(name);
-  ended.tick();
-  expect([forgotten, told]).toEqual([[name], []]);
+test('the log of retention stops before tombstones fill the acceptors', () => {
+  const ending = (ended: number) => () => {
+    const get = (key: Uint8Array) => (key.length === 1 && key[0] === 0xff ? encodeJson({ ended }) : undefined);
+    retention.apply(encodeJson({ end: 'x' }), { get, range: () => [], set: jest.fn(), delete: jest.fn() });
+  };
+  expect(ending(LIMITS.endedLogsMax)).not.toThrow();
+  expect(ending(1_100_000)).toThrow('although 1100000 were ended');
 });
 
 test('acceptors are told again until all that are heard have dropped it, and then no more', async () => {

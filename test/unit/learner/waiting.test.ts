@@ -57,17 +57,3 @@ test('a log that lacks slots and applies none is stuck while others go on; one t
     { stalled: [], stuck: [] },
   ]);
 });
-
-test('a log counts as being filled until it is far beyond its last request to a proposer, or that is long ago', () => {
-  const stuck = new StuckLogs();
-  const fillingAt = (ms: number, applied: Record<string, number>): string[] => {
-    stuck.look(
-      Object.entries(applied).map(([log, slots]) => ({ log, applied: slots, head: 1e6 })),
-      ms,
-    );
-    return [...stuck.filling(ms)];
-  };
-  for (const log of ['gap', 'behind', 'done']) stuck.asked(log, 1_000, 0);
-  expect(fillingAt(1_000, { gap: 2_000, behind: 11_000 })).toEqual(['gap']);
-  expect(fillingAt(90_000, { gap: 2_000 })).toEqual([]);
-});

@@ -6,10 +6,7 @@ import { Fifo } from '../../../shared/base/fifo.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Opener } from '../../../shared/paxos/fast/opener.ts';
 import { FastVotes } from '../../../shared/paxos/fast/votes.ts';
-import { Learner } from '../../../shared/paxos/learner.ts';
-import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
-import type { LearnerOptions } from '../../../shared/paxos/learner-options.ts';
-import type { Prepare, Promised, Votes } from '../../../shared/paxos/messages.ts';
+import type { Prepare, Promised } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Campaign } from '../../../shared/paxos/proposer/campaign.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
@@ -38,7 +35,6 @@ import {
   promised,
   rejected,
   vote,
-  votes,
 } from './support.ts';
 
 const MIB = 2 ** 20;
@@ -139,102 +135,6 @@ describe('state that does not grow with the number of messages', () => {
     const counted = new FastVotes(majority(3), 'all');
     for (let i = 0; i < 10; i++) counted.add(0, `value ${String(i)}`, undefined);
     expect(counted.voted.map(([identity]) => identity)).toEqual(['value 0']);
-  });
-
-  describe('at a learner', () => {
-    function counting(): (from: number, message: Votes) => number[] {
-      // Above this many bytes, it takes only votes for the next slot.
-      const learner = new Learner(majority(3), 0, { windowBytes: 200 });
-      return (from, message) =>
-        learner
-          .step({ kind: 'acceptor', from, message }, { now: 0, random: 0 })
-          .flatMap((effect) => (effect.kind === 'chosen' ? [effect.first] : []));
-    }
-
-    test('the votes of one acceptor at ever new ballots take the place of its older ones, and of no others', () => {
-      const chosenBy = counting();
-      chosenBy(1, votes(classic(1), 0, 'x'));
-      for (let round = 2; round < 1_000; round++) chosenBy(0, votes(classic(round), 0, 'x'));
-      for (const from of [1, 2]) chosenBy(from, votes(classic(1), 1, 'y'));
-      expect(chosenBy(2, votes(classic(1), 0, 'x'))).toEqual([0, 1]);
-    });
-
-    function naming(options: Partial<LearnerOptions>) {
-      const learner = new Learner(majority(3), 0, options);
-      const step = (event: LearnerEvent, now = 0): LearnerEffect[] => learner.step(event, { now, random: 0 });
-      const name = (from: number, log: string): LearnerEffect[] =>
-        step({ kind: 'acceptor', from, message: { ...votes(classic(1), 0, 'x'), log } });
-      return { learner, step, name, names: (): string[] => [...learner.names()] };
-    }
-
-    test("a log beyond an acceptor's places begins when a second acceptor names it, a reader wants it, or a place is free", () => {
-      const { learner, step, name, names } = naming({ loneLogsMax: 1 });
-      for (const log of ['first', 'named twice', 'read', 'next', 'last'])
-        step({ kind: 'acceptor', from: 0, message: { kind: 'head', log, highest: 7, watermark: 5, floor: 3 } });
-      expect(names()).toEqual(['first']);
-      name(1, 'named twice');
-      step({ kind: 'wanted', log: 'read', slot: 0 });
-      name(1, 'first');
-      expect(names()).toEqual(['first', 'named twice', 'read', 'next']);
-      expect(names().map((log) => [learner.seen(log), learner.floor(log)])).toEqual(names().map(() => [8, 3]));
-      // An acceptor that knows nothing of a log answers a request for it, too.
-      step({ kind: 'acceptor', from: 1, message: { kind: 'head', log: 'next', highest: -1, watermark: 0, floor: 0 } });
-      expect(names()).not.toContain('last');
-    });
-
-    test('a log that waits for a place lacks what is below its floor, and a log that was copied gives its place up', () => {
-      const { learner, step, names } = naming({ loneLogsMax: 1 });
-      const head = { kind: 'head', highest: 7, watermark: 8, floor: 8 } as const;
-      for (const log of ['copied', 'next']) step({ kind: 'acceptor', from: 0, message: { ...head, log } });
-      step({ kind: 'acceptor', from: 0, message: { ...head, log: 'next', floor: 0 }, isDropped: true });
-      expect([...learner.belowFloor()].map(({ log }) => [log, learner.floor(log)])).toEqual([
-        ['copied', 8],
-        ['next', 8],
-      ]);
-      expect([names(), learner.names(true)]).toEqual([['copied'], ['next', 'copied']]);
-      step({ kind: 'applied', log: 'copied', next: 8 });
-      expect(names()).toEqual(['copied', 'next']);
-      for (const log of ['first', 'second']) step({ kind: 'acceptor', from: 0, message: { ...head, log } });
-      expect([...learner.belowFloor()].map(({ log }) => log)).toEqual(['next', 'first']);
-    });
-
-    test('a tick looks at a part of the logs that are behind, and each gets its turn', () => {
-      const { step, name } = naming({ loneLogsMax: Infinity });
-      for (let i = 0; i < 5_000; i++) name(0, String(i));
-      const full = Array.from({ length: 4_999 }, (_, i) => String(i));
-      const asks = (): boolean => step({ kind: 'tick', full }, 1_000).some(({ kind }) => kind === 'fetch');
-      expect([asks(), asks(), asks()]).toEqual([false, false, true]);
-    });
-
-    test('an acceptor that names ever new logs gets a bounded number of records, and keeps no other log out', () => {
-      const MOST = 10;
-      const { step, name, names } = naming({ logsMax: MOST, loneLogsMax: 2 });
-      for (let i = 0; i < 10 * MOST; i++) name(0, `made up ${String(i)}`);
-      expect(names()).toHaveLength(2);
-      // What it says of the end of a log makes a reader wait.
-      for (let i = 0; i < 10 * MOST; i++) step({ kind: 'wanted', log: `read ${String(i)}`, slot: 7 });
-      expect(names()).toHaveLength(MOST);
-
-      // Its votes still count in logs that others have named.
-      name(1, 'real');
-      expect(name(0, 'real')).toContainEqual(expect.objectContaining({ kind: 'chosen', log: 'real' }));
-
-      for (let i = 0; i < 10 * MOST; i++) step({ kind: 'ended', log: `made up ${String(i)}` });
-      for (const log of ['one', 'two', 'one too many']) name(0, log);
-      expect(names().slice(-3)).toEqual(['real', 'one', 'two']);
-
-      step({ kind: 'configured', quorum: majority(3), source: 0 });
-      name(0, 'of its successor');
-      expect(names().at(-1)).toBe('of its successor');
-    });
-
-    test('a value that is chosen above a gap stays chosen', () => {
-      const chosenBy = counting();
-      for (const from of [0, 1]) chosenBy(from, votes(classic(1), 1, 'y'));
-      for (let round = 2; round < 100; round++) chosenBy(0, votes(classic(round), 1, 'y'));
-      chosenBy(1, votes(classic(1), 0, 'x'));
-      expect(chosenBy(2, votes(classic(1), 0, 'x'))).toEqual([0, 1]);
-    });
   });
 
   test('the values that leaders finished have one limit over all logs, and their slots are remembered (R2)', () => {

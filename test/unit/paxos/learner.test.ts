@@ -400,21 +400,12 @@ describe('a gap', () => {
     expect(asked(r.tick(300))).toContain('fetch 7,10 of 0 values');
   });
 
-  test('does not exist below a floor that is above all that its acceptor names', () => {
-    const r = new Rig();
-    r.step({ kind: 'applied', log: LOG, next: 8 });
-    r.step({ kind: 'acceptor', from: 0, message: { kind: 'head', log: LOG, highest: 7, watermark: 8, floor: 1_008 } });
-    expect(r.learner.floor(LOG)).toBe(8);
-  });
-
-  test('that no learner fills makes it ask the acceptors for their floors again', () => {
+  test('that no learner fills makes it ask the acceptors again, since some may not have trimmed yet', () => {
     const r = new Rig();
     const head = { kind: 'head', log: LOG, highest: 9, watermark: 8, floor: 6 } as const;
     r.step({ kind: 'acceptor', from: 0, message: head });
     const asksAcceptor = (): boolean => asked(r.tick(10_000)).includes('fetch 0,10 of 0 values');
     expect(Array.from({ length: 5 }, asksAcceptor)).toEqual([false, false, false, false, true]);
-    r.step({ kind: 'acceptor', from: 0, message: { ...head, kind: 'fetched', from: 0, until: 0, floor: 0 } });
-    expect(r.learner.floor(LOG)).toBe(0);
   });
 
   test('says what it waits for', () => {
@@ -559,77 +550,28 @@ describe('R14: while large values arrive', () => {
   });
 });
 
-describe('how far a log reaches', () => {
-  const head = (from: number, highest: number): LearnerEvent => ({
-    kind: 'acceptor',
-    from,
-    message: { kind: 'head', log: LOG, highest, watermark: 0, floor: 0 },
-  });
-
-  test('is confirmed as far as two acceptors say so', () => {
-    const r = new Rig();
-    for (const event of [head(0, 1e9), head(0, 1e9), { kind: 'known', log: LOG, next: 1e9 } as const]) r.step(event);
-    expect(r.learner.confirmed(LOG)).toBe(0);
-    r.step(head(1, 6));
-    expect(r.learner.confirmed(LOG)).toBe(7);
-    r.vote(2, votes(classic(1), 8, 'x'));
-    expect(r.learner.confirmed(LOG)).toBe(9);
-  });
-
-  test('or one that is a quorum', () => {
-    const learner = new Learner({ ...majority(3), isPhase2: (voters) => voters !== 0 }, 0);
-    learner.step(head(0, 6), { now: 0, random: 0 });
-    expect(learner.confirmed(LOG)).toBe(7);
-  });
-
-  test.each([-1, 4])('falls back to the last vote (%i) when nobody gives what another learner claims', (highest) => {
-    const r = new Rig();
-    r.step(head(0, highest));
-    r.step({ kind: 'known', log: LOG, next: 1e9 });
-    const requests = Array.from({ length: 12 }, () => asked(r.tick(1_000))).flat();
-    expect(requests).toContain('catch-up 0');
-    expect([r.learner.seen(LOG), r.learner.behind]).toEqual([highest + 1, highest < 0 ? 0 : 1]);
-  });
+test('the floor of a log is the greatest that an acceptor has named', () => {
+  const r = new Rig();
+  for (const [from, floor] of [6, 0].entries())
+    r.step({ kind: 'acceptor', from, message: { kind: 'head', log: LOG, highest: 9, watermark: 8, floor } });
+  expect(r.learner.floor(LOG)).toBe(6);
 });
 
-describe('slots of another learner', () => {
-  /** These acceptors have said that the log ends with slot `highest`. Another learner claims three slots. */
-  function claimed(acceptors: readonly number[], highest: number): Rig {
-    const r = new Rig();
-    for (const from of acceptors)
-      r.step({ kind: 'acceptor', from, message: { kind: 'head', log: LOG, highest, watermark: 0, floor: 0 } });
-    r.step({ kind: 'known', log: LOG, next: 3 });
-    return r;
-  }
-  const requests = (r: Rig, count: number): string[] => Array.from({ length: count }, () => asked(r.tick(1e3))).flat();
-  const given = (r: Rig): string[] =>
-    chosenIn(r.step({ kind: 'chosen', log: LOG, first: 0, batch: batch('a b c'), ballot: classic(1) }));
+test('slots that only another learner has named are copied from it', () => {
+  const r = new Rig();
+  r.step({ kind: 'known', log: LOG, next: 3 });
+  expect(Array.from({ length: 3 }, () => asked(r.tick(1_000))).flat()).toContain('catch-up 0');
+  const given = r.step({ kind: 'chosen', log: LOG, first: 0, batch: batch('a b c'), ballot: classic(1) });
+  expect(chosenIn(given)).toEqual(['0@1 a b c']);
+});
 
-  test('are neither asked for nor taken where a quorum of acceptors has no vote', () => {
-    const r = claimed([0, 1], -1);
-    expect(requests(r, 12)).not.toContain('catch-up 0');
-    expect([given(r), r.learner.seen(LOG)]).toEqual([[], 0]);
-  });
-
-  test('are taken as far as an acceptor has named them', () => {
-    const r = claimed([0, 1], 1);
-    expect(requests(r, 3)).toContain('catch-up 0');
-    expect(given(r)).toEqual(['0@1 a b']);
-  });
-
-  test('are not asked for while the votes are on their way, however long ago it claimed them', () => {
-    const r = claimed([0, 1], -1);
-    requests(r, 2);
-    r.vote(0, votes(classic(1), 0, 'x'));
-    expect(requests(r, 2)).not.toContain('catch-up 0');
-  });
-
-  test('are all taken by a learner that has lost its quorum of acceptors', () => {
-    const r = claimed([0, 1], -1);
-    r.step({ kind: 'acceptor-down', acceptor: 1 });
-    expect(requests(r, 3)).toContain('catch-up 0');
-    expect(given(r)).toEqual(['0@1 a b c']);
-  });
+test('R14: a tick looks at a part of the logs that are behind, and each gets its turn', () => {
+  const learner = new Learner(majority(3), 0);
+  const logs = Array.from({ length: 5_000 }, (_, i) => String(i));
+  for (const log of logs) learner.step({ kind: 'known', log, next: 1 }, { now: 0, random: 0 });
+  const tick = { kind: 'tick', full: logs.slice(0, -1) } as const;
+  const asks = (): boolean => learner.step(tick, { now: 1_000, random: 0 }).some(({ kind }) => kind === 'fetch');
+  expect([asks(), asks(), asks()]).toEqual([false, false, true]);
 });
 
 test('R17: a new configuration forgets how far the old acceptors said that a stopped log reaches', () => {

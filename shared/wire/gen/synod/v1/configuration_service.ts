@@ -109,7 +109,7 @@ export interface ChangeRequest {
     | undefined;
   /**
    * Refuse with FAILED_PRECONDITION if a proposer or learner does not reach a new member, or if none of a role would keep its
-   * quorum. Earlier versions ignore this.
+   * quorum.
    */
   ifReached: boolean;
 }
@@ -185,8 +185,6 @@ export interface ListResponse {
   source: Source | undefined;
   names: string[];
   more: boolean;
-  /** The length of the whole list. */
-  total: number;
 }
 
 export interface HandOverRequest {
@@ -212,7 +210,7 @@ export interface HandOverResponse {
   /** In the form of promises, although nothing is promised. */
   pages: Promised[];
   ended: string[];
-  /** How many logs the source has. Until the caller has their names, it counts so many towards the limit of logs. 0 from earlier versions. */
+  /** How many logs the source has. Until the caller has their names, it counts so many towards the limit of logs. */
   logs: number;
 }
 
@@ -1358,7 +1356,7 @@ export const ListRequest: MessageFns<ListRequest> = {
 };
 
 function createBaseListResponse(): ListResponse {
-  return { source: undefined, names: [], more: false, total: 0 };
+  return { source: undefined, names: [], more: false };
 }
 
 export const ListResponse: MessageFns<ListResponse> = {
@@ -1371,9 +1369,6 @@ export const ListResponse: MessageFns<ListResponse> = {
     }
     if (message.more !== false) {
       writer.uint32(24).bool(message.more);
-    }
-    if (message.total !== 0) {
-      writer.uint32(32).uint64(message.total);
     }
     return writer;
   },
@@ -1413,14 +1408,6 @@ export const ListResponse: MessageFns<ListResponse> = {
             }
 
             message.more = reader.bool();
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.total = longToNumber(reader.uint64());
             continue;
           }
         }
