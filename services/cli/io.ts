@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { storeUrlAt } from '../../shared/client/own-store.ts';
 import { listens } from '../../shared/platform/listens.ts';
 import type { Surroundings } from '../../shared/view/endpoints.ts';
+import { askSecret } from './secret.ts';
 
 export interface Io extends Surroundings {
   readonly out: (line: string) => void;
@@ -30,6 +31,8 @@ export interface Io extends Surroundings {
   readonly apart?: () => Promise<Ended>;
   /** In that child: tells the parent what is about to be made. */
   readonly making?: (paths: readonly string[]) => Promise<void>;
+  /** Reads a line without showing it, where standard input is a terminal. */
+  readonly askSecret?: (prompt: string) => Promise<string>;
   /** The terminal, where both input and output are one. */
   readonly screen?: Screen;
 }
@@ -74,6 +77,7 @@ export function processIo(signal: AbortSignal): Io {
     env,
     input: wholeInput(stdin),
     piped: !stdin.isTTY,
+    ...(stdin.isTTY ? { askSecret: (prompt: string) => askSecret(prompt, signal) } : {}),
     listens,
     storeUrlAt,
     columns: stdout.isTTY && stdout.columns > 0 ? stdout.columns : 80,

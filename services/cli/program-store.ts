@@ -112,10 +112,12 @@ function placeOptions(command: Command): Command {
 }
 
 function replaceOption(command: Command): Command {
-  return command.option(
-    '--replace',
-    'the store may have keys: they become equal to what is copied, and others are deleted',
-  );
+  return command
+    .option('--replace', 'the store may have keys: what is copied takes the place of all that it holds')
+    .option(
+      '--root-password-file <file>',
+      "root's new password, for a source with login whose passwords cannot be copied; - is standard input (default: ask)",
+    );
 }
 
 function formOptions(command: Command): Command {

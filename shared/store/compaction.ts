@@ -21,8 +21,8 @@ export function compact(head: Head, revision: bigint): void {
 }
 
 /** Whether there is something to sweep. */
-export function isSwept({ compacted, swept }: Head): boolean {
-  return swept === compacted;
+export function isSwept({ compacted, swept, hasLeftovers }: Head): boolean {
+  return swept === compacted && !hasLeftovers;
 }
 
 /**
@@ -30,7 +30,7 @@ export function isSwept({ compacted, swept }: Head): boolean {
  * revision of the compaction: who watches from there must still see it.
  */
 export function sweep(rows: WritableRows, head: Head, count: number): void {
-  if (isSwept(head)) return;
+  if (head.swept === head.compacted) return;
   const { compacted } = head;
   const events: Event[] = [];
   let bytes = 0;

@@ -47,6 +47,16 @@ export const REFUSALS = {
   // Limits that etcd does not have.
   'too many leases': 'RESOURCE_EXHAUSTED',
   'too many users, roles and permissions': 'RESOURCE_EXHAUSTED',
+  // Of installs.
+  'only root or an operator may install a state': 'PERMISSION_DENIED',
+  'the store has keys': 'FAILED_PRECONDITION',
+  'this install has ended, or another one has taken its place': 'FAILED_PRECONDITION',
+  'the install exceeds the quota of the store, or the disk of a learner': 'RESOURCE_EXHAUSTED',
+  'the install names no step': 'INVALID_ARGUMENT',
+  'a part of the install is missing': 'INVALID_ARGUMENT',
+  'the install has a key twice': 'INVALID_ARGUMENT',
+  'a record of the install is no key, lease, role or user': 'INVALID_ARGUMENT',
+  'a revision or version of the install is out of range': 'INVALID_ARGUMENT',
 } as const satisfies Readonly<Record<string, Code>>;
 
 export type Reason = keyof typeof REFUSALS;

@@ -27,6 +27,9 @@ export interface Head {
   full: number;
   /** Whether long keys count as several (`long-keys.ts`). Until then, the row is as earlier versions wrote it. */
   hasLongKeys: boolean;
+  /** Which bank of rows is live, and whether the other one has rows that are to be removed (`banks.ts`). */
+  isUpper: boolean;
+  hasLeftovers: boolean;
 }
 
 /** The least that an advance may count. Milliseconds. */
@@ -54,7 +57,7 @@ export function readHead(rows: ReadableRows): Head {
       unmoved: 0,
       bytes: 0,
       full: 0,
-      hasLongKeys: false,
+      ...flagsIn(0),
     };
   const from = new ByteReader(row, 'the head of the store');
   return {
@@ -68,8 +71,12 @@ export function readHead(rows: ReadableRows): Head {
     unmoved: from.varint(),
     bytes: from.varint(),
     full: from.varint(),
-    hasLongKeys: !from.ended && from.varint() === 1,
+    ...flagsIn(from.ended ? 0 : from.varint()),
   };
+}
+
+function flagsIn(bits: number): Pick<Head, 'hasLongKeys' | 'isUpper' | 'hasLeftovers'> {
+  return { hasLongKeys: (bits & 1) > 0, isUpper: (bits & 2) > 0, hasLeftovers: (bits & 4) > 0 };
 }
 
 export function writeHead(rows: WritableRows, head: Head): void {
@@ -81,6 +88,7 @@ export function writeHead(rows: WritableRows, head: Head): void {
     .varint(sweepAt.revision)
     .varint(sweepAt.sub);
   to.varint(round).varint(clock).varint(stepMax).varint(unmoved).varint(bytes).varint(full);
-  if (head.hasLongKeys) to.varint(1);
+  const flags = Number(head.hasLongKeys) + 2 * Number(head.isUpper) + 4 * Number(head.hasLeftovers);
+  if (flags > 0) to.varint(flags);
   rows.set(rowKeys.head, to.done());
 }

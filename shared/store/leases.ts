@@ -23,7 +23,7 @@ import { count, usageOf } from './usage.ts';
 import { Writing } from './writing.ts';
 
 /** Seconds. Longer ones are refused, as in etcd. */
-const TTL_MAX = 9_000_000_000n;
+export const TTL_MAX = 9_000_000_000n;
 /** So many leases, and keys with them, end in one command at most; the next one goes on. */
 const ENDED_MAX = 1_000;
 const ENDED_KEYS_MAX = 20_000;

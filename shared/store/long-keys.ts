@@ -11,7 +11,7 @@ export const LONG_KEYS_VERSION = 6;
 const SHORT_BYTES_MAX = 256;
 
 /** How many keys this one counts as when it is deleted. */
-export function weightOf({ hasLongKeys }: Head, key: Uint8Array): number {
+export function weightOf({ hasLongKeys }: Pick<Head, 'hasLongKeys'>, key: Uint8Array): number {
   return hasLongKeys && key.length > SHORT_BYTES_MAX ? Math.ceil(key.length / SHORT_BYTES_MAX) : 1;
 }
 

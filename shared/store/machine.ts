@@ -10,10 +10,12 @@ import type { AlarmMember, AlarmRequest, TxnRequest } from '../wire/gen-store/et
 import { Command, Outcome } from '../wire/gen-store/synod/store/v1/store.ts';
 import type { Request, Result } from '../wire/gen-store/synod/store/v1/store.ts';
 import { Answers, bytesOfPut, sizeOf } from './answers.ts';
+import { clearIdle, liveRows, liveRowsOf } from './banks.ts';
 import { compact, sweep } from './compaction.ts';
 import { Refusal } from './errors.ts';
 import { readHead, writeHead } from './head.ts';
 import type { Head } from './head.ts';
+import { install } from './install.ts';
 import { Clock, grant, renew, revoke } from './leases.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
@@ -66,16 +68,17 @@ export const store: StateMachine = {
     return Command.encode(readCommand(bytes)).finish();
   },
 
-  *apply(bytes, rows) {
+  *apply(bytes, all) {
     const command = readCommand(bytes);
+    const head = readHead(all);
+    const rows = liveRowsOf(all, head);
     if (command.version >= 2) yield* beginCounting(rows);
-    const head = readHead(rows);
     head.round = Math.max(head.round, Number(command.round));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
     const { version } = command;
     const work = new Work(rows, version >= 3 ? command.budget : undefined);
     const answers = new Answers(version, work);
-    const state: State = { version, rows: work.rows, head, clock, work, answers, permits: undefined };
+    const state: State = { version, all, rows: work.rows, head, clock, work, answers, permits: undefined };
     const results: Result[] = [];
     let pauseAt = PAUSE_WORK;
     for (const request of command.requests) {
@@ -92,7 +95,7 @@ export const store: StateMachine = {
 
   /** The question is a RangeRequest. */
   read(question, rows) {
-    return RangeResponse.encode(atOnce(range(rows, readHead(rows), RangeRequest.decode(question)))).finish();
+    return RangeResponse.encode(atOnce(range(liveRows(rows), readHead(rows), RangeRequest.decode(question)))).finish();
   },
 };
 
@@ -108,6 +111,8 @@ function readCommand(bytes: Uint8Array): Command {
 
 interface State {
   readonly version: number;
+  /** The rows of both banks. Their work is not counted. */
+  readonly all: WritableRows;
   readonly rows: WritableRows;
   readonly head: Head;
   readonly clock: Clock;
@@ -163,7 +168,11 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       // It changes the head while it reads.
       state.work.commit();
       sweep(rows, head, request.value.events);
+      clearIdle(state.all, head);
       return undefined;
+    case 'install':
+      state.permits = undefined;
+      return { $case: 'install', value: yield* install(state.all, head, request.value) };
     case 'alarm':
       if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)
         throw new Refusal('too many requests');
@@ -225,6 +234,7 @@ export function* admit(head: Head, request: Change | undefined, permits: Permits
     case 'sweep':
     case 'noSpace':
     case 'begin':
+    case 'install':
     case 'publish':
     case 'memberStart':
       return;

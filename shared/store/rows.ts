@@ -14,6 +14,7 @@
  *   member    id               → a learner that serves the store, and where
  *   gone      key              → the newest event of the key deleted it
  *   usage                      → how many leases there are, and the size of users and roles (since version 2)
+ *   install                    → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
@@ -34,6 +35,7 @@ export const KIND = {
   member: 10,
   gone: 11,
   usage: 12,
+  install: 64,
 } as const;
 
 /** Bytes of a client's key: the longest row that has one has nine more. */
@@ -79,6 +81,7 @@ export const rowKeys = {
   head: Uint8Array.of(KIND.head),
   rights: Uint8Array.of(KIND.rights),
   usage: Uint8Array.of(KIND.usage),
+  install: Uint8Array.of(KIND.install),
   event: ({ revision, sub }: Place): Uint8Array => {
     const bytes = new Uint8Array(13);
     bytes[0] = KIND.event;

@@ -5,8 +5,6 @@
  *   records                    each a varint with its length, and a SnapshotRecord (proto/synod/store/v1/snapshot.proto)
  *   1 to 512 zero bytes        up to a multiple of 512, as clients of etcd expect
  *   32 bytes                   the SHA-256 of all before
- *
- * A reader skips kinds of records that it does not know only if the version is the same.
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';

@@ -23,7 +23,7 @@ import type { Steps } from './steps.ts';
 import { count, sizeOfRights } from './usage.ts';
 
 /** Permissions of a role, and roles of a user. Each change writes all of them. */
-const GRANTS_MAX = 1_000;
+export const GRANTS_MAX = 1_000;
 
 export function enableAuth(rows: WritableRows, tokenKey: Uint8Array): void {
   const rights = readRights(rows);
@@ -152,7 +152,7 @@ function requireRole(rows: ReadableRows, name: string): Role {
   return role;
 }
 
-function putUser(rows: WritableRows, user: User): void {
+export function putUser(rows: WritableRows, user: User): void {
   writeUser(rows, user);
   changed(rows);
 }
@@ -161,7 +161,7 @@ function writeUser(rows: WritableRows, user: User): void {
   replace(rows, rowKeys.user(decodeText(user.name)), User.encode(user).finish());
 }
 
-function putRole(rows: WritableRows, role: Role): void {
+export function putRole(rows: WritableRows, role: Role): void {
   replace(rows, rowKeys.role(decodeText(role.name)), Role.encode(role).finish());
   changed(rows);
 }
@@ -179,6 +179,6 @@ function changed(rows: WritableRows): void {
 }
 
 /** As their bytes are ordered, not as UTF-16. */
-function byBytes(a: string, b: string): number {
+export function byBytes(a: string, b: string): number {
   return compareBytes(new TextEncoder().encode(a), new TextEncoder().encode(b));
 }

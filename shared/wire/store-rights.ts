@@ -9,6 +9,7 @@ import {
   MaintenanceService,
   WatchService,
 } from './gen-store/etcd/rpc.ts';
+import { InstallServiceService } from './gen-store/synod/store/v1/install.ts';
 import type { CallerRole } from './rights.ts';
 
 /** What changes nothing. */
@@ -24,7 +25,7 @@ const READING: ReadonlySet<string> = new Set([
 
 const SERVICES = [
   ...[KVService, WatchService, LeaseService, ClusterService, MaintenanceService],
-  ...[AuthService, LockService, ElectionService],
+  ...[AuthService, LockService, ElectionService, InstallServiceService],
 ];
 
 export const STORE_RIGHTS: ReadonlyMap<string, readonly CallerRole[]> = new Map(

@@ -1,6 +1,6 @@
 /**
- * Goal: a copy of a store gives users the rights that they had, goes on past what is refused, and says what to do. Method: snapshots with what
- * an etcd may hold, restored by command lines in this process.
+ * Goal: a restore or an import brings a whole state at once, with its revisions and rights, and no revision goes back. Method: snapshots and
+ * running stores, copied by command lines in this process.
  */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,10 +8,12 @@ import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { MARKER_PREFIX } from '../../services/cli/store/marker.ts';
+import type { Io } from '../../services/cli/io.ts';
+import { SynodError } from '../../shared/base/errors.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { ClientError } from '../../shared/client/index.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
@@ -22,23 +24,26 @@ import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
 import {
   AuthService,
   KVService,
-  LeaseService,
   MaintenanceService,
   RangeRequest,
   SnapshotResponse,
+  WatchCreateRequest,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
+import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
+import { Peer } from './peer.ts';
 import { synodctl } from './synodctl.ts';
 import type { Result } from './synodctl.ts';
 
 let folder: string;
 let store: LocalStore;
+let source: LocalStore;
 let root: StoreClient;
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'synod-copy-'));
   store = await LocalStore.start();
+  source = await LocalStore.start();
   const user = { name: 'root', password: 'secret' };
   root = new StoreClient({ addresses: [store.address], tls: undefined, user, timeoutMs: 120_000 });
 });
@@ -46,6 +51,7 @@ afterEach(async () => {
   jest.restoreAllMocks();
   root.close();
   await store.stop();
+  await source.stop();
   rmSync(folder, { recursive: true });
 });
 
@@ -60,7 +66,17 @@ const user = (name: string, ...roles: string[]): Recorded => ({
   $case: 'user',
   value: User.fromPartial({ name: utf8(name), roles }),
 });
-const KEY: Recorded = { $case: 'key', value: KeyValue.fromPartial({ key: utf8('k') }) };
+const key = (name: string, value = ''): Recorded => ({
+  $case: 'key',
+  value: KeyValue.fromPartial({
+    key: utf8(name),
+    value: utf8(value),
+    createRevision: 2n,
+    modRevision: 2n,
+    version: 1n,
+  }),
+});
+const WITH_LOGIN: Recorded = { $case: 'origin', value: { revision: 2n, auth: true } };
 
 function sealed(bytes: Uint8Array): Buffer {
   const padded = Buffer.concat([bytes, paddingAfter(bytes.length)]);
@@ -99,17 +115,18 @@ test('roles, users and permissions that the store refuses are named, and everyth
     user('ann', long, 'wide'),
     user(long),
   ];
-  const { code, out } = await restore([...records, KEY], '--json');
+  const { code, out } = await restore([...records, key('k'), key(long)], '--json');
   expect([code, JSON.parse(out.at(-1)!.replaceAll(long, 'LONG'))]).toMatchObject([
     1,
     {
       keys: 1,
       users: ['ann'],
       refused: [
-        'role LONG: request is too large',
-        'permission of role wide for LONG: request is too large',
-        'role LONG of user ann: role name not found',
-        'user LONG: request is too large',
+        'role LONG: it has more than 1891 bytes',
+        'permission of role wide for LONG: it has more than 1891 bytes',
+        'role LONG of user ann: there is no such role',
+        'user LONG: it has more than 1891 bytes',
+        'key LONG: it has more than 1891 bytes',
       ],
     },
   ]);
@@ -121,19 +138,10 @@ test('the role root is copied', async () => {
   expect(await root.call(AuthService.roleList, {})).toMatchObject({ roles: ['root'] });
 });
 
-test('root and the user who writes keep the role root, and are named; others lose it', async () => {
-  const names = ['ann', 'bob', 'root'];
-  for (const name of names) {
-    await root.call(AuthService.userAdd, { name, password: 'secret', options: undefined, hashedPassword: '' });
-    await root.call(AuthService.userGrantRole, { user: name, role: 'root' });
-  }
-  await root.call(AuthService.authEnable, {});
-  const { code, out, err } = await restore([...names.map((name) => user(name)), KEY], '--user', 'ann:secret');
-  expect([code, err, out.at(-1)]).toEqual([0, [], expect.stringMatching(/keep the role root.*: ann, root /)]);
-  root.close();
-  const place = { addresses: [store.address], tls: undefined, timeoutMs: 120_000 };
-  root = new StoreClient({ ...place, user: { name: 'root', password: 'secret' } });
-  expect([await rolesOf('ann'), await rolesOf('bob'), await rolesOf('root')]).toEqual([['root'], [], ['root']]);
+test('a role with the most and longest permissions is copied', async () => {
+  const permissions = Array.from({ length: 1_000 }, (_, i): [Type, string] => [Type.READ, String(i).padEnd(1_891)]);
+  expect(await restore([role('large', ...permissions)])).toMatchObject({ code: 0 });
+  expect(await typesOf('large')).toHaveLength(1_000);
 });
 
 test('whoever saves a snapshot of an etcd hears that synodctl does not restore it', async () => {
@@ -153,167 +161,220 @@ test('whoever saves a snapshot of an etcd hears that synodctl does not restore i
 
 test('a source that may need TLS is reported with the option for the source', async () => {
   // As a server with TLS does when it gets plain bytes.
-  const source = createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.end()));
-  await new Promise<void>((resolve) => source.listen(0, '127.0.0.1', resolve));
-  const { port } = source.address() as AddressInfo;
+  const server = createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.end()));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const { port } = server.address() as AddressInfo;
   const { err } = await synodctl(store.address, ['import', '--from', `127.0.0.1:${port}`]);
-  source.close();
+  server.close();
   expect(err).toEqual([expect.stringContaining('does it need TLS (--from-tls-ca)?')]);
 });
 
-const key = (name: string, value: string, lease = 0n): Recorded => ({
-  $case: 'key',
-  value: KeyValue.fromPartial({ key: utf8(name), value: utf8(value), lease }),
-});
-const kv = async (...args: string[]): Promise<string[]> => (await synodctl(store.address, ['kv', ...args])).out;
-const WRITES = [KVService.put, KVService.txn];
-const isMarker = (request: unknown): boolean =>
-  Buffer.from((request as { key?: Uint8Array }).key ?? [])
-    .toString()
-    .startsWith(MARKER_PREFIX);
-const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { address: 'learner-1:2379' });
-const { call } = StoreClient.prototype as { call: (this: StoreClient, ...args: unknown[]) => Promise<unknown> };
+const kv = async (at: LocalStore, ...args: string[]): Promise<string[]> =>
+  (await synodctl(at.address, ['kv', ...args])).out;
+const allOf = (at: LocalStore, ...more: string[]): Promise<string[]> =>
+  kv(at, 'get', '', '--prefix', '--json', ...more);
 
-/** All calls of commands go through `instead`. */
-function intercept(
-  instead: (method: unknown, request: unknown, send: () => Promise<unknown>) => Promise<unknown>,
-): void {
-  jest.spyOn(StoreClient.prototype, 'call').mockImplementation(function (this: StoreClient, method, request, options) {
-    return instead(method, request, () => call.call(this, method, request, options));
-  });
-}
+/** The two ways from `source` to `store`. `login`: at the source. */
+const WAYS = {
+  async restore(login: readonly string[] = [], ...more: string[]): Promise<Result> {
+    const file = join(folder, 'saved');
+    expect(await synodctl(source.address, ['snapshot', 'save', file, ...login])).toMatchObject({ code: 0 });
+    return synodctl(store.address, ['snapshot', 'restore', file, ...more]);
+  },
+  import: (login: readonly string[] = [], ...more: string[]): Promise<Result> =>
+    synodctl(store.address, ['import', '--from', source.address, ...login, ...more]),
+};
 
-/** The first call of one of these methods, except for the marker, gets no answer. Returns what lets it arrive. `meanwhile`: before the caller gives up. */
-function holdBack(methods: readonly unknown[], meanwhile?: () => Promise<unknown>): () => Promise<unknown> {
-  let held: [unknown, unknown] | undefined;
-  intercept(async (method, request, send) => {
-    if (held !== undefined || !methods.includes(method) || isMarker(request)) return send();
-    held = [method, request];
-    await meanwhile?.();
-    throw SILENCE;
-  });
-  return () => call.call(root, ...held!);
-}
-
-test('a write that a copy gave up changes nothing when it arrives after later writes', async () => {
-  for (const name of ['changed', 'deleted']) await kv('put', name, 'old');
-  const arrive = holdBack(WRITES);
-  expect(await restore([key('added', 'copied'), key('changed', 'copied')])).toMatchObject({ code: 0 });
-  const names = ['added', 'changed', 'deleted'];
-  for (const name of names) await kv('put', name, 'later');
-  await arrive();
-  for (const name of names) expect(await kv('get', name)).toEqual(['later']);
+test.each(['restore', 'import'] as const)('%s keeps the revisions of keys, and ends every old watch', async (way) => {
+  const [lease = ''] = await kv(source, 'lease', 'grant', '1000');
+  for (let i = 0; i < 12; i++) await kv(source, 'put', `k${String(i % 3)}`, String(i), '--lease', lease);
+  await kv(source, 'txn', '--then', 'put a 1', 'put b 2');
+  const { revision: seen } = source.node.head;
+  const peer = new Peer(store.address);
+  const watch = (startRevision: number): Promise<unknown> =>
+    peer.do({ kind: 'watch', request: WatchCreateRequest.fromPartial({ key: utf8('a'), startRevision }) });
+  // One of the target, and one of the source that comes before the copy, and one after it.
+  await watch(0);
+  await watch(seen + 1);
+  expect(await WAYS[way]()).toMatchObject({ code: 0, err: [] });
+  await watch(seen + 1);
+  const { revision } = store.node.head;
+  expect(revision).toBeGreaterThan(seen);
+  expect(await allOf(store)).toEqual(await allOf(source));
+  await watch(revision + 1);
+  await kv(store, 'put', 'a', 'new');
+  await until(() => [...peer.watched.values()].every(({ length }) => length === 2));
+  peer.close();
+  const ended = { canceled: true, compactRevision: String(revision) };
+  const put = { kv: { value: 'new', createRevision: String(seen), version: '2' } };
+  expect([...peer.watched.values()].map(([, heard]) => heard)).toMatchObject([ended, ended, ended, put]);
 });
 
-const ALL = RangeRequest.fromPartial({ key: utf8('\0'), rangeEnd: utf8('\0') });
-const allKeys = async (): Promise<string[]> =>
-  (await root.call(KVService.range, ALL)).kvs.map((each) => Buffer.from(each.key).toString());
-
-test('no request of a copy brings a key back that clients have deleted since', async () => {
-  const sent: [unknown, unknown][] = [];
-  intercept((method, request, send) => (sent.push([method, request]), send()));
-  expect(await restore([key('a', 'copied'), key('b', 'copied')])).toMatchObject({ code: 0 });
-  jest.restoreAllMocks();
-  expect(await allKeys()).toEqual(['a', 'b']);
-  for (const name of ['a', 'b']) await kv('del', name);
-  for (const each of sent) {
-    await call.call(root, ...each).catch(() => undefined);
-    expect(await allKeys()).toEqual([]);
+/** Switches login on, with ann, who may read from `a` on. The passwords are NAME-`secret`. */
+async function protect(at: LocalStore, secret: string): Promise<void> {
+  const peer = new Peer(at.address);
+  await peer.call(AuthService.roleAdd, { name: 'reader' });
+  const perm = { permType: Type.READ, key: utf8('a'), rangeEnd: utf8('z') };
+  await peer.call(AuthService.roleGrantPermission, { name: 'reader', perm });
+  for (const [name, granted] of Object.entries({ root: 'root', ann: 'reader' })) {
+    await peer.call(AuthService.userAdd, { name, password: `${name}-${secret}`, hashedPassword: '' });
+    await peer.call(AuthService.userGrantRole, { user: name, role: granted });
   }
+  await peer.call(AuthService.authEnable, {});
+  peer.close();
+}
+
+/** Those of these logins that can read the key `a` of the store; the empty one is nobody. */
+async function readers(...logins: string[]): Promise<string[]> {
+  const able: string[] = [];
+  for (const login of logins) {
+    const { code } = await synodctl(store.address, ['kv', 'get', 'a', ...(login === '' ? [] : ['--user', login])]);
+    if (code === 0) able.push(login);
+  }
+  return able;
+}
+
+test('a restore keeps login on, with the passwords and permissions', async () => {
+  await kv(source, 'put', 'a', '1');
+  await protect(source, 'old');
+  expect(await WAYS.restore(['--user', 'root:root-old'])).toMatchObject({ code: 0, err: [] });
+  expect(await readers('', 'root:root-old', 'ann:ann-old', 'ann:wrong')).toEqual(['root:root-old', 'ann:ann-old']);
+  expect(await synodctl(store.address, ['kv', 'put', 'a', '2', '--user', 'ann:ann-old'])).toMatchObject({ code: 1 });
 });
 
-test('a copy whose marker has gone makes another one, and leaves none behind', async () => {
-  let markers = 0;
-  intercept(async (method, request, send) => {
-    const answer = await send();
-    if (method === KVService.put && isMarker(request) && ++markers === 1)
-      await call.call(root, LeaseService.leaseRevoke, { ID: (request as PutRequest).lease });
-    return answer;
-  });
-  expect(await restore([key('a', 'copied')])).toMatchObject({ code: 0 });
-  expect([markers, await allKeys()]).toEqual([2, ['a']]);
+test('an import keeps login on, and the password with which root logged in', async () => {
+  await kv(source, 'put', 'a', '1');
+  await protect(source, 'old');
+  const { code, out } = await WAYS.import(['--user', 'root:root-old']);
+  expect([code, out.at(-1)]).toEqual([0, expect.stringContaining('passwords of ann:')]);
+  expect(await readers('', 'root:root-old', 'ann:ann-old', 'ann:')).toEqual(['root:root-old']);
 });
 
-test('a user who may not write the marker copies without it, and hears of a write that got no answer', async () => {
-  let writes = 0;
-  intercept((method, request, send) => {
-    if (isMarker(request)) throw new ClientError('PERMISSION_DENIED', 'permission denied', 'none');
-    return method === KVService.txn && writes++ === 0 ? Promise.reject(SILENCE) : send();
-  });
-  const { code, err } = await restore([key('a', 'copied')]);
-  expect([code, err, await allKeys()]).toEqual([3, [expect.stringContaining('a write of new keys at')], ['a']]);
-});
+const typing = (...lines: string[]): Partial<Io> => ({ askSecret: () => Promise.resolve(lines.shift() ?? '') });
 
-test('a write whose answer was lost counts as written, and is not made twice', async () => {
-  const arrive: () => Promise<unknown> = holdBack(WRITES, () => arrive());
-  const file = fileOf([key('a', '1'), key('b', '2')]);
-  const { code, out } = await synodctl(store.address, ['snapshot', 'restore', file, '--json']);
-  // The marker takes two revisions.
-  expect([code, JSON.parse(out[0]!), store.node.head.revision]).toMatchObject([0, { keys: 2, written: 2 }, 4]);
+test.each([
+  ['a terminal', [], typing('new', 'new')],
+  ['standard input', ['--root-password-file', '-'], { input: Readable.from(['new\n']) }],
+])('a snapshot with login and without passwords takes that of root from %s', async (_, more, io) => {
+  const file = fileOf([WITH_LOGIN, user('root', 'root'), key('a')]);
+  expect(await synodctl(store.address, ['snapshot', 'restore', file, ...more], io)).toMatchObject({ code: 0 });
+  expect(await readers('', 'root:', 'root:new')).toEqual(['root:new']);
 });
 
 test.each([
-  { more: [], code: 1, value: 'theirs', done: { keys: 1, refused: [expect.stringMatching(/^key a: somebody else/)] } },
-  { more: ['--replace'], code: 0, value: 'copied', done: { keys: 2, refused: [] } },
-])('a key that is written during a copy with $more is $value', async ({ more, code, value, done }) => {
-  holdBack(WRITES, () => kv('put', 'a', 'theirs'));
-  const file = fileOf([key('a', 'copied'), key('b', 'copied')]);
-  const ran = await synodctl(store.address, ['snapshot', 'restore', file, '--json', ...more]);
-  expect([ran.code, JSON.parse(ran.out[0]!)]).toMatchObject([code, done]);
-  expect([await kv('get', 'a'), await kv('get', 'b')]).toEqual([[value], ['copied']]);
+  ['--root-password-file FILE', [], {}],
+  ['must be one line', ['--root-password-file', '/dev/null'], {}],
+  ['cannot be read', ['--root-password-file', '/dev/null/none'], {}],
+  ['must be one line', [], typing('')],
+  ['differ', [], typing('new', 'other')],
+])('and is not restored without one: %s', async (why, more, io) => {
+  const file = fileOf([WITH_LOGIN, user('root', 'root'), key('a')]);
+  const { code, err } = await synodctl(store.address, ['snapshot', 'restore', file, ...more], io);
+  expect([code, err.at(-1), store.node.head.revision]).toEqual([2, expect.stringContaining(why), 1]);
 });
 
-test('a revocation without an answer may still end the copied lease: the copy says so, with exit code 3', async () => {
-  await root.call(LeaseService.leaseGrant, { ID: 7n, TTL: 100n });
-  holdBack([LeaseService.leaseRevoke]);
-  const lease: Recorded = { $case: 'lease', value: { id: 7n, ttl: 1_000n, grantedTtl: 1_000n } };
-  const { code, err } = await restore([lease, key('a', 'copied', 7n)]);
-  expect([code, err]).toEqual([3, [expect.stringMatching(/revocation of lease 0+7 at learner-1:2379.*--replace/)]]);
-  expect(await kv('get', 'a')).toEqual(['copied']);
+test('only root installs into a store with login, which a state without login does not open', async () => {
+  await protect(store, 'here');
+  const records = [user('ann'), key('a')];
+  for (const login of [[], ['--user', 'ann:ann-here']])
+    expect([(await restore(records, ...login)).code, store.node.head.revision]).toEqual([1, 1]);
+  const { code, out } = await restore(records, '--user', 'root:root-here');
+  expect([code, out]).toEqual([0, [expect.stringContaining('login stays on')]]);
+  expect(await readers('', 'root:root-here', 'ann:ann-here')).toEqual(['root:root-here', 'ann:ann-here']);
 });
 
-test('so does a value without an answer that is too large for a transaction', async () => {
-  holdBack([KVService.put]);
-  const { code, err } = await restore([key('k', 'x'.repeat(1_570_805))]);
-  expect([code, err]).toEqual([3, [expect.stringContaining('write of key k at learner-1:2379')]]);
+test('users who come without passwords keep those of a store with login, and its tokens end', async () => {
+  await protect(store, 'here');
+  const peer = new Peer(store.address);
+  const login = await peer.call(AuthService.authenticate, { name: 'ann', password: 'ann-here' });
+  peer.token = (login as { token: string }).token;
+  const records = [WITH_LOGIN, user('ann', 'root'), user('root', 'root'), key('a')];
+  expect(await restore(records, '--user', 'root:root-here')).toMatchObject({ code: 0 });
+  expect(await readers('', 'root:root-here', 'ann:ann-here')).toEqual(['root:root-here', 'ann:ann-here']);
+  const read = await peer.call(KVService.range, RangeRequest.fromPartial({ key: utf8('a') }));
+  peer.close();
+  expect(read).toMatchObject({ text: 'etcdserver: invalid auth token' });
 });
 
-/** Imports a store with these keys. `onRead`: before each page of it is read; it may throw. */
-async function imported(
-  names: readonly string[],
-  onRead: (request: RangeRequest) => Promise<void>,
-  ...more: string[]
-): Promise<Result> {
-  const source = await LocalStore.start();
-  try {
-    for (const name of names) await synodctl(source.address, ['kv', 'put', name, 'copied']);
-    intercept(async (method, request, send) => {
-      if (method === KVService.range && (request as RangeRequest).revision > 0n) await onRead(request as RangeRequest);
-      return send();
-    });
-    return await synodctl(store.address, ['import', '--from', source.address, ...more]);
-  } finally {
-    await source.stop();
-  }
+/** Three parts. */
+const LARGE = ['a', 'b', 'c'].map((name) => key(name, 'x'.repeat(700_000)));
+const keysOf = (at: LocalStore): Promise<string[]> => kv(at, 'get', '', '--prefix', '--keys-only');
+
+/** Calls `after` whenever the store has applied a step of an install, before the step is answered. */
+function afterSteps(after: (step: string) => Promise<void>): void {
+  const submit = store.node.submit.bind(store.node);
+  jest.spyOn(store.node, 'submit').mockImplementation(async (given, ...rest) => {
+    const result = await submit(given, ...rest);
+    if (given.request?.$case === 'install') await after(given.request.value.request?.step?.$case ?? '');
+    return result;
+  });
 }
 
-test('a key whose value cannot be read at the source is not deleted', async () => {
-  await kv('put', 'large', 'old');
-  const refuse = async ({ keysOnly }: RangeRequest): Promise<void> => {
-    if (!keysOnly) throw new ClientError('INVALID_ARGUMENT', 'request is too large', 'none');
-  };
-  const { code, out } = await imported(['a', 'large'], refuse, '--replace');
-  expect([code, out.at(-1)]).toEqual([1, '- key large: its value is too large']);
-  expect(await kv('get', 'large')).toEqual(['old']);
+test('clients see the old state until the new one is whole, although the first answer to every step is lost', async () => {
+  await kv(store, 'put', 'old', '1');
+  const seen: string[] = [];
+  afterSteps(async (step) => {
+    seen.push(`${step}: ${(await keysOf(store)).join()}`);
+    if (seen.length % 2 === 1) throw new SynodError('UNAVAILABLE', 'lost', 'unknown');
+  });
+  expect(await restore(LARGE)).toMatchObject({ code: 0 });
+  const steps = ['begin: old', 'part: old', 'part: old', 'part: old', 'publish: a,b,c'];
+  expect(seen).toEqual(steps.flatMap((step) => [step, step]));
 });
 
-test('an import without --replace that begins again after a compaction leaves the keys of others alone', async () => {
-  let reads = 0;
-  const { code } = await imported(['a', 'b'], async () => {
-    if (reads++ > 0) return;
-    for (const name of ['a', 'other']) await kv('put', name, 'theirs');
-    throw new ClientError('OUT_OF_RANGE', 'required revision has been compacted', 'none');
+test('an install that is interrupted changes nothing, gives its space back, and can be run again', async () => {
+  const abort = new AbortController();
+  afterSteps((step) => Promise.resolve(step === 'part' ? abort.abort() : undefined));
+  const args = ['snapshot', 'restore', fileOf(LARGE)];
+  expect(await synodctl(store.address, args, { signal: abort.signal })).toMatchObject({ code: 130 });
+  expect([await keysOf(store), store.node.head.revision]).toEqual([[], 1]);
+  const [learner] = store.log.learners;
+  await until(() => learner!.store.view(store.node.log, (rows) => [...rows.range(Uint8Array.of(128))].length) === 0);
+  expect(await synodctl(store.address, args)).toMatchObject({ code: 0 });
+  expect(await keysOf(store)).toEqual(['a', 'b', 'c']);
+});
+
+test('without --replace, a key that somebody writes meanwhile stops the install', async () => {
+  afterSteps(async (step) => void (step === 'part' && (await kv(store, 'put', 'theirs', '1'))));
+  const { code, err } = await synodctl(store.address, ['snapshot', 'restore', fileOf([key('a')])]);
+  expect([code, err, await keysOf(store)]).toEqual([1, [expect.stringContaining('has keys already')], ['theirs']]);
+});
+
+test('a state beyond the quota is refused', async () => {
+  store.served.settings = { ...store.served.settings, quotaBytes: 1024 * 1024 };
+  const { code, err } = await restore(LARGE);
+  expect([code, err, await keysOf(store)]).toEqual([1, [expect.stringContaining('exceeds the quota')], []]);
+});
+
+const { call } = StoreClient.prototype as { call: (this: StoreClient, ...args: unknown[]) => Promise<unknown> };
+
+/** Imports a store with these keys. `onRead`: before each page of it is read; it may throw. */
+async function imported(names: readonly string[], onRead: (request: RangeRequest) => void): Promise<Result> {
+  for (const name of names) await kv(source, 'put', name, 'copied');
+  jest.spyOn(StoreClient.prototype, 'call').mockImplementation(async function (
+    this: StoreClient,
+    method,
+    request,
+    how,
+  ) {
+    if ((method as unknown) === KVService.range && (request as RangeRequest).revision > 0n)
+      onRead(request as RangeRequest);
+    return call.call(this, method, request, how);
   });
-  const values = [await kv('get', 'a'), await kv('get', 'b'), await kv('get', 'other')];
-  expect([code, values.flat()]).toEqual([1, ['theirs', 'copied', 'theirs']]);
+  return WAYS.import().finally(() => jest.restoreAllMocks());
+}
+
+test('a key whose value cannot be read at the source is named', async () => {
+  const { code, out } = await imported(['large'], ({ keysOnly }) => {
+    if (!keysOnly) throw new ClientError('INVALID_ARGUMENT', 'request is too large', 'none');
+  });
+  expect([code, out.at(-1)]).toEqual([1, '- key large: its value is too large']);
+});
+
+test('an import begins again after a compaction at the source', async () => {
+  let reads = 0;
+  const { code } = await imported(['a', 'b'], () => {
+    if (reads++ === 0) throw new ClientError('OUT_OF_RANGE', 'required revision has been compacted', 'none');
+  });
+  expect([code, await keysOf(store)]).toEqual([0, ['a', 'b']]);
 });

@@ -500,47 +500,24 @@ describe('a whole store', () => {
     // Once more: it is not empty now, unless that is meant.
     expect(await synodctl(['snapshot', 'restore', file], {}, other)).toMatchObject({
       code: 1,
-      err: [expect.stringMatching(/the store at \S+:\d+ has 6 keys already/)],
+      err: [expect.stringMatching(/the store at \S+:\d+ has keys already/)],
     });
     await synodctl(['kv', 'put', 'k1', 'changed'], {}, other);
     await synodctl(['kv', 'put', 'more', 'x'], {}, other);
     const again = await synodctl(['snapshot', 'restore', file, '--replace', '--json'], {}, other);
-    expect(JSON.parse(again.out.at(-1)!)).toMatchObject({ keys: 6, written: 1, deleted: 1 });
+    expect(JSON.parse(again.out.at(-1)!)).toMatchObject({ keys: 6, leases: 1 });
     expect(await all(other)).toEqual(await all(store));
   });
 
-  test('names a lease whose id a longer one has in the other store', async () => {
-    const lease = await fill();
-    const other = await another();
-    await synodctl(['kv', 'lease', 'grant', '9000', lease], {}, other);
-    const { out } = await synodctl(['import', '--from', store.address], {}, other);
-    expect(out.join('\n')).toContain(`so their keys last longer: ${lease}`);
-  });
-
-  test('keeps the time of a lease whose id a shorter one has in the other store', async () => {
+  test('gives a lease its whole time, whatever was left of it, and whatever lease has its id in the other store', async () => {
     const lease = await fill();
     const other = await another();
     await synodctl(['kv', 'lease', 'grant', '100', lease], {}, other);
-    await synodctl(['kv', 'put', 'leased', 'x', '--lease', lease], {}, other);
-    const imported = await synodctl(['import', '--from', store.address, '--replace', '--json'], {}, other);
-    // The key of the shorter lease goes with it.
-    expect([imported.code, JSON.parse(imported.out.at(-1)!)]).toMatchObject([0, { deleted: 1 }]);
-    const { out } = await synodctl(['kv', 'lease', 'show', lease, '--json'], {}, other);
-    expect((JSON.parse(out[0]!) as { left: number }).left).toBeGreaterThan(100);
-    expect(await all(other)).toEqual(await all(store));
-  });
-
-  test('gives a lease its whole time, so that a second copy after a renewal has nothing to write', async () => {
-    await fill();
-    const other = await another();
-    const copy = async (): Promise<unknown> => {
-      const { out } = await synodctl(['import', '--from', store.address, '--replace', '--json'], {}, other);
-      return JSON.parse(out.at(-1)!);
-    };
     const halfOver = jest.spyOn(store.node, 'now', 'get').mockReturnValue(500_000);
-    expect(await copy()).toMatchObject({ written: 6 });
+    expect(await synodctl(['import', '--from', store.address], {}, other)).toMatchObject({ code: 0 });
     halfOver.mockRestore();
-    expect(await copy()).toMatchObject({ written: 0 });
+    const { out } = await synodctl(['kv', 'lease', 'show', lease, '--json'], {}, other);
+    expect((JSON.parse(out[0]!) as { left: number }).left).toBeGreaterThan(800);
   });
 
   test('is read in smaller pages where a learner has no memory for large ones', async () => {
@@ -586,7 +563,7 @@ describe('a whole store', () => {
     expect(await synodctl(['snapshot', 'restore', file], {}, other)).toMatchObject({ code: 0 });
   });
 
-  test('with users is saved by root alone, and has no passwords in it', async () => {
+  test('with login is saved by root alone; without login, a client gets it without the passwords', async () => {
     const [client, file] = [new Peer(store.address), join(folder, 'snapshot')];
     for (const name of ['root', 'ann']) {
       const user = { name, password: 'secret', options: undefined, hashedPassword: '' };
@@ -597,6 +574,9 @@ describe('a whole store', () => {
     await client.call(AuthService.roleGrantPermission, { name: 'reader', perm });
     await client.call(AuthService.userGrantRole, { user: 'root', role: 'root' });
     await client.call(AuthService.userGrantRole, { user: 'ann', role: 'reader' });
+    expect(await synodctl(['snapshot', 'save', file])).toMatchObject({ code: 0 });
+    expect(readFileSync(file, 'latin1')).toMatch(/^(?![^]*scrypt)[^]*ann/);
+    rmSync(file);
     await client.call(AuthService.authEnable, {});
     client.close();
     expect(await synodctl(['snapshot', 'save', file])).toMatchObject({
@@ -608,26 +588,7 @@ describe('a whole store', () => {
     expect(await as('root:wrong')).toMatchObject({ code: 1, err: [expect.stringContaining('invalid user ID')] });
     expect(existsSync(file)).toBe(false);
     expect(await as('root:secret')).toMatchObject({ code: 0, err: [] });
-    expect(readFileSync(file, 'latin1')).not.toContain('scrypt');
-    const other = await another();
-    const restored = await synodctl(['snapshot', 'restore', file, '--json'], {}, other);
-    expect(JSON.parse(restored.out.at(-1)!)).toMatchObject({ users: ['ann', 'root'], otherUsers: [] });
-    const there = new Peer(other.address);
-    expect(await there.call(AuthService.userGet, { name: 'ann' })).toMatchObject({ roles: ['reader'] });
-    expect(await there.call(AuthService.roleGet, { role: 'reader' })).toMatchObject({
-      perm: [{ key: 'k', rangeEnd: 'l' }],
-    });
-    await there.call(AuthService.userAdd, { name: 'bob', password: '', options: undefined, hashedPassword: '' });
-    const again = await synodctl(['snapshot', 'restore', file, '--replace'], {}, other);
-    expect(again.out.at(-1)).toContain('keep their rights here: bob (');
-    // The store says whether it is open, whatever the flags are.
-    const asRoot = async (): Promise<string> =>
-      (await synodctl(['snapshot', 'restore', file, '--replace', '--user', 'root:new'], {}, other)).out.join('\n');
-    expect(await asRoot()).toContain('whether users must log in: they need not');
-    await there.call(AuthService.userChangePassword, { name: 'root', password: 'new', hashedPassword: '' });
-    await there.call(AuthService.authEnable, {});
-    expect(await asRoot()).toMatch(/^(?![^]*must log in)[^]*passwords of ann, root/);
-    there.close();
+    expect(readFileSync(file, 'latin1')).toContain('scrypt');
   });
 
   test('is not copied into itself, and says so when it was not saved because of Ctrl-C', async () => {
@@ -643,18 +604,18 @@ describe('a whole store', () => {
     expect(existsSync(file)).toBe(false);
   });
 
-  test('is imported while it changes, and again with little to write', async () => {
+  test('is imported, and again after it has changed', async () => {
     await fill();
     const other = await another();
     const copy = async (...more: string[]): Promise<unknown> => {
       const { out } = await synodctl(['import', '--from', store.address, '--json', ...more], {}, other);
       return JSON.parse(out.at(-1) ?? 'null') as unknown;
     };
-    expect(await copy()).toMatchObject({ keys: 6, written: 6, leases: 1, refused: [] });
+    expect(await copy()).toMatchObject({ keys: 6, leases: 1, refused: [] });
     expect(await all(other)).toEqual(await all(store));
     await kv('put', 'k0', 'new');
     await kv('del', 'k1');
-    expect(await copy('--replace')).toMatchObject({ keys: 5, written: 1, deleted: 1 });
+    expect(await copy('--replace')).toMatchObject({ keys: 5 });
     expect(await all(other)).toEqual(await all(store));
   });
 });

@@ -100,6 +100,7 @@ test('at a store, readers may call the methods that are listed here, and clients
   const found = [...STORE_RIGHTS].map(([path, callers]) => [nameOf(path), callers]);
   expect(Object.fromEntries(found)).toEqual({
     ...Object.fromEntries(STORE_METHODS.map(({ path }) => [nameOf(path), ['client', 'operator']])),
+    'InstallService/Install': ['client', 'operator'],
     ...Object.fromEntries(READING.map((name) => [name, ['reader', 'client', 'operator']])),
   });
 });

@@ -318,7 +318,7 @@ describe('a restore', () => {
 
   test.each([
     ['far above its last revision, even if the clock is behind', '1999-01-01T00:00:00Z', 1_000_000_002],
-    ['by the clock, and so above an earlier restore', '2027-01-01T00:00:01Z', 31_536_001_000_000],
+    ['by the clock, and so above an earlier restore', '2027-01-01T00:00:01Z', 31_538_001_000_000],
   ])('lets a store go on %s, as if all before were compacted', async (_, time, revision) => {
     const log = storeLog(1);
     const options = {

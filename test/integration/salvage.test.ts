@@ -56,14 +56,18 @@ let file: string;
 beforeEach(async () => {
   root = mkdtempSync(join(tmpdir(), 'synod-salvage-'));
   [folder, file] = [join(root, 'learner-1'), join(root, 'salvaged')];
-  const identity = { cluster: 'c', learner: '1', disk: 'ab'.repeat(16) };
-  const store = await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) });
-  appendCommands(store, storeLog(1), 0, made.log);
-  await store.close();
+  await makeFolder(made);
 });
 afterEach(() => {
   rmSync(root, { recursive: true, force: true });
 });
+
+async function makeFolder({ log }: TestStore): Promise<void> {
+  const identity = { cluster: 'c', learner: '1', disk: 'ab'.repeat(16) };
+  const store = await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) });
+  appendCommands(store, storeLog(1), 0, log);
+  await store.close();
+}
 
 /** Writes rows past the store; undefined removes one. */
 async function write(rows: readonly (readonly [Uint8Array, Uint8Array | undefined])[]): Promise<void> {
@@ -103,13 +107,30 @@ function saved(): Promise<string[]> {
   });
 }
 
+test('of a store with an installed state, that one is saved, and not what is left of the one before', async () => {
+  const installed = new TestStore();
+  const records = [
+    { record: { $case: 'key', value: { key: utf8('new'), createRevision: 2n, modRevision: 2n, version: 1n } } },
+  ];
+  const steps = { begin: { replace: true }, part: { records }, publish: { parts: 1 } };
+  installed.put('old', 'v');
+  for (const [$case, value] of Object.entries(steps)) {
+    const request = { $case: 'install', value: { request: { id: 1n, step: { $case, value } } } };
+    installed.run(Request.fromPartial({ request } as Request).request!);
+  }
+  rmSync(folder, { recursive: true });
+  await makeFolder(installed);
+  expect([(await salvage()).code, await saved()]).toEqual([0, ['auth false', 'new=']]);
+  rmSync(file);
+  await damage([rowKeys.head]);
+  expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('holds two states') });
+});
+
 test('a sound store is saved whole, and its folder stays as it was', async () => {
   const before = readFileSync(join(folder, 'data.mdb'));
   const { code, said, skipped } = await salvage();
   expect({ code, skipped }).toEqual({ code: 0, skipped: [] });
-  expect(said).toMatch(
-    /learner 1 of cluster c[^]*as of revision 9,[^]*fingerprint of the store fits[^]*Users had to log in/,
-  );
+  expect(said).toMatch(/learner 1 of cluster c[^]*as of revision 9,[^]*fingerprint of the store fits/);
   expect(await saved()).toEqual(ALL);
   expect(readFileSync(join(folder, 'data.mdb')).equals(before)).toBe(true);
 });

@@ -3,6 +3,7 @@ import { compareBytes } from '../../shared/base/batch.ts';
 import { textOfKey } from '../../shared/base/key-text.ts';
 import { Changes } from '../../shared/replica/changes.ts';
 import type { Row, WritableRows } from '../../shared/machine/state-machine.ts';
+import { liveRows } from '../../shared/store/banks.ts';
 import { readHead } from '../../shared/store/head.ts';
 import type { Head } from '../../shared/store/head.ts';
 import { store, STORE_VERSION } from '../../shared/store/machine.ts';
@@ -111,7 +112,7 @@ export class TestStore {
 
   range(key: string, rangeEnd = '', more: Partial<RangeRequest> = {}): RangeResponse {
     const request = RangeRequest.fromPartial({ key: utf8(key), rangeEnd: utf8(rangeEnd), ...more });
-    return atOnce(range(this.rows, this.head, request));
+    return atOnce(range(liveRows(this.rows), this.head, request));
   }
 
   /** `key=value` of all keys, at a revision. */

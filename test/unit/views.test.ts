@@ -288,7 +288,7 @@ test('a snapshot reads only a few thousand keys at a time, however short they ar
   for (let i = 0; i < 4_200; i++) store.put(String(i), '');
   let reads = 0;
   const served = {
-    requireRoot: () => undefined,
+    look: () => undefined,
     header: () => undefined,
     snapshots: new Shares(1),
     node: { now: 0 },

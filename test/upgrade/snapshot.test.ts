@@ -18,23 +18,14 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-/** A restore gives keys new revisions. */
-function withoutRevisions({ keys, ...rest }: Contents): object {
-  return { ...rest, keys: keys.map(({ key, value, lease }) => ({ key, value, lease })) };
-}
-
-test('a snapshot of 0.2.0 brings back its keys, leases, users and roles', async () => {
+test('a snapshot of 0.2.0 brings back its keys with their revisions, its leases, users and roles, and login', async () => {
   const { cluster } = harness;
   const saved = JSON.parse(readFileSync(released('0.2.0.snapshot.json'), 'utf8')) as Contents;
-  const { code, out, err } = await synodctl(cluster.portBase, [
-    'snapshot',
-    'restore',
-    released('0.2.0.snapshot'),
-    '--json',
-  ]);
+  // Login was on, but the file has no passwords: root gets a new one, and the restore names the users who need one.
+  const args = ['snapshot', 'restore', released('0.2.0.snapshot'), '--root-password-file', '-', '--json'];
+  const { code, out, err } = await synodctl(cluster.portBase, args, 'new\n');
   expect({ code, err }).toEqual({ code: 0, err: '' });
-  // Login was on, but the file has no passwords: the restore names the users who need one.
-  expect(JSON.parse(out)).toMatchObject({ refused: [], users: ['ann', 'root'] });
+  expect(JSON.parse(out)).toMatchObject({ refused: [], users: ['ann'], isOpen: false });
   for (const learner of [1, 2])
-    expect(withoutRevisions(await contentsOf(await Gateway.of(cluster, learner)))).toEqual(withoutRevisions(saved));
+    expect(await contentsOf(await (await Gateway.of(cluster, learner)).as('root', 'new'))).toEqual(saved);
 });

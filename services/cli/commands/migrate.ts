@@ -1,27 +1,25 @@
 /** `synodctl snapshot save` and `restore`, and `synodctl import`: a whole store to a file, from a file, and from a running etcd. */
-import { messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import type { Recorded } from '../../../shared/store/snapshot.ts';
-import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
-import { EXIT, nothingDone, PartialError, exitCodeOf } from '../exit.ts';
+import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
-import { ALL_KEYS } from '../../../shared/client/store/keys.ts';
 import { parseStore, parseUser } from '../../../shared/view/store/place.ts';
+import { copy } from '../store/copy.ts';
+import type { Copied, CopyOptions } from '../store/copy.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
+import { askPassword, givenPassword } from '../store/root-password.ts';
 import { showKey } from '../store/shown.ts';
 import { isRestorable, placeOf, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { originOf, recordsOf } from '../store/source.ts';
-import { StoreWriter } from '../store/writer.ts';
-import type { Target, Written } from '../store/writer.ts';
 import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
 
 export interface ReplaceOptions {
   readonly replace?: boolean;
+  readonly rootPasswordFile?: string;
 }
 
 export interface ImportOptions extends StoreOptions, ReplaceOptions {
@@ -35,8 +33,7 @@ export interface ImportOptions extends StoreOptions, ReplaceOptions {
 
 /** Of one request to the source: a large etcd takes its time to count. Milliseconds. */
 const SOURCE_MS = 60_000;
-const PROGRESS_MS = 5_000;
-/** Revisions that were compacted at the source before everything was read: each try has less to write. */
+/** Revisions that were compacted at the source before everything was read. */
 const TRIES_MAX = 10;
 const LINES_MAX = 20;
 
@@ -65,57 +62,67 @@ async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   }
 }
 
-export function restoreStore(path: string, options: ReplaceOptions, context: StoreContext): Promise<number> {
-  return withSnapshot(path, (records) => {
-    const restored = withStore(context.place, async (client) => {
-      const { isEmpty } = await requireRoom(client, options);
-      const writer = new StoreWriter(client, isEmpty, targetOf(options));
-      await copy(records, writer, context);
-      return report(writer, context);
-    });
-    return aloud(context.io, restored);
-  });
+export async function restoreStore(path: string, options: ReplaceOptions, context: StoreContext): Promise<number> {
+  const how = await copyOptionsOf(options, context.io, [context.place.user]);
+  const copied = await withSnapshot(path, (records) =>
+    withStore(context.place, (client) => copy(records, client, how, context)),
+  );
+  return report(copied, context);
 }
 
 export async function importStore(options: ImportOptions, io: Io): Promise<number> {
   const source = sourceOf(options, io);
   const { to, toUser, ...rest } = options;
   const target = await storeContextOf({ ...rest, ...(to === undefined ? {} : { endpoint: to }), user: toUser }, io);
+  const how = await copyOptionsOf(options, io, [source.user, target.place.user]);
   const imported = withStore(source, (from) =>
     withStore(target.place, async (client) => {
-      const room = await requireRoom(client, options);
-      let { isEmpty } = room;
-      const written = targetOf(options);
-      for (let tries = 1; ; tries++) {
-        const origin = await originOf(from);
-        // Clusters of one name look alike, but hardly at the same revision.
-        const isSame = origin.store === room.store && origin.revision >= room.revision;
-        if (isSame && origin.revision <= (await originOf(client)).revision)
-          throw new UsageError(
-            '--from and --to are the same store; --to names the store that is written. If they are two clusters with one id, at one revision by chance, put a key into one of them first',
-          );
-        if (!target.json) io.out(`copying ${countText(origin.keys, 'key')} as of revision ${String(origin.revision)}`);
-        const writer = new StoreWriter(client, isEmpty, written);
-        const records = recordsOf(from, origin, (key) => {
-          writer.spare(key);
-          writer.done.refused.push(`key ${showKey(key)}: its value is too large`);
-        });
+      await requireOther(from, client);
+      for (let tries = 1; ; tries++)
         try {
-          await copy(records, writer, target);
-          return report(writer, target);
+          return report(await copyFrom(from, client, how, target), target);
         } catch (error) {
-          if (!messageOf(error).includes('required revision has been compacted') || tries === TRIES_MAX) throw error;
-          io.err('the source has compacted this revision meanwhile: going on with its newest one');
-          isEmpty = false;
+          const isCompacted = error instanceof ClientError && error.message.includes('revision has been compacted');
+          if (!isCompacted || tries === TRIES_MAX) throw error;
+          io.err('the source has compacted this revision meanwhile: beginning again with its newest one');
         }
-      }
     }),
   );
   return aloud(io, imported);
 }
 
-function targetOf({ replace = false }: ReplaceOptions): Target {
-  return { replace, own: new Set(), unanswered: [] };
+async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, context: StoreContext): Promise<Copied> {
+  const origin = await originOf(from);
+  if (!context.json)
+    context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${String(origin.revision)}`);
+  const unread: string[] = [];
+  const records = recordsOf(from, origin, (key) => unread.push(`key ${showKey(key)}: its value is too large`));
+  const copied = await copy(records, to, how, context);
+  return { ...copied, refused: [...copied.refused, ...unread] };
+}
+
+async function copyOptionsOf(
+  { replace = false, rootPasswordFile }: ReplaceOptions,
+  io: Io,
+  logins: readonly StorePlace['user'][],
+): Promise<CopyOptions> {
+  let asked: Promise<string> | undefined;
+  const rootPassword = await givenPassword(rootPasswordFile, io);
+  return { replace, rootPassword, askPassword: () => (asked ??= askPassword(io, logins)) };
+}
+
+/** A store that was copied into itself would lose what is written meanwhile. */
+async function requireOther(from: StoreClient, to: StoreClient): Promise<void> {
+  // An operator may install into a store that it may not read. Any other cause shows again when the copy begins.
+  const before = await originOf(to).catch((error: unknown) => {
+    if (!(error instanceof ClientError) || error.silent || error.unreachable) throw error;
+  });
+  const { store, revision } = await originOf(from);
+  // Clusters of one name look alike, but hardly at the same revision.
+  if (store === before?.store && revision >= before.revision && revision <= (await originOf(to)).revision)
+    throw new UsageError(
+      '--from and --to are the same store; --to names the store that is written. If they are two clusters with one id, at one revision by chance, put a key into one of them first',
+    );
 }
 
 function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace {
@@ -131,124 +138,25 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
   return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS };
 }
 
-/** Throws FAILED_PRECONDITION if the store is not empty, and may not be changed. */
-async function requireRoom(
-  client: StoreClient,
-  { replace = false }: ReplaceOptions,
-): Promise<{ readonly isEmpty: boolean; readonly store: bigint; readonly revision: bigint }> {
-  const request = RangeRequest.fromPartial({ ...ALL_KEYS, countOnly: true });
-  const { count, header } = await client.call(KVService.range, request, { repeatable: true });
-  if (count > 0n && !replace)
-    throw new ClientError(
-      'FAILED_PRECONDITION',
-      `the store at ${(await client.connection()).address} has ${countText(count, 'key')} already. Check that it is the one you mean. With --replace, its keys become equal to what is copied, and the others are deleted`,
-      'none',
-    );
-  return { isEmpty: count === 0n, store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
+function report(copied: Copied, { io, json }: StoreContext): number {
+  for (const line of json ? [JSON.stringify(copied)] : linesOf(copied).map((each) => showLine(each))) io.out(line);
+  return copied.refused.length === 0 ? OK : EXIT.refused;
 }
 
-/** Writes all records. Throws a PartialError that says how to go on, if something has been written by then. */
-async function copy(records: AsyncIterable<Recorded>, writer: StoreWriter, { io, json }: StoreContext): Promise<void> {
-  const { done } = writer;
-  let saidAt = performance.now();
-  io.changing?.();
-  // Ctrl-C waits until it is known how far this came.
-  const ended = io.undoing?.();
-  try {
-    for await (const record of records) {
-      if (io.signal.aborted) throw new PartialError('interrupted', EXIT.interrupted);
-      await writer.add(record);
-      if (performance.now() - saidAt < PROGRESS_MS) continue;
-      saidAt = performance.now();
-      const { keys, written, bytes } = done;
-      io.out(
-        json
-          ? JSON.stringify({ progress: { keys, written, bytes } })
-          : `${countText(keys, 'key')}, ${bytesText(bytes)} written`,
-      );
-    }
-    await writer.end();
-  } catch (error) {
-    await writer.close();
-    const late = lateText(writer.target);
-    if (!writer.hasBegun && late === undefined) throw error;
-    const { keys, written, deleted } = done;
-    const way = late ?? 'To go on, run the same again with --replace: what is there already is not written again';
-    throw new PartialError(
-      `${messageOf(error)}. So far: ${countText(written, 'key')} written, ${String(deleted)} deleted. ${way}`,
-      io.signal.aborted || late !== undefined ? EXIT.unknown : exitCodeOf(error),
-      { keys, written, deleted },
-    );
-  } finally {
-    await writer.close();
-    ended?.();
-  }
-}
-
-/** What a person must know of requests that may still arrive; undefined if there are none. */
-function lateText({ unanswered }: Target): string | undefined {
-  if (unanswered.length === 0) return undefined;
-  const all = [...new Set(unanswered)];
-  const more = all.length > LINES_MAX ? ` and ${String(all.length - LINES_MAX)} more` : '';
-  return `No answer came to: ${all.slice(0, LINES_MAX).join(', ')}${more}. That may still take effect, and undo later writes. Before clients write, restart the member that did not answer, and run the same again with --replace`;
-}
-
-function report({ done, target }: StoreWriter, context: StoreContext): number {
-  const code = print(done, context);
-  const late = lateText(target);
-  if (late !== undefined) throw new PartialError(late, EXIT.unknown, { unanswered: target.unanswered });
-  return code;
-}
-
-function print(done: Written, { io, json }: StoreContext): number {
-  const { keys, written, deleted, bytes, leases, ended, longer, users, otherUsers, keptRoot, isOpen, refused } = done;
-  const code = refused.length === 0 ? OK : EXIT.refused;
-  if (json) {
-    io.out(JSON.stringify(done));
-    return code;
-  }
-  io.out(
-    `${countText(keys, 'key')} and ${countText(leases, 'lease')} are in the store; ${countText(written, 'key')} written (${bytesText(bytes)}), ${String(deleted)} deleted`,
-  );
+function linesOf(copied: Copied): string[] {
+  const { keys, bytes, leases, ended, users, refused, revision, keepsRevisions, isOpen, keptLogin } = copied;
   const left = [
-    'revisions and history: a key gets a new revision when it is written here',
-    ...(leases === 0
-      ? []
-      : [
-          'the order in a lock, if its keys are not NAME/LEASE or it had waiters here before: restart the programs that use such a lock, or two may hold it',
-        ]),
-    ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease ended meanwhile`]),
-    ...(longer.length === 0
-      ? []
-      : [`the TTL of leases that were here with a greater one, so their keys last longer: ${listed(longer)}`]),
-    ...(users.length === 0
-      ? []
-      : [`passwords of ${listed(users)}: users that are new here need one (etcdctl user passwd NAME)`]),
-    ...(users.length === 0 || isOpen === false
-      ? []
-      : [
-          isOpen === null
-            ? 'whether users must log in: see etcdctl auth status'
-            : 'whether users must log in: they need not, until you switch it on (etcdctl auth enable)',
-        ]),
+    ...(keepsRevisions ? [] : ['revisions: etcd gives the keys new ones, so restart the programs that remember them']),
+    ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease had ended`]),
+    ...(users.length === 0 ? [] : [`passwords of ${listed(users)}: set them with etcdctl user passwd NAME`]),
     ...refused.slice(0, LINES_MAX),
     ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} more (--json lists all)`] : []),
   ];
-  io.out('not copied:');
-  for (const line of left) io.out(showLine(`- ${line}`));
-  if (otherUsers.length > 0)
-    io.out(
-      showLine(
-        `users that the source does not have keep their rights here: ${listed(otherUsers)} (etcdctl user delete NAME)`,
-      ),
-    );
-  if (keptRoot.length > 0)
-    io.out(
-      showLine(
-        `users that keep the role root here, although the source does not give it to them: ${listed(keptRoot)} (etcdctl user revoke-role NAME root)`,
-      ),
-    );
-  return code;
+  const login = keptLogin ? 'stays on, with the users that the store had' : `is ${isOpen ? 'off' : 'on'}`;
+  return [
+    `${countText(keys, 'key')} (${bytesText(bytes)}) and ${countText(leases, 'lease')} are in the store, at revision ${String(revision)}; login ${login}`,
+    ...(left.length === 0 ? [] : ['not copied:', ...left.map((line) => `- ${line}`)]),
+  ];
 }
 
 function listed(names: readonly string[]): string {

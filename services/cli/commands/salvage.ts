@@ -119,10 +119,7 @@ function linesOf(report: Report): string[] {
     lines.push(
       'This learner has a log whose name cannot be read. If that was this store, these keys were learned again, and may be far behind.',
     );
-  if (auth !== false)
-    lines.push(
-      `${auth === null ? 'Whether users had to log in is not known' : 'Users had to log in'}. A restore does not switch that on: etcdctl auth enable`,
-    );
+  if (auth === null) lines.push('Whether users had to log in is not known, so a restore switches login on.');
   return lines;
 }
 

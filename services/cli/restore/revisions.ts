@@ -1,7 +1,6 @@
 /**
- * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store goes on far above its
- * last one, as after etcd's `--bump-revision` with `--mark-compacted`. Two more entries in its log do that.
- * An earlier restore from the same folder has left no trace in it, so only the clock can put this one above that.
+ * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store takes the last step of an
+ * install (`shared/store/install.ts`), in two more entries of its log.
  */
 import { randomBytes } from 'node:crypto';
 import { Batch } from '../../../shared/base/batch.ts';
@@ -12,11 +11,10 @@ import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { readHead, revisionOfTime } from '../../../shared/store/head.ts';
+import { readHead } from '../../../shared/store/head.ts';
+import { STORE_VERSION } from '../../../shared/store/machine.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 
-/** More than a day of 10,000 writes a second. */
-export const SKIPPED_REVISIONS = 1_000_000_000;
 /** One opens a session, the other holds the command. */
 const ENTRIES = 2;
 
@@ -29,17 +27,12 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
 export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, number>): void {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
-    const revision = Math.max(store.view(log, readHead).revision + SKIPPED_REVISIONS, revisionOfTime(Date.now()));
-    const requests = [{ request: { $case: 'begin', value: BigInt(revision) } } as const];
-    // From version 7 on, the history is swept. Otherwise a store that is full of it could make no revision to compact at.
-    const payload = Command.encode(Command.fromPartial({ version: 7, requests })).finish();
+    const { revision } = store.view(log, readHead);
+    const requests = [{ request: { $case: 'install', value: { unixMs: BigInt(Date.now()) } } } as const];
+    const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
     appendCommands(store, log, first, [payload]);
-    if (store.view(log, readHead).revision < revision)
-      throw new SynodError(
-        'INTERNAL',
-        `the store of log "${log}" did not go on at revision ${String(revision)}`,
-        'none',
-      );
+    if (store.view(log, readHead).compacted <= revision)
+      throw new SynodError('INTERNAL', `the store of log "${log}" is still at revision ${String(revision)}`, 'none');
   }
 }
 

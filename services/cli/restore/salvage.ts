@@ -2,11 +2,14 @@
  * What is sound of a damaged store, as the records of a snapshot. A store keeps the state of a key twice: in the row of the key, and in its
  * newest event. A key is taken only if both are sound and agree. Either alone could be outdated, because the newer one is what was lost.
  */
+import { SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
+import type { Row } from '../../../shared/machine/state-machine.ts';
 import type { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import type { LogEntry } from '../../../shared/replica/head.ts';
 import { keys, KINDS, logInKey, PREFIX_BYTES } from '../../../shared/replica/rows.ts';
+import { bankOf, storedKey } from '../../../shared/store/banks.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import { leaseOf } from '../../../shared/store/leases.ts';
 import { readRights, ROOT } from '../../../shared/store/rights.ts';
@@ -35,7 +38,6 @@ interface Traces {
 
 /** The checksum covers the name, too. */
 const DAMAGED_ROW = 'its row is damaged, and perhaps this name';
-const NOTHING = new Uint8Array(0);
 
 export class Salvage {
   /** These two are complete once all `records` are read. */
@@ -50,6 +52,7 @@ export class Salvage {
   readonly auth: boolean | null;
   readonly #rows: LmdbRows;
   readonly #log: number;
+  readonly #isUpper: boolean;
   /** By `textOf` the key. */
   readonly #traces = new Map<string, Traces>();
   /** Sound rows by `textOf` their keys: head, rights, leases, users, roles, and the events that a lookup misses. */
@@ -61,15 +64,16 @@ export class Salvage {
   constructor(rows: LmdbRows, { number, sum }: LogEntry) {
     this.#rows = rows;
     this.#log = number;
+    this.#isUpper = isUpperLive(rowsOf(rows, number));
     const found = new RowSum();
-    for (const { key: stored, value } of rows.all()) {
-      if (stored.length <= PREFIX_BYTES || stored[0] !== KINDS.machine || logInKey(stored) !== number) continue;
-      const key = stored.subarray(PREFIX_BYTES);
-      if (value.length === 0) this.#addDamaged(key);
-      else {
-        found.add({ key, value });
-        this.#addSound(key, value);
-      }
+    for (const row of rowsOf(rows, number)) {
+      const { key, isUpper = this.#isUpper } = bankOf(row.key);
+      const isSound = row.value.length > 0;
+      if (isSound) found.add(row);
+      else this.damagedRows++;
+      if (isUpper !== this.#isUpper) continue;
+      if (isSound) this.#addSound(key, row.value);
+      else this.#addDamaged(key);
     }
     this.isWhole = found.equals(sum);
     this.revision = Math.max(readHead(this.#view).revision, this.#lastEvent);
@@ -91,7 +95,6 @@ export class Salvage {
   }
 
   #addDamaged(key: Uint8Array): void {
-    this.damagedRows++;
     const [kind, rest] = [key[0], key.subarray(1)];
     if (kind === KIND.key) this.#tracesOf(rest);
     if (kind === KIND.user) this.#skip('user', showName(decodeText(rest)), DAMAGED_ROW);
@@ -126,12 +129,12 @@ export class Salvage {
     }
   }
 
-  /** The store that is restored may have a role of the same name as a lost one, with other permissions. */
+  /** A role that is added later under the name of a lost one may have other permissions. */
   #withSoundRoles(user: User): User {
     const lost = user.roles.filter((role) => role !== ROOT && this.#view.get(rowKeys.role(role)) === undefined);
     for (const role of lost)
       this.#skip('grant', `of role ${showName(role)} to ${showName(decodeText(user.name))}`, 'the role is lost');
-    return { ...user, password: NOTHING, roles: user.roles.filter((role) => !lost.includes(role)) };
+    return { ...user, roles: user.roles.filter((role) => !lost.includes(role)) };
   }
 
   /** A text says why the key is skipped; undefined if it was deleted. */
@@ -159,7 +162,7 @@ export class Salvage {
 
   /** Undefined unless a search finds the row, and it is sound. */
   #lookUp(key: Uint8Array): Uint8Array | undefined {
-    const value = this.#rows.get(keys.machine(this.#log, key));
+    const value = this.#rows.get(keys.machine(this.#log, storedKey(key, this.#isUpper)));
     return value?.length === 0 ? undefined : value;
   }
 
@@ -177,6 +180,30 @@ export class Salvage {
   #skip(kind: Skipped['kind'], name: string, why: string): void {
     this.skipped.push({ kind, name, why });
   }
+}
+
+/** The rows of one store. A damaged one has no value. */
+function* rowsOf(rows: LmdbRows, log: number): Iterable<Row> {
+  for (const { key, value } of rows.all())
+    if (key.length > PREFIX_BYTES && key[0] === KINDS.machine && logInKey(key) === log)
+      yield { key: key.subarray(PREFIX_BYTES), value };
+}
+
+/** The head says which bank is live. Without it, that is known only if the other one is empty. */
+function isUpperLive(rows: Iterable<Row>): boolean {
+  const banks = new Set<boolean | undefined>();
+  for (const { key, value } of rows) {
+    if (value.length === 0) continue;
+    if (key[0] === KIND.head) return readHead({ get: () => value, range: () => [] }).isUpper;
+    banks.add(bankOf(key).isUpper);
+  }
+  if (banks.has(true) && banks.has(false))
+    throw new SynodError(
+      'DATA_LOSS',
+      'this store holds two states, because of an install, and the row that says which one counts is damaged: try the folder of another learner',
+      'none',
+    );
+  return banks.has(true);
 }
 
 function compare(a: Place, b: Place): number {

@@ -4,6 +4,7 @@ import { authService } from './auth.ts';
 import { clusterService } from './cluster.ts';
 import type { Listing } from './cluster.ts';
 import { electionService } from './election.ts';
+import { installService } from './install.ts';
 import { kvService } from './kv.ts';
 import { leaseService } from './lease.ts';
 import { lockService } from './lock.ts';
@@ -31,6 +32,7 @@ export function storeServing(
       authService(store),
       lockService(store),
       electionService(store),
+      installService(store),
     ],
     toStatus: storeStatusOf,
     deadlineMs: DAYS_MS,

@@ -19,6 +19,7 @@ import { namesOf } from '../../../shared/store/users.ts';
 import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { writeTo } from '../streaming.ts';
+import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 
 /** Bytes of keys and values that are read at a time, and of one message. */
@@ -32,8 +33,8 @@ export async function sendSnapshot(
   stream: ServerWritableStream<unknown, SnapshotResponse>,
   call: CallContext,
 ): Promise<void> {
-  // Only root may take a place.
-  await store.requireRoot(call);
+  // Before it takes a place.
+  await store.look(call, true, (rows) => isPrivileged(store, rows, call));
   const { source, caller } = call;
   // Eight clients can keep all places, and must not prevent backups. Without TLS, everybody is an operator.
   if (call.hasCertificate && caller?.role === 'operator') return sendParts(store, stream, call);
@@ -70,16 +71,18 @@ async function sendParts(
   };
   // These two return before the caller has taken anything: a function that waited would keep its records, which nothing counts.
   const begin = async (): Promise<{ revision: number; bytes: number; sent: Promise<boolean> }> => {
-    const { revision, bytes, records } = await store.read(call, false, function* (rows, head, permits) {
-      permits.manage();
-      return { revision: head.revision, bytes: head.bytes, records: yield* beginning(rows, head, store.node.now) };
+    const { revision, bytes, records } = await store.read(call, false, function* (rows, head) {
+      const withHashes = isPrivileged(store, rows, call);
+      const records = yield* beginning(rows, head, store.node.now, withHashes);
+      return { revision: head.revision, bytes: head.bytes, records };
     });
     header = store.header(BigInt(revision));
     return { revision, bytes, sent: add(records, bytes) };
   };
   const goOn = async (from: Uint8Array): Promise<{ next: Uint8Array | undefined; sent: Promise<boolean> }> => {
-    const { records, next } = await store.read(call, true, (rows, head, permits) => {
-      permits.manage();
+    const { records, next } = await store.read(call, true, (rows, head) => {
+      // It throws if the caller has lost the right meanwhile.
+      isPrivileged(store, rows, call);
       return partOf(rows, head, from, revision);
     });
     return { next, sent: add(records, bytes - size) };
@@ -95,7 +98,7 @@ async function sendParts(
 }
 
 /** All but the keys. */
-function* beginning(rows: ReadableRows, { revision }: Head, now: number): Steps<Uint8Array> {
+function* beginning(rows: ReadableRows, { revision }: Head, now: number, withHashes: boolean): Steps<Uint8Array> {
   const to = new ByteWriter(4_096).raw(SNAPSHOT_START);
   writeRecord(to, { $case: 'origin', value: { revision: BigInt(revision), auth: readRights(rows).isOn } });
   const [first, end] = rowKeys.all(KIND.lease);
@@ -117,11 +120,11 @@ function* beginning(rows: ReadableRows, { revision }: Head, now: number): Steps<
     from = last === undefined || page.length < PAGE ? undefined : after(last.key);
     if (from !== undefined) yield;
   }
-  yield* writeRights(to, rows);
+  yield* writeRights(to, rows, withHashes);
   return to.done();
 }
 
-function* writeRights(to: ByteWriter, rows: ReadableRows): Steps<void> {
+function* writeRights(to: ByteWriter, rows: ReadableRows, withHashes: boolean): Steps<void> {
   let parts = 0;
   for (const name of yield* namesOf(rows, 'role')) {
     const role = roleOf(rows, name) as Role;
@@ -132,7 +135,7 @@ function* writeRights(to: ByteWriter, rows: ReadableRows): Steps<void> {
   }
   for (const name of yield* namesOf(rows, 'user')) {
     const user = userOf(rows, name) as User;
-    writeRecord(to, { $case: 'user', value: { ...user, password: NOTHING } });
+    writeRecord(to, { $case: 'user', value: withHashes ? user : { ...user, password: NOTHING } });
     if ((parts += 1 + user.roles.length) < PAGE) continue;
     parts = 0;
     yield;

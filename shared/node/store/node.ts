@@ -7,6 +7,7 @@ import { Shares, Turns } from '../../base/shares.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
+import { liveRows } from '../../store/banks.ts';
 import { isSwept } from '../../store/compaction.ts';
 import { readHead } from '../../store/head.ts';
 import type { Head } from '../../store/head.ts';
@@ -185,7 +186,7 @@ export class StoreNode {
     });
     this.watches = new Watches({
       soon,
-      view: (read) => ports.learner.store.view(log, read),
+      view: (read) => this.view(read),
       common: this.#common.watches,
     });
   }
@@ -250,7 +251,7 @@ export class StoreNode {
 
   /** Reads the store as it is applied here. */
   view<T>(read: (rows: ReadableRows) => T): T {
-    return this.#ports.learner.store.view(this.log, read);
+    return this.#ports.learner.store.view(this.log, (rows) => read(liveRows(rows)));
   }
 
   /** Throws, with the reason, if the store's log is stopped here. */
@@ -387,8 +388,9 @@ export class StoreNode {
     await this.#inTurn(line, sharing.whyAbandoned);
     const { learner, clock } = this.#ports;
     const began = clock.now();
-    const { rows, failed, close, isTooCostly } = learner.store.snapshotOf(this.log);
+    const { rows: all, failed, close, isTooCostly } = learner.store.snapshotOf(this.log);
     try {
+      const rows = liveRows(all);
       return await read(work(rows, readHead(rows)), rows, () => sharing.whyTooLong?.(clock.now() - began, isTooCostly));
     } catch (error) {
       throw failed(error);

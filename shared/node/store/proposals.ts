@@ -181,7 +181,8 @@ export class Proposals {
     const { user = '', authRevision = 0n, login } = request;
     const whole = { user, authRevision, login, request: request.request } satisfies Record<keyof Request, unknown>;
     const bytes = encoded(Request, whole);
-    const isTooLarge = (size: number): boolean => size > REQUEST_BYTES_MAX;
+    // The step of an install has a limit of its own, with room for the revisions of the largest key.
+    const isTooLarge = (size: number): boolean => size > REQUEST_BYTES_MAX && whole.request?.$case !== 'install';
     if (
       isTooLarge(bytes.length) &&
       isTooLarge(Request.encode({ ...whole, user: '', authRevision: 0n }).finish().length)

@@ -70,9 +70,9 @@ const STORES: readonly Step[] = [
   ['operator', 'store set copy --quota 64MiB', /64/],
   ['reader', 'store list', /copy/],
   ['client', 'snapshot save $DIR/saved', /holds a snapshot/],
-  ['client', 'snapshot restore $DIR/saved --endpoint $COPY', /1 key/],
+  ['operator', 'snapshot restore $DIR/saved --endpoint $COPY', /1 key/],
   ['client', 'kv del greeting --endpoint $COPY', /1 key/],
-  ['client', 'import --replace --to $COPY --from $STORE $FROM_TLS', /1 key/],
+  ['operator', 'import --replace --to $COPY --from $STORE $FROM_TLS', /1 key/],
   ['operator', 'store delete copy', /copy/],
 ];
 

@@ -16,6 +16,8 @@ import { synodctl } from '../synodctl.ts';
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);
 
+const ROOT = '--user=root:top';
+
 /** In this order; each sees what those before it did. */
 const COMMANDS: readonly (readonly string[])[] = [
   ['kv', 'put', 'greeting', 'hello'],
@@ -104,7 +106,7 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
     expect(await said(synod)).toEqual(await said(etcd.address));
   });
 
-  test('an etcd with users is copied while it is used, again with little to write, and back', async () => {
+  test('an etcd with users is copied with its revisions and its login, again, and back', async () => {
     const { address } = etcd;
     for (let i = 0; i < 300; i++)
       expect((await fetch(`http://${address}/v3/kv/put`, { method: 'POST', body: keyValue(`k/${i}`, i) })).ok).toBe(
@@ -123,33 +125,54 @@ describeWith(etcdTools(), 'synodctl and a real etcd', () => {
       'auth enable',
     ])
       etcdctl(address, ...command.split(' '));
-    const from = ['import', '--from', address, '--user', 'root:top', '--replace'];
-    expect(await copied(...from)).toMatchObject({ leases: 1, refused: [], users: ['ann', 'root'] });
-    const root = '--user=root:top';
-    expect(keysOf(synod)).toBe(keysOf(address, root));
-    expect(etcdctl(synod, 'lease', 'timetolive', lease, '--keys')).toContain('attached keys([leased])');
-    expect(etcdctl(synod, 'role', 'get', 'reader')).toBe(etcdctl(address, 'role', 'get', 'reader', root));
-    expect(etcdctl(synod, 'user', 'get', 'ann')).toBe(etcdctl(address, 'user', 'get', 'ann', root));
-    // The control: what is equal is not written again.
-    etcdctl(address, 'put', 'k/1', 'changed', root);
-    etcdctl(address, 'del', 'k/2', root);
-    expect(await copied(...from)).toMatchObject({ written: 1, deleted: 1 });
-    expect(await copied(...from)).toMatchObject({ written: 0, deleted: 0 });
-    etcdctl(synod, 'put', 'k/3', 'here');
-    const back = ['import', '--from', synod, '--to', address, '--to-user', 'root:top', '--replace'];
-    expect(await copied(...back)).toMatchObject({ written: 1, deleted: 0 });
-    expect(keysOf(synod)).toBe(keysOf(address, root));
+    const from = ['import', '--from', address, '--user', 'root:top', '--to-user', 'root:top', '--replace'];
+    expect(await copied(...from)).toMatchObject({ leases: 1, refused: [], users: ['ann'], isOpen: false });
+    expect(() => keysOf(synod)).toThrow('user name is empty');
+    const inFull = (at: string): unknown => (JSON.parse(keysOf(at, ROOT, '-w=json')) as { kvs: unknown }).kvs;
+    expect(inFull(synod)).toEqual(inFull(address));
+    expect(etcdctl(synod, 'lease', 'timetolive', lease, '--keys', ROOT)).toContain('attached keys([leased])');
+    const expectSame = (...args: string[]): void =>
+      expect(etcdctl(synod, ...args, ROOT)).toBe(etcdctl(address, ...args, ROOT));
+    expectSame('role', 'get', 'reader');
+    expectSame('user', 'get', 'ann');
+    etcdctl(address, 'put', 'k/1', 'changed', ROOT);
+    etcdctl(address, 'del', 'k/2', ROOT);
+    await copied(...from);
+    expect(inFull(synod)).toEqual(inFull(address));
+    const [, later = ''] = etcdctl(synod, 'lease', 'grant', '1000', ROOT).split(' ');
+    for (const command of [
+      'put k/3 here',
+      'del k/1 --prefix',
+      `put line/z first --lease=${later}`,
+      `put line/a second --lease=${lease}`,
+      'role revoke-permission reader k/ --prefix=true',
+      'role grant-permission reader write line/ --prefix=true',
+      'user add bob --new-user-password=secret',
+      'user grant-role bob reader',
+      'user revoke-role ann reader',
+    ])
+      etcdctl(synod, ...command.split(' '), ROOT);
+    const back = ['import', '--from', synod, '--user', 'root:top', '--to', address, '--to-user', 'root:top'];
+    expect(await synodctl(synod, back)).toMatchObject({ code: 1, err: [expect.stringContaining('has keys already')] });
+    // The source has login on, so the etcd gets it back.
+    etcdctl(address, 'auth', 'disable', ROOT);
+    expect(await copied(...back, '--replace')).toMatchObject({ users: ['bob'], keepsRevisions: false });
+    expect(() => keysOf(address)).toThrow('user name is empty');
+    expectSame('get', '', '--prefix');
+    expectSame('get', 'line/', '--prefix', '--sort-by=CREATE');
+    expectSame('role', 'get', 'reader');
+    for (const name of ['ann', 'bob']) expectSame('user', 'get', name);
   });
 
   test('a snapshot by etcdctl is restored by synodctl, which takes none of etcd', async () => {
     const file = join(folder, 'snapshot');
-    etcdctl(synod, 'snapshot', 'save', file);
-    const before = keysOf(synod);
-    etcdctl(synod, 'del', 'k/', '--prefix');
-    expect(keysOf(synod)).not.toBe(before);
-    expect(await copied('snapshot', 'restore', file, '--replace')).toMatchObject({ refused: [] });
-    expect(keysOf(synod)).toBe(before);
-    etcdctl(etcd.address, 'snapshot', 'save', file, '--user=root:top');
+    etcdctl(synod, 'snapshot', 'save', file, ROOT);
+    const before = keysOf(synod, ROOT);
+    etcdctl(synod, 'del', 'k/', '--prefix', ROOT);
+    expect(keysOf(synod, ROOT)).not.toBe(before);
+    expect(await copied('snapshot', 'restore', file, '--replace', ROOT)).toMatchObject({ refused: [] });
+    expect(keysOf(synod, ROOT)).toBe(before);
+    etcdctl(etcd.address, 'snapshot', 'save', file, ROOT);
     expect(await synodctl(synod, ['snapshot', 'restore', file])).toMatchObject({
       code: 1,
       err: [expect.stringContaining('not a snapshot of Synod')],

@@ -22,7 +22,7 @@ export interface SnapshotRecord {
     | { $case: "lease"; value: SnapshotLease }
     | { $case: "role"; value: Role }
     | //
-    /** Without the password. */
+    /** With the hash of its password, if root or an operator took the snapshot. */
     { $case: "user"; value: User }
     | { $case: "key"; value: KeyValue }
     | undefined;

@@ -36,6 +36,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from "../../../etcd/rpc.ts";
+import { InstallRequest, InstallResponse } from "./install.ts";
 
 export const protobufPackage = "synod.store.v1";
 
@@ -115,12 +116,26 @@ export interface Request {
     { $case: "memberStart"; value: Member }
     | { $case: "memberUpdate"; value: MemberUpdateRequest }
     | { $case: "memberPromote"; value: MemberPromoteRequest }
+    | //
+    /** Needs version 9. */
+    { $case: "install"; value: Install }
     | undefined;
 }
 
 /** Removes what the last compaction made superfluous, up to so many events. */
 export interface Sweep {
   events: number;
+}
+
+/** A step of an install. The learner that was asked has checked who asks. */
+export interface Install {
+  /** Without one, the store keeps its state, and only goes on at a higher revision: for a cluster that is restored. */
+  request:
+    | InstallRequest
+    | undefined;
+  /** For the last step: the time, in milliseconds since 1970, and the new key that signs tokens. */
+  unixMs: bigint;
+  tokenKey: Uint8Array;
 }
 
 export interface EnableAuth {
@@ -147,6 +162,7 @@ export interface Result {
     | { $case: "leaseGrant"; value: LeaseGrantResponse }
     | { $case: "leaseKeepAlive"; value: LeaseKeepAliveResponse }
     | { $case: "alarm"; value: AlarmResponse }
+    | { $case: "install"; value: InstallResponse }
     | undefined;
 }
 
@@ -534,6 +550,9 @@ export const Request: MessageFns<Request> = {
       case "memberPromote":
         MemberPromoteRequest.encode(message.request.value, writer.uint32(250).fork()).join();
         break;
+      case "install":
+        Install.encode(message.request.value, writer.uint32(322).fork()).join();
+        break;
     }
     return writer;
   },
@@ -814,6 +833,14 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "memberPromote", value: MemberPromoteRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.request = { $case: "install", value: Install.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -890,6 +917,8 @@ export const Request: MessageFns<Request> = {
         ? { $case: "memberUpdate", value: MemberUpdateRequest.fromJSON(object.member_update) }
         : isSet(object.member_promote)
         ? { $case: "memberPromote", value: MemberPromoteRequest.fromJSON(object.member_promote) }
+        : isSet(object.install)
+        ? { $case: "install", value: Install.fromJSON(object.install) }
         : undefined,
     };
   },
@@ -961,6 +990,8 @@ export const Request: MessageFns<Request> = {
       obj.member_update = MemberUpdateRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "memberPromote") {
       obj.member_promote = MemberPromoteRequest.toJSON(message.request.value);
+    } else if (message.request?.$case === "install") {
+      obj.install = Install.toJSON(message.request.value);
     }
     return obj;
   },
@@ -1159,6 +1190,12 @@ export const Request: MessageFns<Request> = {
         }
         break;
       }
+      case "install": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "install", value: Install.fromPartial(object.request.value) };
+        }
+        break;
+      }
     }
     return message;
   },
@@ -1227,6 +1264,112 @@ export const Sweep: MessageFns<Sweep> = {
   fromPartial<I extends Exact<DeepPartial<Sweep>, I>>(object: I): Sweep {
     const message = createBaseSweep();
     message.events = object.events ?? 0;
+    return message;
+  },
+};
+
+function createBaseInstall(): Install {
+  return { request: undefined, unixMs: 0n, tokenKey: new Uint8Array(0) };
+}
+
+export const Install: MessageFns<Install> = {
+  encode(message: Install, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.request !== undefined) {
+      InstallRequest.encode(message.request, writer.uint32(10).fork()).join();
+    }
+    if (message.unixMs !== 0n) {
+      if (BigInt.asUintN(64, message.unixMs) !== message.unixMs) {
+        throw new globalThis.Error("value provided for field message.unixMs of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.unixMs);
+    }
+    if (message.tokenKey.length !== 0) {
+      writer.uint32(26).bytes(message.tokenKey);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Install {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInstall();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.request = InstallRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.unixMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.tokenKey = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Install {
+    return {
+      request: isSet(object.request) ? InstallRequest.fromJSON(object.request) : undefined,
+      unixMs: isSet(object.unix_ms) ? BigInt(object.unix_ms) : 0n,
+      tokenKey: isSet(object.token_key) ? bytesFromBase64(object.token_key) : new Uint8Array(0),
+    };
+  },
+
+  toJSON(message: Install): unknown {
+    const obj: any = {};
+    if (message.request !== undefined) {
+      obj.request = InstallRequest.toJSON(message.request);
+    }
+    if (message.unixMs !== 0n) {
+      obj.unix_ms = message.unixMs.toString();
+    }
+    if (message.tokenKey.length !== 0) {
+      obj.token_key = base64FromBytes(message.tokenKey);
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<Install>, I>>(base?: I): Install {
+    return Install.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Install>, I>>(object: I): Install {
+    const message = createBaseInstall();
+    message.request = (object.request !== undefined && object.request !== null)
+      ? InstallRequest.fromPartial(object.request)
+      : undefined;
+    message.unixMs = (object.unixMs !== undefined && object.unixMs !== null) ? BigInt(object.unixMs) : 0n;
+    message.tokenKey = object.tokenKey ?? new Uint8Array(0);
     return message;
   },
 };
@@ -1420,6 +1563,9 @@ export const Result: MessageFns<Result> = {
       case "alarm":
         AlarmResponse.encode(message.response.value, writer.uint32(66).fork()).join();
         break;
+      case "install":
+        InstallResponse.encode(message.response.value, writer.uint32(122).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1504,6 +1650,14 @@ export const Result: MessageFns<Result> = {
             message.response = { $case: "alarm", value: AlarmResponse.decode(reader, reader.uint32()) };
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.response = { $case: "install", value: InstallResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1532,6 +1686,8 @@ export const Result: MessageFns<Result> = {
         ? { $case: "leaseKeepAlive", value: LeaseKeepAliveResponse.fromJSON(object.lease_keep_alive) }
         : isSet(object.alarm)
         ? { $case: "alarm", value: AlarmResponse.fromJSON(object.alarm) }
+        : isSet(object.install)
+        ? { $case: "install", value: InstallResponse.fromJSON(object.install) }
         : undefined,
     };
   },
@@ -1556,6 +1712,8 @@ export const Result: MessageFns<Result> = {
       obj.lease_keep_alive = LeaseKeepAliveResponse.toJSON(message.response.value);
     } else if (message.response?.$case === "alarm") {
       obj.alarm = AlarmResponse.toJSON(message.response.value);
+    } else if (message.response?.$case === "install") {
+      obj.install = InstallResponse.toJSON(message.response.value);
     }
     return obj;
   },
@@ -1604,6 +1762,12 @@ export const Result: MessageFns<Result> = {
       case "alarm": {
         if (object.response?.value !== undefined && object.response?.value !== null) {
           message.response = { $case: "alarm", value: AlarmResponse.fromPartial(object.response.value) };
+        }
+        break;
+      }
+      case "install": {
+        if (object.response?.value !== undefined && object.response?.value !== null) {
+          message.response = { $case: "install", value: InstallResponse.fromPartial(object.response.value) };
         }
         break;
       }

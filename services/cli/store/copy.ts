@@ -1,0 +1,124 @@
+/** Brings a state from any source into a store. A source is its records, in the order of proto/synod/store/v1/snapshot.proto. */
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { decodeText } from '../../../shared/base/text.ts';
+import { ClientError } from '../../../shared/client/index.ts';
+import { isRefusal } from '../../../shared/client/store/client.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { ROOT } from '../../../shared/store/rights.ts';
+import type { Recorded } from '../../../shared/store/snapshot.ts';
+import { bytesText, countText } from '../../../shared/view/text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import type { SnapshotOrigin } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import { EXIT, INTERRUPTED, nothingDone, PartialError } from '../exit.ts';
+import { Fitting } from './fitting.ts';
+import { Installer } from './installer.ts';
+import type { StoreContext } from './place.ts';
+import type { Target } from './target.ts';
+import { EtcdWriter } from './to-etcd.ts';
+
+export interface CopyOptions {
+  /** Whether the store may have keys. */
+  readonly replace: boolean;
+  /** A password that root gets in any case. */
+  readonly rootPassword: string | undefined;
+  /** Called if root needs one, and none is given. */
+  readonly askPassword: () => Promise<string>;
+}
+
+export interface Copied extends Readonly<Fitting['counts']> {
+  readonly refused: readonly string[];
+  /** Of the store afterwards. */
+  readonly revision: number;
+  readonly keepsRevisions: boolean;
+  /** Whether the store serves callers who do not log in. */
+  readonly isOpen: boolean;
+  /** Whether login is on only because it was on in the store before. */
+  readonly keptLogin: boolean;
+  /** They need new passwords. */
+  readonly users: readonly string[];
+}
+
+const PROGRESS_MS = 5_000;
+
+/** If it rejects, a store of Synod is as it was, unless the outcome is unknown. */
+export async function copy(
+  records: AsyncIterable<Recorded>,
+  client: StoreClient,
+  options: CopyOptions,
+  context: StoreContext,
+): Promise<Copied> {
+  const { io } = context;
+  io.changing?.();
+  // Ctrl-C waits until what was staged is given back.
+  const ended = io.undoing?.();
+  let target: Target | undefined;
+  let isPublishing = false;
+  try {
+    target = await begin(client, options.replace, io.signal);
+    const { origin, rootPassword, fitting } = await transfer(records, target, options, context);
+    isPublishing = true;
+    const { revision, auth, withoutPassword: users } = await target.publish(origin, rootPassword);
+    const login = { isOpen: !auth, keptLogin: auth && !origin.auth, users };
+    const { counts, refused } = fitting;
+    return { ...counts, refused, revision: Number(revision), keepsRevisions: target.isAtomic, ...login };
+  } catch (error) {
+    await target?.discard();
+    if (target?.isAtomic === false && !(error instanceof UsageError))
+      throw new PartialError(`${messageOf(error)}. To go on, run the same again with --replace`, EXIT.unknown);
+    const isUnknown = isPublishing && !(error instanceof SynodError && error.outcome === 'none');
+    if (io.signal.aborted) throw isUnknown ? new PartialError(INTERRUPTED, EXIT.unknown) : nothingDone();
+    throw isRefusal(error, 'the store has keys') ? notEmpty(context) : error;
+  } finally {
+    ended?.();
+  }
+}
+
+async function begin(client: StoreClient, replace: boolean, signal: AbortSignal): Promise<Target> {
+  try {
+    return await Installer.begin(client, replace, signal);
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'UNIMPLEMENTED') throw error;
+    return EtcdWriter.begin(client, replace);
+  }
+}
+
+async function transfer(
+  records: AsyncIterable<Recorded>,
+  target: Target,
+  options: CopyOptions,
+  { io, json }: StoreContext,
+): Promise<{ origin: SnapshotOrigin; rootPassword: string; fitting: Fitting }> {
+  const fitting = new Fitting();
+  let origin: SnapshotOrigin = { revision: 0n, auth: false };
+  let root: User | undefined;
+  let { rootPassword } = options;
+  const passwordOfRoot = async (): Promise<string> => {
+    const canLogIn =
+      root !== undefined && (root.options?.noPassword === true || (target.isAtomic && root.password.length > 0));
+    return origin.auth && !canLogIn ? options.askPassword() : '';
+  };
+  let saidAt = performance.now();
+  for await (const record of records) {
+    io.signal.throwIfAborted();
+    if (record.$case === 'origin') origin = record.value;
+    if (record.$case === 'user' && decodeText(record.value.name) === ROOT) root = record.value;
+    // All users are known by now, and nobody should be asked only after the long part.
+    if (record.$case === 'key') rootPassword ??= await passwordOfRoot();
+    const taken = fitting.take(record);
+    if (taken !== undefined) await target.add(taken);
+    if (performance.now() - saidAt < PROGRESS_MS) continue;
+    saidAt = performance.now();
+    const { keys, bytes } = fitting.counts;
+    io.out(json ? JSON.stringify({ progress: { keys, bytes } }) : `${countText(keys, 'key')}, ${bytesText(bytes)}`);
+  }
+  return { origin, rootPassword: rootPassword ?? (await passwordOfRoot()), fitting };
+}
+
+function notEmpty({ place }: StoreContext): ClientError {
+  return new ClientError(
+    'FAILED_PRECONDITION',
+    `the store at ${place.addresses.join(',')} has keys already. Check that it is the one you mean. With --replace, what is copied takes the place of all that it holds`,
+    'none',
+  );
+}

@@ -1,0 +1,108 @@
+/** Leaves out of a state what no store of Synod can hold, although an etcd can, and counts the rest. */
+import { idKey } from '../../../shared/base/id-key.ts';
+import { decodeText } from '../../../shared/base/text.ts';
+import { nameOf } from '../../../shared/client/store/keys.ts';
+import { ROOT } from '../../../shared/store/rights.ts';
+import { STORE_KEY_BYTES_MAX } from '../../../shared/store/rows.ts';
+import type { Recorded } from '../../../shared/store/snapshot.ts';
+import { GRANTS_MAX } from '../../../shared/store/users.ts';
+import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { showKey } from './shown.ts';
+
+/** Of a key with its value, as in an etcd with its default settings. */
+const KEY_VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
+const LONG = `it has more than ${String(STORE_KEY_BYTES_MAX)} bytes`;
+
+export class Fitting {
+  /** `bytes`: of keys and values. `ended`: keys that are left out because their leases have ended. */
+  readonly counts = { keys: 0, bytes: 0, leases: 0, ended: 0 };
+  /** What is left out, with the reason. */
+  readonly refused: string[] = [];
+  readonly #leases = new Set<string>();
+  readonly #roles = new Set([ROOT]);
+
+  /** What is installed of this record; undefined for nothing. */
+  take(record: Recorded): Recorded | undefined {
+    switch (record.$case) {
+      case 'origin':
+        return undefined;
+      case 'lease':
+        this.#leases.add(idKey(record.value.id));
+        this.counts.leases++;
+        return record;
+      case 'role':
+        return this.#role(record.value);
+      case 'user':
+        return this.#user(record.value);
+      case 'key':
+        return this.#takesKey(record.value) ? record : undefined;
+    }
+  }
+
+  #takesKey({ key, value, lease }: KeyValue): boolean {
+    const bytes = key.length + value.length;
+    if (lease !== 0n && !this.#leases.has(idKey(lease))) this.counts.ended++;
+    else if (key.length > STORE_KEY_BYTES_MAX) this.refused.push(`key ${showKey(key)}: ${LONG}`);
+    else if (bytes > KEY_VALUE_BYTES_MAX) this.refused.push(`key ${showKey(key)}: its value is too large`);
+    else {
+      this.counts.keys++;
+      this.counts.bytes += bytes;
+      return true;
+    }
+    return false;
+  }
+
+  #role(role: Role): Recorded | undefined {
+    const name = decodeText(role.name);
+    if (!this.#takesName('role', role.name)) return undefined;
+    this.#roles.add(name);
+    const keyPermission = this.#grants(
+      joined(role.keyPermission),
+      ({ key }) => `permission of role ${name} for ${showKey(key)}`,
+      ({ key, rangeEnd }) => (Math.max(key.length, rangeEnd.length) > STORE_KEY_BYTES_MAX ? LONG : undefined),
+    );
+    return { $case: 'role', value: { ...role, keyPermission } };
+  }
+
+  #user(user: User): Recorded | undefined {
+    if (!this.#takesName('user', user.name)) return undefined;
+    const roles = this.#grants(
+      user.roles,
+      (role) => `role ${role} of user ${decodeText(user.name)}`,
+      (role) => (this.#roles.has(role) ? undefined : 'there is no such role'),
+    );
+    return { $case: 'user', value: { ...user, roles } };
+  }
+
+  #takesName(kind: 'role' | 'user', name: Uint8Array): boolean {
+    if (name.length > STORE_KEY_BYTES_MAX) this.refused.push(`${kind} ${decodeText(name)}: ${LONG}`);
+    return name.length <= STORE_KEY_BYTES_MAX;
+  }
+
+  #grants<T>(all: readonly T[], show: (each: T) => string, whyNot: (each: T) => string | undefined): T[] {
+    const taken: T[] = [];
+    for (const each of all) {
+      const why = taken.length === GRANTS_MAX ? `${String(GRANTS_MAX)} are the limit` : whyNot(each);
+      if (why === undefined) taken.push(each);
+      else this.refused.push(`${show(each)}: ${why}`);
+    }
+    return taken;
+  }
+}
+
+/** One permission for each range. etcd may keep several, which add up. */
+function joined(permissions: readonly Permission[]): Permission[] {
+  const byRange = new Map<string, Permission>();
+  for (const each of permissions) {
+    const range = rangeOf(each);
+    const isMixed = (byRange.get(range) ?? each).permType !== each.permType;
+    byRange.set(range, isMixed ? { ...each, permType: Permission_Type.READWRITE } : each);
+  }
+  return [...byRange.values()];
+}
+
+export function rangeOf({ key, rangeEnd }: Permission): string {
+  return JSON.stringify([nameOf(key), nameOf(rangeEnd)]);
+}

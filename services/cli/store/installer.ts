@@ -1,0 +1,118 @@
+/** Installs a state into a store of Synod (proto/synod/store/v1/install.proto). */
+import { ClientError } from '../../../shared/client/index.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import type { Recorded } from '../../../shared/store/snapshot.ts';
+import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
+import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
+import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import type { Target } from './target.ts';
+
+/** Of one part, unless it has only one record. */
+const PART_BYTES = 1024 * 1024;
+/** What a record, a permission or a role of a user counts at least, so that a part has no more fields than a request may have. */
+const ITEM_BYTES = 512;
+/** Permissions of a role, or roles of a user, in one record: all of them might not fit into a part. */
+const GRANTS_AT_ONCE = 200;
+/** How long a step is sent again, through an election or a restart. Milliseconds. */
+const PATIENCE_MS = 60_000;
+
+const { install } = InstallServiceService;
+
+export class Installer implements Target {
+  readonly isAtomic = true;
+  readonly #client: StoreClient;
+  readonly #id: bigint;
+  readonly #signal: AbortSignal;
+  #records: SnapshotRecord[] = [];
+  #bytes = 0;
+  #parts = 0;
+  /** The part that is on its way while the next one is read. */
+  #sent: Promise<unknown> = Promise.resolve();
+
+  private constructor(client: StoreClient, id: bigint, signal: AbortSignal) {
+    this.#client = client;
+    this.#id = id;
+    this.#signal = signal;
+  }
+
+  /** Rejects with UNIMPLEMENTED if the store is an etcd. */
+  static async begin(client: StoreClient, replace: boolean, signal: AbortSignal): Promise<Installer> {
+    const request: InstallRequest = { id: 0n, step: { $case: 'begin', value: { replace } } };
+    for (;;) {
+      const { id } = await client.ask(install, request, { effect: 'none', attemptMs: client.timeoutMs, signal });
+      if (id !== 0n) return new Installer(client, id, signal);
+    }
+  }
+
+  async add(whole: Recorded): Promise<void> {
+    for (const record of piecesOf(whole)) {
+      const bytes = weightOf(record);
+      if (this.#bytes + bytes > PART_BYTES) await this.#sendPart();
+      this.#records.push({ record });
+      this.#bytes += bytes;
+    }
+  }
+
+  async publish(origin: SnapshotOrigin, rootPassword: string): Promise<InstallResponse> {
+    await this.#sendPart();
+    await this.#sent;
+    return this.#send({ $case: 'publish', value: { parts: this.#parts, origin, rootPassword } }, 'repeatable');
+  }
+
+  async discard(): Promise<void> {
+    const request: InstallRequest = { id: this.#id, step: { $case: 'discard', value: {} } };
+    await this.#client.ask(install, request, { effect: 'none' }).catch((error: unknown) => {
+      // The next install removes it.
+      if (!(error instanceof ClientError)) throw error;
+    });
+  }
+
+  async #sendPart(): Promise<void> {
+    await this.#sent;
+    if (this.#records.length === 0) return;
+    this.#sent = this.#send({ $case: 'part', value: { index: this.#parts++, records: this.#records } }, 'none');
+    // The next part, or `publish`, hears of it.
+    this.#sent.catch(() => undefined);
+    this.#records = [];
+    this.#bytes = 0;
+  }
+
+  #send(step: InstallRequest['step'], effect: 'none' | 'repeatable'): Promise<InstallResponse> {
+    const attemptMs = this.#client.timeoutMs;
+    const how = { effect, attemptMs, timeoutMs: Math.max(PATIENCE_MS, attemptMs), signal: this.#signal };
+    return this.#client.ask(install, { id: this.#id, step }, how);
+  }
+}
+
+function piecesOf(record: Recorded): Recorded[] {
+  if (record.$case === 'role')
+    return sliced(record.value.keyPermission).map((keyPermission) => ({
+      $case: 'role',
+      value: { ...record.value, keyPermission },
+    }));
+  if (record.$case === 'user')
+    return sliced(record.value.roles).map((roles) => ({ $case: 'user', value: { ...record.value, roles } }));
+  return [record];
+}
+
+/** At least one slice. */
+function sliced<T>(all: readonly T[]): T[][] {
+  const length = Math.max(1, Math.ceil(all.length / GRANTS_AT_ONCE));
+  return Array.from({ length }, (_, at) => all.slice(at * GRANTS_AT_ONCE, (at + 1) * GRANTS_AT_ONCE));
+}
+
+function weightOf(record: Recorded): number {
+  const sum = (sizes: readonly number[]): number => sizes.reduce((all, size) => all + Math.max(ITEM_BYTES, size), 0);
+  switch (record.$case) {
+    case 'key':
+      return sum([record.value.key.length + record.value.value.length]);
+    case 'role': {
+      const { name, keyPermission } = record.value;
+      return sum([name.length, ...keyPermission.map(({ key, rangeEnd }) => key.length + rangeEnd.length)]);
+    }
+    case 'user':
+      return sum([record.value.name.length, ...record.value.roles.map((role) => Buffer.byteLength(role))]);
+    default:
+      return ITEM_BYTES;
+  }
+}

@@ -1,0 +1,60 @@
+/** Synod's Install service. What must not differ between learners is settled here: the time, the key for tokens, the hash of a password. */
+import { LIMITS } from '../../../shared/base/limits.ts';
+import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import { service } from '../../../shared/platform/grpc/methods.ts';
+import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
+import { Refusal } from '../../../shared/store/errors.ts';
+import { stagedBytes } from '../../../shared/store/install.ts';
+import { InstallRequest, InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
+import type { InstallPart, InstallPublish } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
+import { Install } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { served } from '../../../shared/wire/raw.ts';
+import { requireInstaller } from './privilege.ts';
+import type { ServedStore } from './served-store.ts';
+import { hashPassword, newTokenKey } from './tokens.ts';
+
+/** The largest key and value that a put can have, with their revisions. It leaves room for the command around them in a slot. */
+const STEP_BYTES_MAX = LIMITS.valueBytesMax - 32 * 1024;
+
+export function installService(store: ServedStore): ServedService {
+  return service(served(InstallServiceService), {
+    install: async (request, call) => {
+      await requireInstaller(store, call);
+      if (InstallRequest.encode(request).finish().length > STEP_BYTES_MAX) throw new Refusal('request is too large');
+      if (request.step?.$case === 'publish') store.settings.onManaging?.('install', '', call);
+      const value = await settled(store, request, call);
+      const { response } = await store.node.submit({ request: { $case: 'install', value } }, call.source);
+      if (response?.$case !== 'install') throw new Error('a step of an install has no answer');
+      return response.value;
+    },
+  });
+}
+
+async function settled(store: ServedStore, { id, step }: InstallRequest, call: CallContext): Promise<Install> {
+  const plain = (given: InstallRequest['step']): Install => ({ ...Install.create(), request: { id, step: given } });
+  if (step === undefined) throw new Refusal('the install names no step');
+  if (step.$case === 'part') return plain({ $case: 'part', value: await admitted(store, id, step.value) });
+  if (step.$case !== 'publish') return plain(step);
+  const value = await hashed(store, step.value, call);
+  return { ...plain({ $case: 'publish', value }), unixMs: BigInt(Date.now()), tokenKey: newTokenKey() };
+}
+
+/** The new state must fit into the quota by itself: the one that it replaces does not count. */
+async function admitted(store: ServedStore, id: bigint, { index, records }: InstallPart): Promise<InstallPart> {
+  const { node, settings } = store;
+  const quota = (await settings.quotaNow?.()) ?? settings.quotaBytes;
+  if (node.disk !== 'enough' || node.view((rows) => stagedBytes(rows, id)) >= quota)
+    throw new Refusal('the install exceeds the quota of the store, or the disk of a learner');
+  const ttlMin = BigInt(settings.ttlMin);
+  for (const { record } of records)
+    if (record?.$case === 'lease' && record.value.grantedTtl < ttlMin) record.value.grantedTtl = ttlMin;
+  return { index, records };
+}
+
+async function hashed(store: ServedStore, publish: InstallPublish, call: CallContext): Promise<InstallPublish> {
+  const { origin, rootPassword } = publish;
+  if ((origin?.revision ?? 0n) > LIMITS.firstRevisionMax)
+    throw new Refusal('a revision or version of the install is out of range');
+  if (rootPassword === '') return publish;
+  return { ...publish, rootPassword: await hashPassword(rootPassword, call.source, store.passwords) };
+}

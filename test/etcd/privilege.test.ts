@@ -1,0 +1,59 @@
+/** Goal: password hashes and installs are for root and operators, also while login is off. Method: each kind of caller, at a served store. */
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { Metadata } from '@grpc/grpc-js';
+import { isPrivileged, requireInstaller } from '../../services/learner/etcd/privilege.ts';
+import { CallContext, NO_CERTIFICATE } from '../../shared/platform/grpc/context.ts';
+import type { Caller } from '../../shared/wire/codec/header.ts';
+import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { LocalStore } from './local-store.ts';
+import { Peer } from './peer.ts';
+
+function callOf(caller: Caller, hasTls = true): CallContext {
+  const call = { getPeer: () => 'peer', metadata: new Metadata(), identity: hasTls ? {} : undefined };
+  return new CallContext(call as never, Infinity, caller);
+}
+
+const named = (role: Caller['role'], name: string): Caller => ({ role, id: undefined, name: `${role} ${name}` });
+
+const CALLS = {
+  operator: callOf(named('operator', 'admin')),
+  root: callOf(named('client', 'root')),
+  client: callOf(named('client', 'ann')),
+  'client without a certificate': callOf(NO_CERTIFICATE),
+  'anybody without TLS': callOf(named('operator', 'admin'), false),
+};
+
+describe.each([
+  { login: 'off', installers: ['operator', 'root', 'anybody without TLS'] },
+  { login: 'on', installers: ['operator', 'root'] },
+])('while login is $login', ({ login, installers }) => {
+  let store: LocalStore;
+  beforeAll(async () => {
+    store = await LocalStore.start();
+    const peer = new Peer(store.address);
+    for (const name of ['root', 'ann'])
+      await peer.call(AuthService.userAdd, { name, password: 'p', hashedPassword: '' });
+    await peer.call(AuthService.userGrantRole, { user: 'root', role: 'root' });
+    if (login === 'on') await peer.call(AuthService.authEnable, {});
+    peer.close();
+  });
+  afterAll(() => store.stop());
+
+  async function whoMay(may: (call: CallContext) => Promise<unknown>): Promise<string[]> {
+    const found: string[] = [];
+    for (const [who, call] of Object.entries(CALLS))
+      if ((await may(call).catch(() => false)) !== false) found.push(who);
+    return found;
+  }
+
+  test('a snapshot has the hashes only for root and operators', async () => {
+    const { served } = store;
+    const may = (call: CallContext): Promise<boolean> =>
+      served.look(call, true, (rows) => isPrivileged(served, rows, call));
+    expect(await whoMay(may)).toEqual(['operator', 'root']);
+  });
+
+  test('no mere client may install', async () => {
+    expect(await whoMay((call) => requireInstaller(store.served, call))).toEqual(installers);
+  });
+});
