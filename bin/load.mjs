@@ -13,7 +13,7 @@ async function build(file) {
   if (!existsSync(builder)) {
     process.stderr.write(
       `This copy of Synod has no dist/${file}, and nothing was started. The container image runs single roles only. ` +
-        'A package must be built before it is packed: make it with npm run package.\n',
+        'The package is built by its prepare script: pack it, or install it from git, without --ignore-scripts.\n',
     );
     process.exit(1);
   }

@@ -25,11 +25,12 @@ const SOURCES = [
 const SETTINGS = ['package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 
 /** Checks Node, installs and builds what is missing or stale. Prints a line for what it does, nothing when all is there. */
-export async function prepare() {
+export async function prepare({ mayInstall = true } = {}) {
   checkNode();
-  if (isInstalled() && isBuilt()) return;
+  const mustInstall = () => mayInstall && !isInstalled();
+  if (!mustInstall() && isBuilt()) return;
   await locked(async () => {
-    if (!isInstalled()) await install();
+    if (mustInstall()) await install();
     if (!isBuilt()) await build();
   });
 }
@@ -62,10 +63,19 @@ async function install() {
   // Under npm its own script is named in the environment; elsewhere `npm` is looked up.
   const npm = process.env.npm_execpath;
   const [command, first] = npm?.endsWith('.js') ? [process.execPath, [npm]] : ['npm', []];
-  // With NODE_ENV=production, npm would leave out the compiler.
+  // With NODE_ENV=production, npm would leave out the compiler. Under `npm pack --dry-run`, it would install nothing.
   const code = await run(
     command,
-    [...first, 'ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'],
+    [
+      ...first,
+      'ci',
+      '--include=dev',
+      '--no-dry-run',
+      '--ignore-scripts',
+      '--no-audit',
+      '--no-fund',
+      '--loglevel=error',
+    ],
     true,
   );
   if (code !== 0) fail('The packages could not be installed; npm says above why. Nothing was started.');
@@ -116,12 +126,12 @@ async function build() {
   writeFileSync(BUILD_STAMP, hash);
 }
 
-/** Runs a command in the root, its output shown; resolves to its exit code. */
+/** Runs a command in the root; resolves to its exit code. All its output goes to stderr: scripts read the stdout of `npm pack`. */
 function run(command, args, shellOnWindows = false) {
   return new Promise((resolve) => {
     const child = spawn(command, args, {
       cwd: ROOT,
-      stdio: ['ignore', 'inherit', 'inherit'],
+      stdio: ['ignore', 2, 2],
       shell: shellOnWindows && process.platform === 'win32' && command === 'npm',
     });
     child.on('error', (error) => {

@@ -2,8 +2,10 @@
 export const ROLES = ['acceptor', 'proposer', 'learner'] as const;
 export type RoleName = (typeof ROLES)[number];
 
-/** This is the package in somebody's project, which has none of the repository's scripts. */
-export const IS_INSTALLED = import.meta.url.includes('/node_modules/');
+// A bundle in CommonJS has none.
+const { url = '' } = import.meta as Partial<ImportMeta>;
+/** This is the package in somebody's project or bundle, which has none of the repository's scripts. */
+export const IS_INSTALLED = url.includes('/node_modules/') || !url.includes('/local-ports.');
 /** The command that starts a local cluster, and the same where flags follow. */
 export const [START, START_WITH] = IS_INSTALLED
   ? ['npx synod start', 'npx synod start']

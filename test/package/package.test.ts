@@ -1,20 +1,25 @@
 /**
- * Goal: what `npm pack` makes works in a project that has never seen this repository.
- * Method: the package is installed into an empty folder, with its dependencies from the registry. Programs there use it against a cluster
- * that its own `synod start` runs: the workers of the README, and every example of the reference.
+ * Goal: the package works in a project that has never seen this repository, by `npm pack` in a fresh clone or from a git URL.
+ * Method: it is installed into empty folders, with its dependencies from the registry. Programs there use it against a cluster that its own
+ * `synod start` runs: the workers of the README, bundles, and every example of the reference.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { buildSync } from 'esbuild';
 import { claimPortBase } from '../../deploy/local/layout.ts';
 import type { PortClaim } from '../../deploy/local/layout.ts';
 import { VERSION } from '../../shared/platform/version.ts';
 import { ROOT, built, eventually, scratch } from '../e2e/cluster.ts';
 import { parsePage } from '../tidy/markdown.ts';
 
-const { path: project, remove } = scratch();
+const { path: folder, remove } = scratch();
+/** A git repository with the files of this one as they are now, committed or not. */
+const origin = join(folder, 'origin.git');
+const project = join(folder, 'packed');
 const installed = join(project, 'node_modules/synod');
 const children: ChildProcess[] = [];
 let claim: PortClaim;
@@ -41,13 +46,48 @@ function outputOf(command: string, args: readonly string[], cwd = project): stri
   return out;
 }
 
-function start(...args: string[]): { readonly child: ChildProcess; readonly out: () => string } {
-  const child = spawn(process.execPath, args, { cwd: project, env: environment(), stdio: ['ignore', 'pipe', 'pipe'] });
+function start(args: readonly string[], cwd = project): { readonly child: ChildProcess; readonly out: () => string } {
+  const child = spawn(process.execPath, args, { cwd, env: environment(), stdio: ['ignore', 'pipe', 'pipe'] });
   children.push(child);
   let out = '';
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => (out += text));
   return { child, out: () => out };
+}
+
+async function stopChildren(): Promise<void> {
+  for (const child of children.splice(0).reverse()) {
+    if (child.exitCode !== null || child.signalCode !== null) continue;
+    const ended = new Promise((resolve) => child.once('close', resolve));
+    child.kill('SIGTERM');
+    await ended;
+  }
+}
+
+/** Resolves with what it has printed once it is ready. */
+async function startCluster(cwd: string): Promise<string> {
+  const { child, out } = start(['node_modules/.bin/synod', 'start'], cwd);
+  await eventually('the start ends', () => out().includes('Press Ctrl-C') || child.exitCode !== null);
+  expect(out()).toContain('Synod is ready');
+  return out();
+}
+
+function expectPutServed(cwd: string): void {
+  const kv = (...args: string[]): string =>
+    outputOf('npx', ['--no', 'synodctl', 'kv', ...args, '--timeout', '120'], cwd);
+  kv('put', 'installed', 'and served');
+  expect(kv('get', 'installed')).toContain('and served');
+}
+
+function install(cwd: string, ...args: string[]): void {
+  mkdirSync(cwd);
+  writeFileSync(join(cwd, 'package.json'), '{ "name": "empty", "private": true }');
+  outputOf('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', ...args], cwd);
+}
+
+function filesIn(cwd: string): string[] {
+  const files = readdirSync(join(cwd, 'node_modules/synod'), { recursive: true, encoding: 'utf8' });
+  return files.filter((file) => !file.startsWith('node_modules')).sort();
 }
 
 function saved(name: string, text: string): string {
@@ -65,28 +105,38 @@ function programsOf(page: string): string[] {
 beforeAll(async () => {
   await built();
   claim = await claimPortBase();
-  const tarball = outputOf('npm', ['run', '--silent', 'package', '--', '--pack-destination', project], ROOT).trim();
-  saved('package.json', '{ "name": "empty", "private": true }');
-  outputOf('npm', ['install', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', `./${tarball}`]);
+  const git = (...args: string[]): string => outputOf('git', ['--git-dir', origin, '--work-tree', ROOT, ...args], ROOT);
+  outputOf('git', ['init', '--bare', origin], folder);
+  git('add', '--all');
+  git(
+    '-c',
+    'user.name=test',
+    '-c',
+    'user.email=test@example.com',
+    'commit',
+    '--no-gpg-sign',
+    '--no-verify',
+    '-qm',
+    'all',
+  );
+  outputOf('git', ['clone', origin, 'clone'], folder);
+  const clone = join(folder, 'clone');
+  const tarball = outputOf('npm', ['pack', '--prefer-offline'], clone).trim().split('\n').at(-1)!;
+  // No dependency needs its install script.
+  install(project, '--ignore-scripts', join(clone, tarball));
 });
 
 afterAll(async () => {
-  for (const child of children.reverse()) {
-    if (child.exitCode !== null || child.signalCode !== null) continue;
-    const ended = new Promise((resolve) => child.once('close', resolve));
-    child.kill('SIGTERM');
-    await ended;
-  }
   await claim.release();
   remove();
 });
 
 describe('the installed package', () => {
   test('has no tests, sources, maps or tools of development', () => {
-    const files = readdirSync(installed, { recursive: true, encoding: 'utf8' });
+    const files = filesIn(project);
     expect(files).toContain('dist/shared/client/index.d.ts');
     const OF_DEVELOPMENT = /(^|\/)test(\/|$)|\.test\.|(?<!\.d)\.ts$|\.map$|tsconfig|tsbuildinfo|eslint|prepare\.mjs/;
-    expect(files.filter((file) => !file.startsWith('node_modules') && OF_DEVELOPMENT.test(file))).toEqual([]);
+    expect(files.filter((file) => OF_DEVELOPMENT.test(file))).toEqual([]);
     const packages = readdirSync(join(project, 'node_modules'));
     expect(packages.filter((name) => /^(jest|typescript|eslint|prettier|ts-proto|esbuild|preact)$/.test(name))).toEqual(
       [],
@@ -141,15 +191,35 @@ describe('the installed package', () => {
 
 describe('with the cluster of synod start', () => {
   beforeAll(async () => {
-    const { child, out } = start('node_modules/.bin/synod', 'start');
-    await eventually('the start ends', () => out().includes('Press Ctrl-C') || child.exitCode !== null);
-    expect(out()).toContain('Synod is ready');
-    expect(out()).not.toContain('npm run');
+    expect(await startCluster(project)).not.toContain('npm run');
+  });
+  afterAll(stopChildren);
+
+  test('a put is served', () => {
+    expectPutServed(project);
+  });
+
+  test.each([
+    ['cjs', 'app.cjs'],
+    ['esm', 'app.mjs'],
+  ] as const)('a program that esbuild has bundled as %s runs without node_modules', (format, name) => {
+    const program = `
+      import { connect } from 'synod/client';
+      const synod = connect({ timeoutMs: 120_000 });
+      synod.store.put('bundled', '${format}').then(async () => {
+        await synod.propose('bundled', '${format}');
+        console.log((await synod.store.get('bundled')).text, 'require' in globalThis);
+        synod.close();
+      });`;
+    const entryPoints = [join(project, saved('app.mjs', program))];
+    const outfile = join(folder, name);
+    expect(buildSync({ entryPoints, outfile, format, bundle: true, platform: 'node' }).warnings).toEqual([]);
+    expect(outputOf(process.execPath, [outfile], folder)).toBe(`${format} false\n`);
   });
 
   test('one of the three workers of the README leads, and another one after its death', async () => {
     const file = saved('worker.mjs', programsOf('README.md')[0] ?? '');
-    const workers = ['a', 'b', 'c'].map((name) => start(file, name));
+    const workers = ['a', 'b', 'c'].map((name) => start([file, name]));
     const leading = (): typeof workers => workers.filter(({ out }) => out().includes(' leads'));
     const first = await eventually('a worker leads', () => leading()[0]);
     first.child.kill('SIGKILL');
@@ -159,7 +229,7 @@ describe('with the cluster of synod start', () => {
   });
 
   test('synod console serves its page, which is packed with the licences of what it contains', async () => {
-    const { child, out } = start('node_modules/.bin/synod', 'console', '--listen', '127.0.0.1:0');
+    const { child, out } = start(['node_modules/.bin/synod', 'console', '--listen', '127.0.0.1:0']);
     await eventually('the console runs', () => /The console is at \S+\n/.test(out()) || child.exitCode !== null);
     expect(out()).toContain('The console is at');
     const url = /The console is at (\S+)/.exec(out())![1]!;
@@ -188,6 +258,29 @@ describe('with the cluster of synod start', () => {
     // The control: an example that fails is noticed.
     expect(run(process.execPath, [runner, saved('wrong.mjs', "await synod.propose('', '');")]).code).toBe(1);
   });
+});
+
+describe('installed from a git URL', () => {
+  const fromGit = join(folder, 'from-git');
+  beforeAll(() => {
+    install(fromGit, `git+${pathToFileURL(origin).href}`);
+  });
+  afterAll(stopChildren);
+
+  test('has the same files, starts a cluster and serves a put', async () => {
+    expect(filesIn(fromGit)).toEqual(filesIn(project));
+    await startCluster(fromGit);
+    expectPutServed(fromGit);
+  });
+});
+
+test('package.json denies the install script of every dependency that has one', () => {
+  const read = (file: string): unknown => JSON.parse(readFileSync(join(ROOT, file), 'utf8'));
+  const { packages } = read('package-lock.json') as { packages: Record<string, { hasInstallScript?: true }> };
+  const names = Object.entries(packages).flatMap(([path, { hasInstallScript }]) =>
+    hasInstallScript ? path.split('node_modules/').slice(-1) : [],
+  );
+  expect(read('package.json')).toHaveProperty('allowScripts', Object.fromEntries(names.map((name) => [name, false])));
 });
 
 test('the reference is what the docstrings say, and has an example of every method', () => {

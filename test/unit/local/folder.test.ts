@@ -187,7 +187,7 @@ test('packages that lack the compiler are installed again, with those for develo
   writeFileSync(join(folder, 'npm.js'), 'console.log(process.argv.slice(2).join(" ")); process.exit(1);');
   const run = `import(${JSON.stringify(pathToFileURL(script))}).then((it) => it.prepare())`;
   const env = { ...process.env, npm_execpath: join(folder, 'npm.js') };
-  expect(spawnSync(process.execPath, ['-e', run], { env }).stdout.toString()).toMatch(/^ci --include=dev /);
+  expect(spawnSync(process.execPath, ['-e', run], { env }).stderr.toString()).toMatch(/^ci --include=dev /m);
 });
 
 test('another process that has the pid of the owner now does not hold its lock', () => {
