@@ -62,7 +62,7 @@ export class SessionTables {
     if (this.#node.store.hasSmallSessions(log)) await this.#load(log, stream);
     await this.#inTurn(log, async () => {
       stopped.require(log);
-      const table = stream.cancelled ? undefined : await this.#export(log, atLeast, request.valueHashes);
+      const table = stream.cancelled ? undefined : await this.#export(log, atLeast);
       stopped.require(log);
       if (table !== undefined && !(await within(realClock, this.#sendMsMax, this.#sendTable(log, table, stream))))
         throw new SynodError(
@@ -94,8 +94,8 @@ export class SessionTables {
     return this.#hadTurn.has(log) ? this.#again.run('large', asLarge) : asLarge();
   }
 
-  async #export(log: string, atLeast: number, sums: boolean): Promise<Table> {
-    const steps = this.#node.store.sessionsAtLeast(log, atLeast, sums);
+  async #export(log: string, atLeast: number): Promise<Table> {
+    const steps = this.#node.store.sessionsAtLeast(log, atLeast);
     for (;;) {
       const step = await this.#slices.get(log, () => steps.next());
       if (step.done !== true) continue;

@@ -427,7 +427,7 @@ export class LearnerLinks {
     { slot, readers }: Load,
     { timeoutMs, signal }: Required<Omit<CallTuning, 'headers'>>,
   ): Promise<Table | typeof ENDED> {
-    const request = { header: writeHeader(this.#ports.header), log, atLeast: slot, valueHashes: true };
+    const request = { header: writeHeader(this.#ports.header), log, atLeast: slot };
     const { connection } = link.member;
     const stream = connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs });
     // The status of a cancelled stream may come when nothing reads it any more.

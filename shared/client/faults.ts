@@ -20,7 +20,7 @@ export interface FaultsInForce {
   /** Messages dropped and delayed since the process started. */
   readonly messagesDropped: number;
   readonly messagesDelayed: number;
-  /** The id of the member that answered; undefined for earlier versions. */
+  /** The id of the member that answered. */
   readonly memberId?: number | undefined;
 }
 

@@ -12,8 +12,8 @@ export interface SeenOrigin {
 }
 
 /**
- * Asks for the origin until one has come with a message, or with the headers of a stream, which may stay idle. It names it from then on. etcd and
- * earlier versions ignore both.
+ * Asks for the origin until one has come with a message, or with the headers of a stream, which may stay idle. It names it from then on. etcd
+ * ignores both.
  */
 export class FirstOrigin {
   readonly #cluster: () => string;

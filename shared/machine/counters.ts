@@ -16,7 +16,6 @@ import {
   decodeJson,
   encodeJson,
   encodeText,
-  notUpgraded,
   optionalText,
   pageOf,
   parseObject,
@@ -56,12 +55,10 @@ const CLEARED_MAX = 20_000;
 export const counters = (pause = 100): StateMachine => ({
   version: 2,
 
-  check(bytes, version) {
+  check(bytes) {
     const command = requireNames(readCommand(bytes));
     requireFields(bytes, ['add', 'by', 'atLeast'], ['set', 'to', 'from'], ['clear']);
     if (!('clear' in command)) return encodeJson(command);
-    // A learner of version 1 would overlook the limit, and remove more than the others.
-    if (version < 2) throw notUpgraded('counters cannot be cleared');
     return encodeJson({ ...command, most: CLEARED_MAX });
   },
 

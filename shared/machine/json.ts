@@ -103,11 +103,3 @@ export function pageOf(
   }
   return { page, more: false };
 }
-
-/** The error for a command that some learner might not know. `what`: for example `logs cannot be ended`. */
-export function notUpgraded(what: string): SynodError {
-  return new SynodError(
-    'UNAVAILABLE',
-    `${what} yet: a learner runs an earlier version of Synod, or its version is not known here yet. Update and start all learners first`,
-  );
-}

@@ -11,7 +11,7 @@
  *
  * What it says takes effect in the background (`shared/node/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
  */
-import { isProbeLog, LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { tombstoneOf } from '../base/tombstone.ts';
@@ -20,7 +20,6 @@ import {
   decodeJson,
   encodeJson,
   encodeText,
-  notUpgraded,
   optionalText,
   pageOf,
   parseObject,
@@ -30,7 +29,7 @@ import {
   textOrNone,
   wholeNumber,
 } from './json.ts';
-import { countWith, forLog, lateness, seenIn } from './seen.ts';
+import { countWith, lateness, seenIn } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 import { STORE_LOG_PREFIX } from './stores.ts';
@@ -76,18 +75,13 @@ const ENDED_MAX = LIMITS.endedLogsMax + LIMITS.logsMax;
 const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
-  // Version 4 knows "seen", version 5 ends the logs of machines from modules, and version 6 those of reserved names that are not in use.
-  // Version 7 takes "keep" for the log of a module, and version 8 ends the logs of proposers' probes.
   version: 8,
 
-  check(bytes, version) {
+  check(bytes) {
     const command = readCommand(bytes);
     requireFields(bytes, ['end', 'empty', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
-    if ('end' in command && version < versionToEnd(command.end)) throw notUpgraded('logs cannot be ended');
-    if ('keep' in command && isOfModule(command.keep) && version < 7)
-      throw notUpgraded('the end of the log of a module cannot be cancelled');
-    return encodeJson(forLog(command, version >= 4));
+    return encodeJson({ ...command, seen: command.seen ?? null });
   },
 
   apply(bytes, rows) {
@@ -129,14 +123,6 @@ export const retention: StateMachine = {
     } satisfies RetentionList);
   },
 };
-
-/** The first version that ends such a log. */
-function versionToEnd(log: string): number {
-  if (log.startsWith(STORE_LOG_PREFIX)) return 3;
-  if (MODULE_LOG.test(log)) return 5;
-  if (isProbeLog(log)) return 8;
-  return log.startsWith(RESERVED_LOG_PREFIX) ? 6 : 2;
-}
 
 /** Whether a client's command also ends a log without values. `check` leaves that out: only the learner that proposes it needs to know. */
 export function endsEmpty(command: Uint8Array): boolean {

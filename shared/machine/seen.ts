@@ -6,7 +6,7 @@
 import { wholeNumber } from './json.ts';
 
 export interface Seen {
-  /** The count that the sender read. Null: it named none. Undefined: a command as earlier versions know it. */
+  /** The count that the sender read. Null: it named none. Undefined: a stored command without the field. */
   readonly seen?: number | null;
 }
 
@@ -21,14 +21,6 @@ export function seenIn({ seen }: Readonly<Record<string, unknown>>): Seen {
   return count === undefined ? {} : { seen: count };
 }
 
-/**
- * The command as it enters the log. A learner of an earlier version would ignore the field, and come to other rows. The command is not refused
- * for that: operators must be able to free space while a learner is away.
- */
-export function forLog({ seen = null, ...command }: Seen, isUnderstood: boolean): object {
-  return isUnderstood ? { ...command, seen } : command;
-}
-
 /** Undefined if the command is in time. `changed`: the count at which its thing last changed. `what`: what has happened then, for people. */
 export function lateness({ seen }: Seen, changed: number | undefined, what: string): Late | undefined {
   if (typeof seen !== 'number' || (changed ?? 0) <= seen) return undefined;
@@ -36,7 +28,7 @@ export function lateness({ seen }: Seen, changed: number | undefined, what: stri
 }
 
 /**
- * The count with this command. It is undefined until a command has the field, so that logs of earlier versions lead to the rows that they
+ * The count with this command. It is undefined until a command has the field, so that stored commands without it lead to the rows that they
  * always had: JSON leaves out what is undefined.
  */
 export function countWith({ seen }: Seen, count: number | undefined): number | undefined {

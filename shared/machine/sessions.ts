@@ -51,9 +51,8 @@ export interface SessionLimits {
   readonly sessionsMax: number;
 }
 
-/** Formats of the table without and with checksums. Proposers of older versions get the first. Format 2 had weaker checksums. */
-const VERSION = 1;
-const VERSION_WITH_SUMS = 3;
+/** The format of an exported table. */
+const VERSION = 3;
 /** Sessions that an export writes between two pauses. */
 const PAUSE_SESSIONS = 16;
 /** Bytes that are read between two pauses. */
@@ -191,12 +190,12 @@ export class Sessions {
   }
 
   /**
-   * The whole table. Equal tables give equal bytes, however they came about; with checksums, this holds for tables that have all of them.
+   * The whole table. Equal tables that have all their checksums give equal bytes, however they came about.
    * It pauses, and entries may be applied meanwhile: the bytes are those of the table at the first step. Run it to its end.
    */
-  *export(withSums = false): Generator<void, Uint8Array> {
+  *export(): Generator<void, Uint8Array> {
     const head = new ByteWriter()
-      .varint(withSums ? VERSION_WITH_SUMS : VERSION)
+      .varint(VERSION)
       .varint(this.#next)
       .varint(this.#expired + 1)
       .varint(this.size);
@@ -211,7 +210,7 @@ export class Sessions {
       const to = new ByteWriter();
       session.write(to);
       const { length } = to.done();
-      if (withSums) session.writeSums(to);
+      session.writeSums(to);
       rows[1 + at] = to.done().subarray(0, length);
       sums[at] = to.done().subarray(length);
     };
@@ -245,8 +244,8 @@ export class Sessions {
       yield;
     }
     const version = from.varint();
-    if (version !== VERSION && version !== VERSION_WITH_SUMS)
-      throw from.fault(`has format ${String(version)}; this version of Synod reads 1 and 3`);
+    if (version !== VERSION)
+      throw from.fault(`has format ${String(version)}; this version of Synod reads ${String(VERSION)}`);
     const next = from.varint();
     const expired = from.varint() - 1;
     const rows: Session[] = [];
@@ -262,11 +261,10 @@ export class Sessions {
       rows.push(row);
       yield* pause();
     }
-    if (version === VERSION_WITH_SUMS)
-      for (const row of rows) {
-        row.readSums(from);
-        yield* pause();
-      }
+    for (const row of rows) {
+      row.readSums(from);
+      yield* pause();
+    }
     if (!from.ended) throw from.fault(`goes on after its last session, at byte ${String(from.at)}`);
     return Sessions.#of(next, expired, rows, limits);
   }
@@ -277,7 +275,7 @@ export class Sessions {
     if (session === undefined) return undefined;
     const to = new ByteWriter();
     session.write(to);
-    // Older versions read their weaker checksums here. They take zeros for none, so they refuse no true retry after a downgrade.
+    // Padding, which stored rows have.
     to.raw(new Uint8Array(SUM_BYTES * session.size));
     session.writeSums(to);
     return to.done().slice();
@@ -295,7 +293,7 @@ export class Sessions {
     for (const row of rows) {
       const from = new ByteReader(row, 'a session');
       const session = Session.read(from, limits.window);
-      // Rows of older versions end here, or after their own checksums.
+      // Rows of 0.1.0 end here.
       if (!from.ended) from.raw(SUM_BYTES * session.size);
       if (!from.ended) session.readSums(from);
       if (sessions.push(session) > limits.sessionsMax)

@@ -5,11 +5,11 @@ import type { ListKind } from './kept-list.ts';
 export interface DisputedDigests {
   readonly mine: string;
   readonly theirs: readonly (readonly [learner: number, digest: string])[];
-  /** See `Dispute`. Earlier versions did not write it. */
+  /** See `Dispute`. */
   readonly learners?: number;
 }
 
-/** Without `digests`, the log goes on, but no other learner has agreed with it yet. Earlier versions wrote none. */
+/** Without `digests`, the log goes on, but no other learner has agreed with it yet. */
 export type Disputed = readonly [log: string, slot: number, digests?: DisputedDigests];
 
 export const DISPUTED: ListKind<Disputed> = {

@@ -90,9 +90,9 @@ export class Member {
     return this.#heardAt === undefined ? undefined : Math.max(0, this.#ports.clock.now() - this.#heardAt);
   }
 
-  /** It has answered pulses on its present stream, and has now sent nothing for so long. Earlier versions answer none, and are silent when idle. */
+  /** It has sent nothing for so long, not even an answer to a pulse. */
   hasFallenSilent(ms: number): boolean {
-    return this.#roundTripUs !== undefined && (this.heardMsAgo ?? 0) >= ms;
+    return (this.heardMsAgo ?? 0) >= ms;
   }
 
   /** Why it cannot be used; undefined if nothing is wrong. */
@@ -125,7 +125,6 @@ export class Member {
 
   /** A stream ended that had worked. Most are opened again at once, so the log hears of it only if that fails. */
   lost({ message }: SynodError): void {
-    // Its next start may be of a version that sends no pulses back.
     this.#roundTripUs = undefined;
     this.#trouble = message;
   }

@@ -405,7 +405,6 @@ export class LearnerStore {
   *sessionsAtLeast(
     log: string,
     slot: number,
-    withSums = false,
   ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined> {
     yield* this.load(log);
     this.#saver.assertSound();
@@ -413,7 +412,7 @@ export class LearnerStore {
     const sessions =
       entry === undefined ? new Sessions(this.#sessionLimits) : this.#of(entry, () => this.#loaded.of(entry).sessions);
     const { next } = sessions;
-    return next < slot ? undefined : { next, bytes: yield* sessions.export(withSums) };
+    return next < slot ? undefined : { next, bytes: yield* sessions.export() };
   }
 
   /** The digest over all slots below `slot`, which must be an applied checkpoint or the end of the log; undefined otherwise. */

@@ -127,7 +127,7 @@ function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known>
     if (said.role === role) known.set(teller, { address: place.address, heardBy: undefined });
     for (const link of links) {
       const { id, address } = link;
-      // An acceptor is slow to notice that another one is gone, and one of an earlier version never does.
+      // An acceptor is slow to notice that another one is gone.
       const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${String(teller)}` : undefined;
       known.set(id, { address, heardBy: known.get(id)?.heardBy ?? heardBy });
     }

@@ -189,7 +189,7 @@ function although({ reason }: Deciding, flaw: string): Deciding {
   return answer(true, 'OK', `${reason}${reason === ALL_WELL ? ', although' : ' and'} ${flaw}`);
 }
 
-/** The logs for which an acceptor takes no new values, though its journal has room. Earlier versions name none. */
+/** The logs for which an acceptor takes no new values, though its journal has room. */
 export function refusedLogs(said: Said | string): readonly string[] {
   if (typeof said === 'string' || said.role !== 'acceptor' || said.status.journal?.hasRoom !== true) return [];
   return said.status.journal.refusedLogs;
@@ -388,7 +388,7 @@ function judge(
   if (!canElect && unlearned.canDecide !== true && awayOf('learner', members, () => true).all) return unlearned;
   if (!canElect)
     return answer(true, 'NO ELECTIONS', `${few}; logs with a leader go on, and no other leader can be elected`);
-  // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
+  // Pulses may get through while votes do not. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
     return allCutOff(members, 'no proposer gets answers from enough acceptors');
   if (learners.all) return unlearned;
@@ -473,17 +473,14 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
       'NO LEARNER',
       `${away || 'none is connected to enough acceptors'}; nothing can be read, and ${rest}`,
     );
-  if (able === led || leaders.some(({ ledWithTable }) => ledWithTable === undefined))
-    return says(able > 0 || (led === 0 ? false : null), 'a log that has values may take no more under a new leader');
+  if (able === led) return says(able > 0, 'a log that has values may take no more under a new leader');
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);
 }
 
-/** Earlier versions tell the name alone. */
 function settingOf({ status: { process } }: Said): string {
-  if (process === undefined) return '';
-  return process.quorumSetting === '' && process.quorum.startsWith('majority:') ? 'majority' : process.quorumSetting;
+  return process?.quorumSetting ?? '';
 }
 
 function answer(canDecide: boolean | null, code: DecidingCode, reason: string): Deciding {

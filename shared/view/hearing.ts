@@ -76,9 +76,9 @@ export function lacksHolders({ said }: Member): boolean {
   return new Set(following.map(({ id }) => id)).size < (journal?.holders ?? 0);
 }
 
-function isDue(hearer: Said, { role, roundTripUs }: Link): boolean {
-  // Acceptors of earlier versions send no pulses, and say nothing while there is nothing to answer.
-  if (role === Role.ROLE_ACCEPTOR) return roundTripUs !== undefined;
+function isDue(hearer: Said, { role }: Link): boolean {
+  // Acceptors answer the pulses of proposers and learners, and send none to one another.
+  if (role === Role.ROLE_ACCEPTOR) return hearer.role !== 'acceptor';
   // Learners talk regularly only of logs of which they have applied something.
   return hearer.role !== 'learner' || hearer.status.logs > hearer.status.unappliedLogs;
 }

@@ -37,8 +37,5 @@ export function onceEach(members: readonly Member[]): Member[] {
 }
 
 function identityOf(said: Said): Uint8Array | undefined {
-  if (said.role === 'acceptor') return said.status.introduction?.disk;
-  const incarnation = said.status.header?.incarnation;
-  // Learners of earlier versions have none.
-  return said.role === 'learner' && (incarnation?.length ?? 0) === 0 ? said.status.disk : incarnation;
+  return said.role === 'acceptor' ? said.status.introduction?.disk : said.status.header?.incarnation;
 }

@@ -8,7 +8,7 @@ import type { Member, Said } from './member.ts';
 export const KEEP_FOLDERS =
   "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on";
 
-/** Earlier versions tell only what is lost, not what is lacking. */
+/** Each list of a status is cut off by itself, so `lost` may name logs that `lacking` leaves out. */
 export function unservedBy({ status: { lost, lacking, stopped } }: Extract<Said, { role: 'learner' }>): Set<string> {
   return new Set([...lost, ...lacking, ...stopped.map(({ log }) => log)]);
 }

@@ -13,7 +13,7 @@ import { Machines } from '../../services/learner/machines.ts';
 import { loadMachines } from '../../services/learner/own-machines.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../shared/machine/machines.ts';
-import { endedKey, retention } from '../../shared/machine/retention.ts';
+import { endedKey } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
@@ -84,33 +84,10 @@ test('the stopped log of a state machine from a module can be ended, and that of
   for (const name of [...MACHINES.keys()].map(machineLog).concat('synod.probe'))
     expect(await execute('retention', { end: name })).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(await execute('retention', { trim: log, below: 1 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
-  // An earlier version would stop the log of limits at this command.
-  const ending = (end: string, version: number) => () => retention.check(Buffer.from(JSON.stringify({ end })), version);
-  expect(ending(log, 4)).toThrow(/Update and start/);
-  // The log of a deleted store needs no newer learners than before, and no machine of Synod's own is ever ended.
-  expect(ending('synod.machine.store.2', 3)).not.toThrow();
-  for (const name of MACHINES.keys()) expect(ending(machineLog(name), 5)).toThrow();
   await expectProposed({ end: log });
   cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ end: log }))]);
   await until(() => learner.store.isGone(log));
   expect([...learner.store.stopped()]).toEqual([]);
-});
-
-test('a new kind of command is used only once all learners are known to understand it', async () => {
-  const two = await TestCluster.start(2);
-  try {
-    const first = await two.startLearner(1);
-    two.vote('x', 0, [open(), noOp()]);
-    await until(() => first.store.progress('x')?.next === 2);
-    expect(await execute('retention', { end: 'x' }, two, first)).toMatchObject({
-      code: 'UNAVAILABLE',
-      message: expect.stringMatching(/Update and start all learners/) as unknown,
-    });
-    await two.startLearner(2);
-    await expectProposed({ end: 'x' }, two, first);
-  } finally {
-    await two.end();
-  }
 });
 
 test('a learner that lacks the module of a log that another one has is not ready, and says why', async () => {
@@ -140,9 +117,10 @@ test('a state machine gets its first command only once no learner is known to la
     const first = await two.startLearner(1, { machines });
     await two.startLearner(2);
     const answer = async (machine: string): Promise<string> => String(await execute(machine, {}, two, first));
-    // This one needs a later version, so it passes only once the other learner was heard.
-    while (String(await execute('retention', { end: 'y' }, two, first)).includes('Update and start'));
-    expect(await answer('seats')).toMatch(/learner 2 has no state machine "seats"/);
+    // Until the other learner is heard, the module itself refuses this command.
+    let said = await answer('seats');
+    while (!said.includes('has no state machine')) said = await answer('seats');
+    expect(said).toMatch(/learner 2 has no state machine "seats"/);
     // Controls: a machine that both have, and one that is in use.
     expect(await answer('counters')).not.toMatch(/has no state machine/);
     two.vote('synod.machine.seats', 0, [open()]);

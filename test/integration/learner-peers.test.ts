@@ -410,7 +410,7 @@ test('a learner that no acceptor has welcomed since its start tells other member
     const streams = [
       compare,
       client.serverStream(service.catchUp, { header, log: 'x', from: 0, layout: COPY_LAYOUT, whole: false }),
-      client.serverStream(service.sessions, { header: proposer, log: 'x', atLeast: 1, valueHashes: true }),
+      client.serverStream(service.sessions, { header: proposer, log: 'x', atLeast: 1 }),
     ];
     return Promise.all(streams.map(firstOf));
   };

@@ -267,11 +267,7 @@ describe('linearizable reads', () => {
 describe('session tables for proposers', () => {
   test('a table comes once the slot is applied', async () => {
     const chunks: Uint8Array[] = [];
-    const stream = client.serverStream(
-      service.sessions,
-      { header: proposer(), log: 'x', atLeast: 2, valueHashes: true },
-      call,
-    );
+    const stream = client.serverStream(service.sessions, { header: proposer(), log: 'x', atLeast: 2 }, call);
     stream.on('data', ({ chunk }: { chunk: Uint8Array }) => chunks.push(chunk));
     const ended = new Promise((resolve) => stream.on('end', resolve));
     cluster.vote('x', 0, [open(), command(0, 1, 'a')]);
@@ -286,11 +282,7 @@ describe('session tables for proposers', () => {
     const errors: string[] = [];
     const table = (log: string): Promise<void> =>
       new Promise((resolve) => {
-        const stream = client.serverStream(
-          service.sessions,
-          { header: proposer(), log, atLeast: 1, valueHashes: true },
-          call,
-        );
+        const stream = client.serverStream(service.sessions, { header: proposer(), log, atLeast: 1 }, call);
         stream.on('error', (error) => errors.push(error.message));
         stream.on('close', resolve).resume();
       });
@@ -322,11 +314,7 @@ describe('a log that holds what cannot be applied', () => {
       subscribed.on('data', ({ next }: { next: number }) => seen.push(next));
       const ended = await new Promise<Error>((resolve) => subscribed.on('error', resolve));
       expect([seen.at(-1), ended.message]).toEqual([2, why]);
-      const table = client.serverStream(
-        service.sessions,
-        { header: proposer(), log: 'x', atLeast: 1, valueHashes: true },
-        call,
-      );
+      const table = client.serverStream(service.sessions, { header: proposer(), log: 'x', atLeast: 1 }, call);
       expect((await new Promise<Error>((resolve) => table.on('error', resolve).resume())).message).toEqual(why);
       const status = await client.unary(service.status, { header: undefined }, call);
       expect(status).toMatchObject({ trusted: true, stoppedLogs: 1, stopped: [{ log: 'x', slot: 2 }] });

@@ -55,15 +55,12 @@ describe('acceptors', () => {
   });
 
   test.each([
-    ['does not name itself if a quorum has stopped answering its pulses', [1, 2], true, undefined],
-    ['names itself if only one has stopped', [1], true, 1],
-    ['names itself if they are of a version that answers no pulses', [1, 2], false, 1],
-  ])('an idle leader whose connections stand %s', async (_, silent, hasPulses, leader) => {
-    const answered = jest.spyOn(Member.prototype, 'answered');
-    if (!hasPulses) answered.mockReturnValue();
+    ['does not name itself if a quorum has stopped answering its pulses', [1, 2], undefined],
+    ['names itself if only one has stopped', [1], 1],
+  ])('an idle leader whose connections stand %s', async (_, silent, leader) => {
     const { links, named } = await idleLeader();
     const measured = (): number => links.acceptors.links().filter((link) => link.roundTripUs !== undefined).length;
-    await until(() => links.acceptors.connected === 0b111 && measured() === (hasPulses ? 3 : 0));
+    await until(() => links.acceptors.connected === 0b111 && measured() === 3);
     jest.spyOn(Member.prototype, 'heardMsAgo', 'get').mockImplementation(function (this: Member) {
       return this.role === 'acceptor' && silent.includes(this.id) ? 3_000 : 0;
     });

@@ -230,7 +230,7 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a learner keeps its tallies in the next configuration',
     world: 'change-log',
-    find: '      log.tallies.clear();\n      Object.assign',
-    replace: '      Object.assign',
+    find: '      log.tallies.clear();\n      log.bytes = 0;',
+    replace: '      log.bytes = 0;',
   },
 ];

@@ -182,7 +182,7 @@ export class SimLearner extends SimNode {
       .then(
         () => {
           const store = this.lives(start) ? this.#node?.store : undefined;
-          const table = unlessStopped(() => store && atOnce(store.sessionsAtLeast(log, slot, true)));
+          const table = unlessStopped(() => store && atOnce(store.sessionsAtLeast(log, slot)));
           if (table !== undefined) give(table);
         },
         (error: unknown) => {

@@ -50,8 +50,7 @@ export async function executeAsSeen(
   command: object,
   { io }: Context,
 ): Promise<unknown> {
-  // A learner of an earlier version has no count, and would refuse the field.
-  const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes?: number };
+  const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes: number };
   const named = encodeJson({ ...command, seen: changes });
   const { result } = await changeBy(io, client, () => client.execute(machine, named));
   return decodeJson(result);

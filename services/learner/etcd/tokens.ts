@@ -45,7 +45,7 @@ export function newTokenKey(): Buffer {
   return randomBytes(HASH_BYTES);
 }
 
-/** It is valid as long as the user has this password. It ends with the revision of the rights, which earlier versions ignore. */
+/** It is valid as long as the user has this password. It ends with the revision of the rights. */
 export function makeToken({ tokenKey, revision }: Rights, name: string, user: User): string {
   const said = Buffer.from(name).toString('base64url');
   return `${said}.${sign(tokenKey, said, user).toString('base64url')}.${revision}`;

@@ -26,8 +26,8 @@ export async function headerWithoutLogin(connection: Connection, tuning: Tuning)
 }
 
 /**
- * A store with users refuses a watch by an answer that has a header, and other calls only by a status. So do etcd and
- * earlier versions. Undefined if the stream ends without an answer.
+ * A store with users refuses a watch by an answer that has a header, and other calls only by a status. So does etcd.
+ * Undefined if the stream ends without an answer.
  */
 function headerOfWatch(connection: Connection, { timeoutMs, signal }: Tuning): Promise<ResponseHeader | undefined> {
   const stream = connection.bidi(WatchService.watch, { timeoutMs, headers: { token: '' } });

@@ -91,7 +91,7 @@ interface Member {
   isGuess: boolean;
 }
 
-/** How little a name shows of a member, the worst last. One that only listens may be busy, or of an earlier version. */
+/** How little a name shows of a member, the worst last. One that only listens may be busy. */
 const SILENCE = { responds: 0, listens: 1, absent: 2 } as const;
 type Silences = ReadonlyMap<string, number>;
 

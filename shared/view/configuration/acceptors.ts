@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
-import { isOtherRole, worthRetrying, errorReader } from '../../client/errors.ts';
+import { worthRetrying, errorReader } from '../../client/errors.ts';
 import { clientHeader } from '../../client/client.ts';
 import { ClientError } from '../../client/index.ts';
 import type { TlsFiles } from '../../client/index.ts';
@@ -252,8 +252,7 @@ export class Acceptors {
     const error = errors.find((each) => !(each instanceof ClientError && each.unreachable)) ?? errors[0];
     if (error === undefined) throw new SynodError('INVALID_ARGUMENT', 'no acceptor is named');
     if (!(error instanceof ClientError)) throw error;
-    if (!isOtherRole(error)) throw error.withOutcome('none');
-    throw new SynodError(error.code, `${error.message}, or it is of a version that cannot change its acceptors`);
+    throw error.withOutcome('none');
   }
 
   async #get(address: string, signal: AbortSignal): Promise<Answer> {

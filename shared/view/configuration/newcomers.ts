@@ -1,5 +1,5 @@
 /** Asks the proposers and the learners whether they reach the acceptors that a change brings in. */
-import { messageOf, SynodError } from '../../base/errors.ts';
+import { messageOf } from '../../base/errors.ts';
 import { clientHeader } from '../../client/client.ts';
 import { errorReader } from '../../client/errors.ts';
 import { securedBy } from '../../client/tls.ts';
@@ -73,11 +73,6 @@ export function reachAsker({ tls, timeoutMs }: Reach, secret: string | undefined
     const request = { header: clientHeader(), acceptor: writeMember(newcomer) };
     try {
       return (await connection.unary(method, request, { timeoutMs })).trouble;
-    } catch (error) {
-      // It has just answered as a member of this role.
-      if (error instanceof SynodError && error.code === 'UNIMPLEMENTED')
-        throw new SynodError(error.code, 'it is of an earlier version');
-      throw error;
     } finally {
       connection.close();
     }

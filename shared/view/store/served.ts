@@ -55,7 +55,7 @@ export async function askLearners(
     for (;;) {
       const said = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
       const { stores, stopped, header } = said;
-      // Earlier versions tell only what is lost.
+      // Each list is cut off by itself.
       const lacking = [...said.lost, ...said.lacking];
       const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
       const origin = Buffer.from(header?.origin ?? []).toString('hex');

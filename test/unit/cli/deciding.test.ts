@@ -31,7 +31,7 @@ interface World {
   readonly down?: readonly string[];
   /** Logs that each proposer leads. */
   readonly led?: number;
-  /** Those of them whose session tables it has. Earlier versions do not tell. */
+  /** Those of them whose session tables it has. */
   readonly ledWithTable?: number;
   /** Members that no address here leads to. */
   readonly unnamed?: readonly string[];
@@ -62,7 +62,7 @@ function cluster({
   setting = 'majority',
   down = [],
   led = 0,
-  ledWithTable,
+  ledWithTable = led,
   unnamed = [],
   waiting = [],
   notReady = {},
@@ -208,7 +208,6 @@ describe('the first line of status', () => {
       true,
       'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and only 2 of 6 logs with a leader take values',
     ],
-    ['leaders do not tell whether they need a learner', { down: ['l1', 'l2'], led: 1 }, null, 'NO LEARNER'],
     [
       'a leader that nobody can follow waits for a learner',
       { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2', 'l1', 'l2'], led: 1, ledWithTable: 0 },
@@ -309,7 +308,7 @@ describe('the first line of status', () => {
       'VALUES MISSING: no learner that answers has what was dropped or damaged in log x, so those values cannot be read, and nothing can be written there. Start learner 2 with its data folder',
     ],
     [
-      'a learner of an earlier version lacks it, and the other is away',
+      'a learner names it only as lost, and the other is away',
       { lost: { l1: ['x'] }, down: ['l2'] },
       true,
       'VALUES MISSING: no learner that answers',
@@ -533,7 +532,6 @@ describe('members that others are configured with', () => {
 
 test.each([
   ['proposer', (byte: number) => ({ header: { incarnation: Buffer.alloc(8, byte) } })],
-  ['learner', (byte: number) => ({ disk: Buffer.alloc(16, byte) })],
   ['learner', (byte: number) => ({ disk: Buffer.alloc(16), header: { incarnation: Buffer.alloc(8, byte) } })],
   ['acceptor', (byte: number) => ({ introduction: { disk: Buffer.alloc(16, byte) } })],
 ])('two %ss with one id are named, and one that answers at two addresses is not', (role, identity) => {

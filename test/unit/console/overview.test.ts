@@ -35,7 +35,6 @@ interface World {
   /** Matches `p1>a2` where nothing has arrived that way for 9 s. */
   readonly silent?: RegExp;
   readonly slow?: RegExp;
-  readonly hasPulses?: boolean;
   readonly setting?: string;
   /** Between members of one role. */
   readonly intervalMs?: number;
@@ -52,7 +51,7 @@ interface World {
 }
 
 function cluster(world: World): Member[] {
-  const { silent, slow, hasPulses = true, setting = 'majority', applied = {}, intervalMs, linkless, pending } = world;
+  const { silent, slow, setting = 'majority', applied = {}, intervalMs, linkless, pending } = world;
   const who = (name: string) => ({ role: ROLES[name.charAt(0)]!, id: Number(name.charAt(1)) });
   return NAMES.map((name) => {
     const { role, id } = who(name);
@@ -65,7 +64,7 @@ function cluster(world: World): Member[] {
       connected: true,
       intervalMs: who(other).role === role ? intervalMs : undefined,
       heardMsAgo: silent?.test(`${other}>${name}`) ? 9_000 : 10,
-      roundTripUs: hasPulses && role !== 'acceptor' ? (slow?.test(name + other) ? 300_000 : 500) : undefined,
+      roundTripUs: role !== 'acceptor' ? (slow?.test(name + other) ? 300_000 : 500) : undefined,
     }));
     const process = { quorumSetting: setting, notReady: pending === undefined ? [] : ['acceptors: too few'] };
     const status = {
@@ -201,10 +200,6 @@ test.each([
 test.each([/p.>a[12]/, /a[12]>p/])('status and the console see no quorum in the silence %s', (silent) => {
   expect(decidingOf(cluster({ silent })).summary).toMatch(/^NO QUORUM/);
   expect(after({ silent })).toMatchObject({ verdict: { canDecide: false }, quorum: { voting: 1, needed: 2 } });
-});
-
-test('idle acceptors of a version without pulses are not taken for silent', () => {
-  expect(after({ silent: /a.>/, hasPulses: false }).verdict.health).toBe('good');
 });
 
 test('it does not suffice that one proposer reaches the acceptors, and another the learners', () => {

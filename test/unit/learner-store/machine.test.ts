@@ -437,27 +437,17 @@ describe('a log that was ended', () => {
     expect(again.isEnded('x')).toBe(true);
   });
 
-  test('needs a version that all learners have', () => {
-    const check = (version: number): string =>
-      Buffer.from(retention.check(Buffer.from('{"end":"x"}'), version)).toString();
-    expect(() => check(1)).toThrow(/a learner runs an earlier version of Synod/);
-    expect(check(2)).toBe('{"end":"x"}');
-  });
-
-  test('a reserved name that Synod does not use can be ended, once all learners know that', () => {
-    const ending = (end: string, version: number) => () =>
-      retention.check(Buffer.from(JSON.stringify({ end })), version);
+  test('a reserved name that Synod does not use can be ended', () => {
+    const ending = (end: string) => () => retention.check(Buffer.from(JSON.stringify({ end })), retention.version!);
     for (const log of ['synod.5.x', 'synod.probe.x', 'synod.probe.01', 'synod.machine.']) {
-      expect(ending(log, 5)).toThrow(/earlier version/);
-      expect(ending(log, 6)).not.toThrow();
+      expect(ending(log)).not.toThrow();
     }
     for (const log of ['synod.', 'synod.probe', RETENTION_LOG, 'synod.machine.stores', 'synod.machine.counters'])
-      expect(ending(log, 8)).toThrow(/belongs to Synod itself/);
+      expect(ending(log)).toThrow(/belongs to Synod itself/);
   });
 
-  test('the log of a proposer’s probes can be ended, once all learners know that', async () => {
+  test('the log of a proposer’s probes can be ended', async () => {
     for (const end of ['synod.probe.12', 'synod.probe.12.2']) {
-      expect(() => retention.check(Buffer.from(JSON.stringify({ end })), 7)).toThrow(/earlier version/);
       expect(() => retention.check(Buffer.from(JSON.stringify({ end })), retention.version!)).not.toThrow();
     }
     const store = await openStore(new MemoryDisk());

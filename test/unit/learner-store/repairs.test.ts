@@ -298,7 +298,7 @@ test('a copy without a row of the state machine is refused also where the machin
   await expect(copy.finish()).rejects.toThrow(/lacks rows of the state machine/);
 });
 
-test('a copy from a learner of an older version is taken, and its entries are counted', async () => {
+test('a copy of a log that 0.1.0 wrote is taken, and its entries are counted', async () => {
   const [old, store] = [await openOn(new MemoryDisk()), await openOn(new MemoryDisk())];
   await applyAll(
     old,

@@ -481,7 +481,7 @@ test('a plain log that waits for space counts as missing once another learner ho
   };
   expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
   // A new leader is refused at once, unless the table is here already.
-  const request = { header: undefined, log: 'plain', atLeast: 2, valueHashes: false };
+  const request = { header: undefined, log: 'plain', atLeast: 2 };
   await expect(new SessionTables(node, 1_000).send(request, {} as never, 1_000)).rejects.toThrow('disk is nearly full');
   node.applier.requireSpace('plain', 1);
 

@@ -17,7 +17,7 @@ import type { SessionsResponse, SubscribeResponse } from '../../../shared/wire/g
 import { until } from '../../support/until.ts';
 
 const loadAtOnce = () => [].values();
-const REQUEST = { header: undefined, log: 'x', atLeast: 0, valueHashes: false };
+const REQUEST = { header: undefined, log: 'x', atLeast: 0 };
 
 /** The stream of a caller that reads what is written to it, or nothing. */
 function caller(reads: boolean) {

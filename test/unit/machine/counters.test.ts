@@ -16,7 +16,3 @@ test.each([
   expect(decodeJson(atOnce(machine.apply(command, rows) as Generator<void, Uint8Array>))).toEqual(result);
   expect(rows.count()).toBe(left);
 });
-
-test('no counters are cleared while a learner might overlook the limit', () => {
-  expect(() => counters().check(CLEAR, 1)).toThrow('Update and start all learners first');
-});

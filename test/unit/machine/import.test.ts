@@ -24,9 +24,9 @@ function pausesFor(sessions: number): number {
         payload: Uint8Array.of(sequence),
       });
   }
-  const bytes = run(table.export(true)).value;
+  const bytes = run(table.export()).value;
   const { pauses, value } = run(Sessions.importInSteps(bytes));
-  expect(Buffer.compare(run(value.export(true)).value, bytes)).toBe(0);
+  expect(Buffer.compare(run(value.export()).value, bytes)).toBe(0);
   return pauses;
 }
 

@@ -25,8 +25,8 @@ async function start(machine: StateMachine) {
     applyAll(store, [{ log, first: next++, ballot: BALLOT, batch: Batch.of([entry]) }]);
   await append(encodeEntry(open(1)));
   const list = (): { changes: number } => decodeJson(store.ask(log, encodeJson({}))) as { changes: number };
-  const execute = async (command: object, version = machine.version ?? 1): Promise<unknown> => {
-    const payload = machine.check(encodeJson(command), version);
+  const execute = async (command: object): Promise<unknown> => {
+    const payload = machine.check(encodeJson(command), machine.version ?? 1);
     const sender = { client: clientOf(1), session: 0, sequence: next, acknowledged: 0 };
     await append(encodeEntry({ kind: 'command', ...sender, payload }));
     return result;
@@ -104,11 +104,11 @@ describe.each([{ keep: 'x', slots: 1 }, { trim: 'x', below: 5 }, { end: 'x' }])(
     expect(await late()).toMatchObject(LATE);
   });
 
-  test('is refused after a command of a learner that has not heard of all others yet', async () => {
+  test('is refused after a command that names no state', async () => {
     const { send, execute } = await start(retention);
     await send({ keep: 'y' })();
     const late = send(command);
-    await execute({ keep: 'x' }, 1);
+    await execute({ keep: 'x' });
     expect(await late()).toMatchObject(LATE);
   });
 
@@ -121,15 +121,11 @@ describe.each([{ keep: 'x', slots: 1 }, { trim: 'x', below: 5 }, { end: 'x' }])(
   });
 });
 
-test.each([[retention, { keep: 'x', slots: 1 }, 3, { below: 0, slots: 1 }]])(
-  'while a learner runs the earlier version, commands and rows stay as it knows them',
-  async (machine, command, version, result) => {
-    expect(decodeJson(machine.check(encodeJson({ ...command, seen: 0 }), version))).toEqual(command);
-    const { execute, list } = await start(machine);
-    expect(await execute({ ...command, seen: 0 }, version)).toEqual(result);
-    expect(list().changes).toBe(0);
-  },
-);
+test('a stored command for a log that names no state leaves the rows as they always were', async () => {
+  const { execute, list } = await start({ ...retention, check: (bytes) => bytes });
+  expect(await execute({ keep: 'x', slots: 1 })).toEqual({ below: 0, slots: 1 });
+  expect(list().changes).toBe(0);
+});
 
 describe('the log of a module', () => {
   const log = 'synod.machine.bank';
@@ -141,11 +137,6 @@ describe('the log of a module', () => {
     expect([await late(), store.isEnded(log)]).toEqual([expect.objectContaining(LATE), false]);
     await send({ end: log })();
     expect(store.isEnded(log)).toBe(true);
-  });
-
-  test('takes that "keep" only once all learners know it', () => {
-    expect(() => retention.check(encodeJson({ keep: log }), 6)).toThrow(/earlier version/);
-    expect(() => retention.check(encodeJson({ keep: 'x' }), 1)).not.toThrow();
   });
 
   test.each([

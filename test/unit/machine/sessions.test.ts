@@ -6,7 +6,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { Applied } from '../../../shared/machine/sessions.ts';
-import { NO_SUM, sumOf } from '../../../shared/machine/sum.ts';
+import { sumOf } from '../../../shared/machine/sum.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
@@ -48,8 +48,8 @@ describe('an export', () => {
     const sessions = new Sessions({ window: 8, sessionsMax: 100 });
     for (let i = 0; i < 100; i++) applyAll(sessions, open(client(i)));
     for (let i = 0; i < 100; i++) applyAll(sessions, command(client(i), i, 1, 0, Uint8Array.of(i)));
-    const before = atOnce(sessions.export(true));
-    const steps = sessions.export(true);
+    const before = atOnce(sessions.export());
+    const steps = sessions.export();
     let pauses = 0;
     let step = steps.next();
     for (; step.done !== true; step = steps.next()) {
@@ -61,7 +61,7 @@ describe('an export', () => {
     }
     expect(pauses).toBeGreaterThan(5);
     expect(step.value).toEqual(before);
-    expect(atOnce(sessions.export(true))).not.toEqual(before);
+    expect(atOnce(sessions.export())).not.toEqual(before);
   });
 });
 
@@ -89,7 +89,7 @@ describe('a session table', () => {
       const sessions = withOne();
       const row = sessions.exportSession(A) ?? NONE;
       expect(asked(sessions)).toEqual(['known', 'taken']);
-      expect(asked(Sessions.import(atOnce(sessions.export(true))))).toEqual(['known', 'taken']);
+      expect(asked(Sessions.import(atOnce(sessions.export())))).toEqual(['known', 'taken']);
       expect(asked(fromRows(2, -1, [row]))).toEqual(['known', 'taken']);
       applyAll(sessions, command(A, 0, 900, 0, TWO));
       expect(asked(sessions)).toEqual(['known', 'taken']);
@@ -111,21 +111,13 @@ describe('a session table', () => {
       expect(values.map(sumOf)).toEqual([3058745107, 3749293850, 2116360121, 1154062923, 1925459777, 1573146683]);
     });
 
-    test('and no true retry is refused by the checksum of another version', () => {
-      const row = Buffer.from(withOne().exportSession(A) ?? NONE);
-      // An older version reads these four bytes, and writes its own there.
-      expect(row.readUInt32BE(row.length - 8)).toBe(NO_SUM);
-      const older = row.fill(7, row.length - 8).subarray(0, -4);
-      expect(asked(fromRows(2, -1, [older]))).toEqual(['known', 'known']);
-    });
-
-    test('but takes any value for the first where an older version saved it', () => {
+    test('but takes any value for the first where 0.1.0 saved it', () => {
       const sessions = withOne();
-      // What an older version writes, and reads of what this one wrote: the same bytes without their end.
+      // What 0.1.0 wrote: the same bytes without their end.
       const row = sessions.exportSession(A) ?? NONE;
       const old = fromRows(2, -1, [row.subarray(0, row.length - 8)]);
       expect(asked(old)).toEqual(['known', 'known']);
-      expect(asked(Sessions.import(atOnce(sessions.export())))).toEqual(['known', 'known']);
+      expect(asked(Sessions.import(atOnce(old.export())))).toEqual(['known', 'known']);
       expect(() => fromRows(2, -1, [row.subarray(0, row.length - 1)])).toThrow(/a session/);
       // Numbers that are used from now on are told apart.
       applyAll(old, command(A, 0, 2, 0, ONE));
@@ -133,13 +125,12 @@ describe('a session table', () => {
     });
 
     test('and nothing that learners compare depends on it (R11)', () => {
-      const [sessions, old] = [withOne(), Sessions.import(atOnce(withOne().export()))];
+      const [sessions, old] = [withOne(), fromRows(2, -1, [(withOne().exportSession(A) ?? NONE).subarray(0, -8)])];
       const other = withA();
       applyAll(other, command(A, 0, 1, 0, TWO));
       for (const each of [sessions, old, other]) {
         expect(applyAll(each, command(A, 0, 1, 0, TWO))).toEqual([{ kind: 'duplicate', slot: 1 }]);
         expect(each.fingerprint()).toEqual(sessions.fingerprint());
-        expect(atOnce(each.export())).toEqual(atOnce(sessions.export()));
       }
     });
   });
@@ -170,7 +161,7 @@ describe('a session table', () => {
       refused('above-window'),
     ]);
     expect(applyAll(sessions, command(A, 0, 2 ** 53 - 1, 2 ** 53 - 2))).toEqual([refused('above-window')]);
-    const again = Sessions.import(atOnce(sessions.export(true)));
+    const again = Sessions.import(atOnce(sessions.export()));
     expect(applyAll(again, command(A, 0, last, last - 1))).toEqual([{ kind: 'duplicate', slot: 1 }]);
   });
 
@@ -458,7 +449,7 @@ describe('over any log', () => {
 test('a table in which more numbers took effect than it has slots is refused (R14)', () => {
   // Three slots, and one session that was last used in slot 2.
   const tableWith = (count: number): Uint8Array =>
-    Uint8Array.of(1, 3, 0, 1, ...new Uint8Array(16), 2, 2, 0, count, ...new Uint8Array(2 * count).fill(1));
+    Uint8Array.of(3, 3, 0, 1, ...new Uint8Array(16), 2, 2, 0, count, ...new Uint8Array(6 * count).fill(1));
   expect(Sessions.import(tableWith(2)).size).toBe(1);
   expect(() => Sessions.import(tableWith(4))).toThrow('4 numbers that took effect in only 3 slots');
 });

@@ -113,7 +113,7 @@ export class Joiner {
       if (story.log !== log || story.first !== undefined) return false;
       if (story.records.length > 0) return story.records.some(isIt);
       const refusal = refusalOf(story);
-      // Earlier versions name no outcome.
+      // A record has no outcome.
       const why = refusal?.why.replace(/^(\w+), outcome \w+:/, '$1:');
       return refusal?.member.id === proposer && why === `${record.code ?? ''}: ${record.message ?? ''}`;
     };

@@ -194,7 +194,7 @@ export interface LearnerServiceStatusResponse {
   stalled: string[];
   /** It has reached no proposer for ten seconds or more, so writes to stores and state machines fail here. Reads do not. */
   lacksProposer: boolean;
-  /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. 0 from earlier versions. */
+  /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. */
   unappliedLogs: number;
 }
 
@@ -248,11 +248,6 @@ export interface SessionsRequest {
   log: string;
   /** Answer once all slots below this one are applied. */
   atLeast: number;
-  /**
-   * Include a short hash of each value, which distinguishes a retry from another value under the same number. Learners of older
-   * versions send none.
-   */
-  valueHashes: boolean;
 }
 
 export interface SessionsResponse {
@@ -302,10 +297,7 @@ export interface CatchUpRequest {
   layout: number;
   /** The requesting learner's data of this log is damaged: it wants rows, however few slots it is behind. */
   whole: boolean;
-  /**
-   * With `whole`: it only mends entries from slot `from` on. Earlier entries, sessions and the rows of a state machine are left out.
-   * Earlier versions send them all the same.
-   */
+  /** With `whole`: it only mends entries from slot `from` on. Earlier entries, sessions and the rows of a state machine are left out. */
   entriesOnly?: boolean | undefined;
 }
 
@@ -1848,7 +1840,7 @@ export const ForgetLearnerResponse: MessageFns<ForgetLearnerResponse> = {
 };
 
 function createBaseSessionsRequest(): SessionsRequest {
-  return { header: undefined, log: "", atLeast: 0, valueHashes: false };
+  return { header: undefined, log: "", atLeast: 0 };
 }
 
 export const SessionsRequest: MessageFns<SessionsRequest> = {
@@ -1861,9 +1853,6 @@ export const SessionsRequest: MessageFns<SessionsRequest> = {
     }
     if (message.atLeast !== 0) {
       writer.uint32(24).uint64(message.atLeast);
-    }
-    if (message.valueHashes !== false) {
-      writer.uint32(40).bool(message.valueHashes);
     }
     return writer;
   },
@@ -1903,14 +1892,6 @@ export const SessionsRequest: MessageFns<SessionsRequest> = {
             }
 
             message.atLeast = longToNumber(reader.uint64());
-            continue;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.valueHashes = reader.bool();
             continue;
           }
         }
