@@ -11,7 +11,7 @@ import { built } from '../e2e/cluster.ts';
 import { Folder } from './folder.ts';
 import { Gateway } from './gateway.ts';
 import { lostWrites, statesAt } from './state.ts';
-import type { Expected } from './state.ts';
+import type { Expected, State } from './state.ts';
 import { unappliedIn } from './unapplied.ts';
 
 let folder: Folder;
@@ -41,6 +41,9 @@ describe('opened by this build', () => {
 
   test.each([1, 2])('learner %i answers as 0.2.0 does, with every acknowledged write', async (learner) => {
     const states = await statesAt(cluster, learner);
+    // The short parts first: a difference in the history takes thousands of lines to show.
+    const brief = (state: State): object => ({ ...state, keys: state.keys.length, history: state.history.length });
+    expect(states.map(brief)).toEqual(expected.states.map(brief));
     expect(states).toEqual(expected.states);
     expect(expected.acknowledged.length).toBeGreaterThan(300);
     expect(lostWrites(expected.acknowledged, states[0]!)).toEqual([]);
