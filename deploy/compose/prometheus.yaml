@@ -7,6 +7,11 @@ rule_files:
   - rules/*.yaml
 scrape_configs:
   - job_name: synod
+    scheme: https
+    tls_config:
+      ca_file: /member/ca.crt
+      cert_file: /member/tls.crt
+      key_file: /member/tls.key
     static_configs:
       - targets:
           - acceptor-1:8101
@@ -16,5 +21,6 @@ scrape_configs:
           - proposer-2:8201
           - learner-1:8301
           - learner-2:8301
+          - learner-3:8301
         labels:
           cluster: compose

@@ -42,6 +42,7 @@ import { EXIT, EXIT_HELP, PartialError, errorLine, exitCodeOf, nothingDone } fro
 import { groupItems } from './help.ts';
 import type { Io } from './io.ts';
 import { changeCommands } from './program-change.ts';
+import { initCommand } from './program-init.ts';
 import { givenTo, storeCommands } from './program-store.ts';
 import type { Add } from './program-store.ts';
 import type { RestoreOptions } from './restore/plan.ts';
@@ -130,6 +131,7 @@ function build(io: Io, done: (code: number) => void): Command {
   changeCommands(program, quorumCommand(program, add, io, done), add, (command, action) =>
     clusterOptions(command).action(cluster(action)),
   );
+  initCommand(program, add, io, done);
   certCommands(program, add, io, done);
   completionCommand(program, add, io);
   return program;

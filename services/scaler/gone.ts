@@ -3,8 +3,9 @@ import { messageOf } from '../../shared/base/errors.ts';
 import type { ConfigurationMember } from '../../shared/paxos/membership/configuration.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
+import type { Api } from '../../shared/platform/kubernetes.ts';
 import { deleteStranded, readStranded } from './kubernetes.ts';
-import type { Api, Stranded } from './kubernetes.ts';
+import type { Stranded } from './kubernetes.ts';
 import { isPodOf, silentIn, whyKeepClaims } from './order.ts';
 import type { Pods, Step, View } from './order.ts';
 

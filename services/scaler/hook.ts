@@ -27,8 +27,8 @@ export interface Asking {
   readonly port: string;
   /** Of the acceptor. */
   readonly id: string;
-  /** Default: no TLS. */
-  readonly secure?: ((socket: Socket) => Promise<Socket>) | undefined;
+  /** See `towardsOperator`. */
+  readonly secure: (socket: Socket) => Promise<Socket>;
 }
 
 /**
@@ -81,8 +81,7 @@ async function ask(asking: Asking, clock: Clock): Promise<{ status: number | und
       cancel = clock.after(CONNECT_MS, () => reject(new Error(`no connection within ${String(CONNECT_MS)} ms`)));
       socket.on('error', reject).connect({ host, port: Number(port) }, () => {
         socket.setKeepAlive(true, KEEPALIVE_MS);
-        if (secure === undefined) resolve(socket);
-        else secure(socket).then(resolve, reject);
+        secure(socket).then(resolve, reject);
       });
     });
     const connection = await connected;

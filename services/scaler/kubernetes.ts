@@ -1,28 +1,11 @@
 /** What the scaler asks of Kubernetes: the acceptors' StatefulSet, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
-import { readFile } from 'node:fs/promises';
-import type { IncomingMessage } from 'node:http';
-import { request } from 'node:https';
-import { text } from 'node:stream/consumers';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/platform/kubernetes.ts';
+import type { Api } from '../../shared/platform/kubernetes.ts';
 import type { Pod, Pods } from './order.ts';
 
-/** Where a pod finds its token, its namespace and the authority of the API server. */
-const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
-const ANSWER_MS = 5_000;
-/** How many characters are quoted of an answer that is not JSON. */
-const QUOTED_MAX = 200;
-/** In a path, it stands for the namespace of this pod. */
-const OWN = '{namespace}';
-const CORE = `/api/v1/namespaces/${OWN}`;
 const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
-
-export interface Answer {
-  readonly status: number | undefined;
-  readonly body: unknown;
-}
-
-export type Api = (method: 'GET' | 'DELETE', path: string, body?: object) => Promise<Answer>;
 
 interface Identity {
   readonly name: string;
@@ -135,61 +118,4 @@ function isOnlyAt(node: string, { spec }: z.output<typeof volume>): boolean {
   const names = ({ operator, values }: z.output<typeof expression>): boolean =>
     operator === 'In' && values.length === 1 && values[0] === node;
   return choices.length > 0 && choices.every((each) => [...each.matchExpressions, ...each.matchFields].some(names));
-}
-
-async function find<T>(api: Api, path: string, schema: z.ZodType<T>): Promise<T | undefined> {
-  const answer = await api('GET', path);
-  return isNotFound(answer) ? undefined : schema.parse(bodyOf(answer));
-}
-
-/** Only the API server's own word counts: a proxy before it may answer 404, too. */
-function isNotFound({ status, body }: Answer): boolean {
-  return status === 404 && z.object({ reason: z.literal('NotFound') }).safeParse(body).success;
-}
-
-function bodyOf({ status, body }: Answer): unknown {
-  if (status === 200 || status === 202) return body;
-  const why = z.object({ message: z.string() }).safeParse(body).data?.message ?? '';
-  throw new Error(`the API server answers ${String(status)}: ${why}`);
-}
-
-/** The API server of the cluster that this pod runs in. */
-export function apiOf(env: NodeJS.ProcessEnv): Api {
-  return async (method, path, body) => {
-    // Each time, because the kubelet renews the token.
-    const read = async (file: string): Promise<string> => (await readFile(`${ACCOUNT}/${file}`, 'utf8')).trim();
-    const [token, namespace, ca] = await Promise.all([read('token'), read('namespace'), read('ca.crt')]);
-    const sent = body === undefined ? '' : JSON.stringify(body);
-    const options = {
-      host: env['KUBERNETES_SERVICE_HOST'],
-      port: env['KUBERNETES_SERVICE_PORT'],
-      method,
-      path: path.replace(OWN, namespace),
-      headers: {
-        authorization: `Bearer ${token}`,
-        accept: 'application/json',
-        'content-type': 'application/json',
-        // Without it, Node does not frame the body of a DELETE, and the preconditions would be lost.
-        'content-length': Buffer.byteLength(sent),
-      },
-      ca,
-      // As for Go's clients: the cluster's authority may be signed by a root that is not in the file.
-      allowPartialTrustChain: true,
-      signal: AbortSignal.timeout(ANSWER_MS),
-    };
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(options, resolve).on('error', reject).end(sent);
-    });
-    return answerOf(response.statusCode, await text(response));
-  };
-}
-
-/** An overloaded API server, or a balancer before it, answers in plain text or HTML. Throws for those. */
-function answerOf(status: number | undefined, body: string): Answer {
-  try {
-    return { status, body: JSON.parse(body) };
-  } catch {
-    const start = body.replace(/\s+/g, ' ').trim().slice(0, QUOTED_MAX);
-    throw new Error(`the API server answers ${String(status)}: ${start || 'no text'}`);
-  }
 }

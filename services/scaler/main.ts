@@ -6,15 +6,14 @@ import { listen } from '../../shared/platform/admin/http.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { commonSettings } from '../../shared/platform/config/common.ts';
 import { duration, hostPort, optional, text } from '../../shared/platform/config/values.ts';
+import { apiOf } from '../../shared/platform/kubernetes.ts';
 import { Lifecycle } from '../../shared/platform/lifecycle.ts';
 import { configure, runMain } from '../../shared/platform/main.ts';
-import { MembershipSecret } from '../../shared/platform/membership-secret.ts';
 import { createLogger } from '../../shared/platform/telemetry/logger.ts';
 import { Identities } from '../../shared/platform/tls/identity.ts';
-import { usesTls } from '../../shared/platform/tls/membership.ts';
 import { Acceptors } from './acceptors.ts';
 import { GoneNodes } from './gone.ts';
-import { apiOf, readPod, readPods } from './kubernetes.ts';
+import { readPod, readPods } from './kubernetes.ts';
 import { serverOf } from './port.ts';
 import { Scaler } from './scaler.ts';
 
@@ -26,14 +25,13 @@ const settings = z
   .object(commonSettings)
   .pick({
     cluster: true,
-    secret: true,
-    'tls.cert': true,
-    'tls.key': true,
-    'tls.ca': true,
     'tls.id': true,
     'log.level': true,
   })
   .extend({
+    'tls.cert': text({ describe: 'the certificate of operator/scaler, in PEM', form: 'FILE' }),
+    'tls.key': text({ describe: 'the private key of the certificate', form: 'FILE' }),
+    'tls.ca': text({ describe: 'the authorities that sign the certificates of members', form: 'FILE' }),
     statefulset: text({ describe: "the name of the acceptors' StatefulSet, in the namespace of this pod" }),
     http: hostPort({ describe: 'the address for probes, and for pods that ask whether they may stop' }),
     'replace.after': optional(
@@ -51,16 +49,14 @@ runMain(async () => {
   new Lifecycle({ log, graceMs: 0 }).install();
   log.info({ settings: shown }, 'starting');
   const [api, afterMs] = [apiOf(process.env), config['replace.after']];
-  const { 'tls.ca': ca = '', 'tls.cert': cert = '', 'tls.key': key = '', 'tls.id': idForm } = config;
+  const { 'tls.ca': ca, 'tls.cert': cert, 'tls.key': key, 'tls.id': idForm } = config;
   const identities = new Identities(config.cluster, idForm);
-  const tls = usesTls(config) ? { files: { ca, cert, key }, identities } : undefined;
-  const asOperator =
-    tls === undefined ? new MembershipSecret(config.secret).towards() : { secured: securedBy(tls.files, 'acceptor') };
+  const tls = { files: { ca, cert, key }, identities };
   const scaler = new Scaler({
     readPods: () => readPods(api, config.statefulset),
     readPod: (name) => readPod(api, name),
     gone: afterMs === undefined ? undefined : new GoneNodes(afterMs, { api, clock: realClock, log }),
-    acceptors: new Acceptors(config.cluster, asOperator),
+    acceptors: new Acceptors(config.cluster, { secured: securedBy(tls.files, 'acceptor') }),
     clock: realClock,
     log,
   });

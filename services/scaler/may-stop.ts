@@ -13,7 +13,7 @@ async function wait(env: NodeJS.ProcessEnv): Promise<string | undefined> {
     return 'SCALER_HOST, SCALER_PORT, SYNOD_ID and SYNOD_CLUSTER must be set';
   const { SYNOD_TLS_CA: ca, SYNOD_TLS_CLIENTS_CA: clientsCa, SYNOD_TLS_CERT: cert, SYNOD_TLS_KEY: key } = env;
   const identities = new Identities(cluster, env['SYNOD_TLS_ID']);
-  const secure = cert === undefined ? undefined : towardsOperator({ ca, clientsCa, cert, key }, identities);
+  const secure = towardsOperator({ ca, clientsCa, cert, key }, identities);
   return waitToStop({ host, port, id, secure }, realClock);
 }
 

@@ -1,9 +1,7 @@
-/** The scaler's port: probes, and the pods that ask whether they may stop. With TLS, only acceptors may ask. */
-import { createServer } from 'node:http';
+/** The scaler's port: probes, and the pods that ask whether they may stop. Only acceptors may ask. */
 import type { IncomingMessage, Server } from 'node:http';
-import { createServer as createTlsServer } from 'node:https';
-import { TLSSocket } from 'node:tls';
-import type { TlsOptions } from 'node:tls';
+import { createServer } from 'node:https';
+import type { TLSSocket, TlsOptions } from 'node:tls';
 import { boundHandshakes, FULL_HANDSHAKES } from '../../shared/grpc-server/handshakes.ts';
 import { boundCallers } from '../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/platform/http-server.ts';
@@ -29,15 +27,8 @@ export interface ScalerTls {
   readonly identities: Identities;
 }
 
-/** A server that does not listen yet. Throws a SynodError if the files of `tls` cannot be used. */
-export function serverOf(scaler: Served, tls: ScalerTls | undefined, log: Log): Server {
-  if (tls !== undefined) return secureServer(scaler, tls, log);
-  const server = createServer(LIMITS);
-  boundCallers(server, undefined);
-  return serve(server, scaler, () => undefined);
-}
-
-function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log): Server {
+/** A server that does not listen yet. Throws a SynodError if the files cannot be used. */
+export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: Log): Server {
   const certificates = new Certificates({
     files,
     // It is both server and client.
@@ -67,7 +58,7 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
     const { role, name } = known.caller;
     return { unknown: `its certificate is of ${name}${role === 'acceptor' ? ', and revoked' : ''}` };
   };
-  const server = createTlsServer({ ...LIMITS, handshakeTimeout: 5_000, ...options() });
+  const server = createServer({ ...LIMITS, handshakeTimeout: 5_000, ...options() });
   boundHandshakes(server);
   // Only acceptors have names here, so the others give way first while they have over half of the connections.
   boundCallers(server, {
@@ -85,7 +76,7 @@ function secureServer(scaler: Served, { files, identities }: ScalerTls, log: Log
     certificates.close();
   });
   return serve(server, scaler, ({ socket }, id) => {
-    const known = socket instanceof TLSSocket ? acceptorAt(socket) : { unknown: 'it uses no TLS' };
+    const known = acceptorAt(socket as TLSSocket);
     if ('caller' in known && (known.caller.id ?? id) === id) return undefined;
     const why = 'caller' in known ? `its certificate is of ${known.caller.name}` : known.unknown;
     log.warn({ acceptor: id, peer: socket.remoteAddress, why }, 'a question whether an acceptor may stop was refused');

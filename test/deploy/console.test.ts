@@ -5,7 +5,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
-import type { IPodSpec } from 'kubernetes-models/v1';
+import type { IConfigMap, IPodSpec } from 'kubernetes-models/v1';
 import { ROLES } from './edges.ts';
 import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
@@ -39,7 +39,9 @@ function rightsOf(objects: readonly KubeObject[], { containers, volumes = [] }: 
   const mount = volumeMounts.find(({ mountPath }) => mountPath === '/tls');
   const mounted = volumes.find(({ name }) => name === mount?.name)?.secret?.secretName;
   const certificate = objects.find((each) => nameOf(each) === `Certificate/${String(mounted)}`);
+  const flags = objects.find((each) => /^ConfigMap\/.*synod-init-flags/.test(nameOf(each))) as IConfigMap;
   return {
+    issued: flags.data!['INIT_CONSOLE'],
     allow: env.find(({ name }) => name === 'SYNOD_ALLOW')?.value,
     secrets: [...new Set(read)].filter((name) => name !== undefined).sort(),
     id: (certificate as { spec: { uris: string[] } } | undefined)?.spec.uris[0],
@@ -47,16 +49,15 @@ function rightsOf(objects: readonly KubeObject[], { containers, volumes = [] }: 
 }
 
 rendering('the component console', () => {
-  const [TOKEN, TLS, OF_MEMBERS] = ['synod-console', 'synod-console-tls', 'synod'];
+  const secrets = ['synod-console', 'synod-console-tls'];
 
   test.each([
-    [[], { allow: 'none', secrets: [TOKEN] }],
-    [['tls'], { allow: 'none', secrets: [TOKEN, TLS] }],
-    [['cert-manager', 'tls'], { allow: 'none', secrets: [TOKEN, TLS], id: 'spiffe://synod/reader/console' }],
-    [['console-operator'], { allow: 'write,operate', secrets: [OF_MEMBERS, TOKEN] }],
+    [[], { allow: 'none', secrets, issued: 'reader' }],
+    [['cert-manager'], { allow: 'none', secrets, issued: 'reader', id: 'spiffe://synod/reader/console' }],
+    [['console-operator'], { allow: 'write,operate', secrets, issued: 'operator' }],
     [
-      ['cert-manager', 'tls', 'console-operator'],
-      { allow: 'write,operate', secrets: [OF_MEMBERS, TOKEN, TLS], id: 'spiffe://synod/operator/console' },
+      ['cert-manager', 'console-operator'],
+      { allow: 'write,operate', secrets, issued: 'operator', id: 'spiffe://synod/operator/console' },
     ],
   ])('with %j has the rights %j, and a hardened pod', (more, rights) => {
     const objects = baseWith(['console', ...more]);
@@ -64,14 +65,16 @@ rendering('the component console', () => {
     expect(rightsOf(objects, pod)).toEqual(rights);
     expect([...notRestricted(pod), ...notHardened(pod)]).toEqual([]);
     expect(pod).toMatchObject({ serviceAccountName: 'synod-console', automountServiceAccountToken: false });
-    expect(objects.filter(({ kind }) => kind.endsWith('RoleBinding'))).toEqual([]);
+    expect(objects.filter(({ kind }) => kind.endsWith('RoleBinding'))).toMatchObject([
+      { subjects: [{ name: 'synod-init' }] },
+    ]);
     const { env, resources } = pod.containers[0]!;
     expect(resources!.limits!['memory']).toBe('512Mi');
     expect(heapBytes(env!.find(({ name }) => name === 'NODE_OPTIONS')!.value)).toBeLessThan(0.7 * 512 * 1024 ** 2);
   });
 
-  test('follows the names and the cluster of a copy of production', () => {
-    const turnedOn = ['console', 'cert-manager', 'tls', 'console-operator', 'etcd'];
+  test('follows the names of a copy of production', () => {
+    const turnedOn = ['console', 'cert-manager', 'console-operator', 'etcd'];
     const objects = copyOfProduction({ namePrefix: 'team-', namespace: 'blue' }, turnedOn);
     const pod = podOf(objects, 'team-synod-console');
     expect(pod).toMatchObject({ serviceAccountName: 'team-synod-console', priorityClassName: 'team-synod' });
@@ -82,15 +85,12 @@ rendering('the component console', () => {
       { name: 'POD_NAMESPACE' },
       { name: 'SYNOD_ENDPOINT', value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' },
     ]);
-    expect(rightsOf(objects, pod)).toMatchObject({ id: 'spiffe://synod-production/operator/console' });
+    expect(rightsOf(objects, pod)).toMatchObject({ id: 'spiffe://synod/operator/console' });
   });
 
   test.each([
     [[], [7101, 7201, 7301]],
-    [
-      ['tls', 'etcd'],
-      [7101, 7201, 7301, 2379],
-    ],
+    [['etcd'], [7101, 7201, 7301, 2379]],
   ])('with network policies and %j reaches members at %j, and nobody reaches it', (more, open) => {
     const objects = baseWith(['network-policies', 'console', ...more]);
     const policies = objects.filter(({ kind }) => kind === 'NetworkPolicy') as INetworkPolicy[];

@@ -9,7 +9,7 @@ import type { IEndpointSlice } from 'kubernetes-models/discovery.k8s.io/v1';
 import type { IPersistentVolumeClaim, IPod } from 'kubernetes-models/v1';
 import { API_PORT } from './control-plane.ts';
 import type { ControlPlane } from './control-plane.ts';
-import { DOMAIN, settingsOf } from './pod-cluster.ts';
+import { DOMAIN } from './pod-cluster.ts';
 import type { PodCluster } from './pod-cluster.ts';
 import type { Executed, Pod } from './pod.ts';
 
@@ -102,11 +102,11 @@ export class Kubelet {
 
   async #start({ metadata, spec }: IPod): Promise<Pod> {
     const plane = this.#plane;
-    const { world, objects, prefix } = this.#cluster;
+    const { world, prefix } = this.#cluster;
     const [, name = 'synod-scaler', ordinal = '1'] = /^(synod-[a-z]+)-(\d)$/.exec(metadata!.name!) ?? [];
     const set = { metadata: { name }, spec: { template: { spec } } } as IStatefulSet;
     const common = {
-      objects: { set, config: settingsOf(objects) },
+      set,
       ordinal: Number(ordinal),
       ip: `${prefix}.1.${++this.#started}`,
     };

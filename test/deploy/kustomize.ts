@@ -13,15 +13,8 @@ export const KUBERNETES = join(ROOT, 'deploy', 'kubernetes');
 /** Folders below deploy/kubernetes that are applied as they are, by the name of their rendering. */
 export const APPLIED = { base: 'base', kind: 'overlays/kind', production: 'overlays/production' } as const;
 export type Applied = keyof typeof APPLIED;
-/** Rendered in every combination. The last one changes what others add. */
-export const COMPONENTS = [
-  'monitoring',
-  'network-policies',
-  'topology-spread',
-  'scaler',
-  'cert-manager',
-  'tls',
-] as const;
+/** Rendered in every combination. */
+export const COMPONENTS = ['monitoring', 'network-policies', 'topology-spread', 'scaler', 'cert-manager'] as const;
 
 /** Older ones know no components and no `labels`; Debian 12 has such a one. */
 const KUSTOMIZE_MAJOR_MIN = 5;

@@ -5,18 +5,20 @@ import { join } from 'node:path';
 import { eventually } from '../e2e/cluster.ts';
 import { ROOT } from '../tidy/source.ts';
 import { faultsOf, longestGapMs, parseLines } from './judge.ts';
-import type { Pod } from './pod.ts';
+import type { PodCluster } from './pod-cluster.ts';
 
 const LOG = 'load';
 
 export class Load {
+  readonly #cluster: PodCluster;
   readonly #child: ChildProcess;
   readonly #ended: Promise<unknown>;
   #out = '';
 
-  constructor(proposers: readonly string[]) {
+  constructor(cluster: PodCluster, proposers: readonly string[]) {
+    this.#cluster = cluster;
     this.#child = spawn(process.execPath, [join(ROOT, 'deploy/kubernetes/kind/load.mjs'), LOG, ...proposers], {
-      env: { ...process.env, SYNOD_ROOT: ROOT },
+      env: { ...process.env, ...cluster.clientEnv(), SYNOD_ROOT: ROOT },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     this.#ended = new Promise((resolve) => this.#child.once('close', resolve));
@@ -40,12 +42,12 @@ export class Load {
   }
 
   /** Stops, reads the log with synodctl in a pod, and says which answered values are not in their slots. */
-  async faults(pod: Pod): Promise<string[]> {
+  async faults(): Promise<string[]> {
     await this.stop();
     const answers = parseLines(this.#out).filter(({ value }) => value !== undefined);
     process.stderr.write(`${answers.length} values, the longest time without one ${longestGapMs(answers)} ms\n`);
     const command = ['log', '--log', LOG, '--limit', '1000000', '--json', '--timeout', '300'];
-    const { code, out, err } = await pod.exec(['/node', '/synod/bin/synod.mjs', 'ctl', ...command]);
+    const { code, out, err } = await this.#cluster.ctl(...command);
     return code === 0 ? faultsOf(answers, parseLines(out)) : [`the log cannot be read: ${err}`];
   }
 }

@@ -37,7 +37,7 @@ interface Workload {
   readonly spec: { readonly template: IPodTemplateSpec };
 }
 const workloads = (objects: readonly KubeObject[]): (Workload & KubeObject)[] =>
-  ['StatefulSet', 'Deployment'].flatMap((kind) => ofKind<Workload>(objects, kind));
+  ['StatefulSet', 'Deployment', 'Job'].flatMap((kind) => ofKind<Workload>(objects, kind));
 
 /** Whether a selector takes pods of these labels. */
 function selects(selector: Readonly<Record<string, string>> | undefined, template: IPodTemplateSpec): boolean {
@@ -65,7 +65,8 @@ const container = (set: IStatefulSet): NonNullable<IPodTemplateSpec['spec']>['co
 /** The variables of a role's pod 1, as far as manifests set them. */
 function variables(objects: readonly KubeObject[], role: Role): Record<string, string> {
   const own = (container(statefulSet(objects, role)).env ?? []).map(({ name, value }) => [name, value ?? '1'] as const);
-  return { ...settingsOf(objects).data, ...Object.fromEntries(own) };
+  const url = role === 'learner' ? { SYNOD_ETCD_URL: 'learner:2379' } : {};
+  return { SYNOD_CLUSTER: 'of-its-secret', ...settingsOf(objects).data, ...Object.fromEntries(own), ...url };
 }
 
 function configOf(
@@ -120,12 +121,14 @@ describe.each(names)('the objects of %s', (name) => {
     const port = PORT[role];
     expect(ports).toEqual([
       { name: 'grpc', containerPort: port },
+      { name: 'members', containerPort: port + 300 },
       { name: 'http', containerPort: port + 1_000 },
+      ...(name === 'kind' && role === 'learner' ? [{ name: 'etcd', containerPort: 2379 }] : []),
     ]);
     expect(configOf(objects, role)['listen']).toEqual({ host: '0.0.0.0', port });
-    expect(probes.startupProbe?.httpGet).toEqual({ path: '/livez', port: 'http' });
-    expect(probes.livenessProbe?.httpGet).toEqual({ path: '/livez', port: 'http' });
-    expect(probes.readinessProbe?.httpGet).toEqual({ path: '/readyz', port: 'http' });
+    expect(probes.startupProbe?.httpGet).toEqual({ path: '/livez', port: 'http', scheme: 'HTTPS' });
+    expect(probes.livenessProbe?.httpGet).toEqual({ path: '/livez', port: 'http', scheme: 'HTTPS' });
+    expect(probes.readinessProbe?.httpGet).toEqual({ path: '/readyz', port: 'http', scheme: 'HTTPS' });
     expect(probes.terminationMessagePolicy).toBe('FallbackToLogsOnError');
   });
 
@@ -135,6 +138,17 @@ describe.each(names)('the objects of %s', (name) => {
       (each) => each.startsWith('SYNOD_') && each !== 'SYNOD_ENDPOINTS' && !KNOWN.has(each),
     );
     expect(unknown).toEqual([]);
+  });
+
+  test('with one learner down, enough are left for acceptors to trim', () => {
+    expect(sets.learner.spec!.replicas).toBeGreaterThan(configOf(objects, 'acceptor')['trim.holders'] as number);
+  });
+
+  test('no manifest has the id or a Secret, and the namespace can be spared when all else is deleted', () => {
+    expect(settingsOf(objects).data).not.toHaveProperty('SYNOD_CLUSTER');
+    expect(ofKind<KubeObject>(objects, 'Secret')).toEqual([]);
+    const kept = objects.filter(({ metadata }) => metadata.labels?.['synod/keep'] !== undefined);
+    expect(kept.map(nameOf)).toEqual(['Namespace/synod']);
   });
 
   test('addresses are names of pods that there are, at ports that they have', () => {
@@ -178,7 +192,7 @@ describe.each(names)('the objects of %s', (name) => {
     for (const role of ['acceptor', 'learner'] as const) {
       const kept = { whenDeleted: 'Retain', whenScaled: 'Retain' };
       expect(sets[role].spec!.persistentVolumeClaimRetentionPolicy).toEqual(kept);
-      expect(container(sets[role]).volumeMounts).toEqual([{ name: 'data', mountPath: '/data' }]);
+      expect(container(sets[role]).volumeMounts).toContainEqual({ name: 'data', mountPath: '/data' });
       expect(configOf(objects, role)['data']).toBe('/data/synod');
     }
     expect(sets.proposer.spec!.volumeClaimTemplates).toBeUndefined();
@@ -274,6 +288,7 @@ describe('Prometheus and Grafana of kind', () => {
       'grafana',
       'prometheus',
       'synod-console',
+      'synod-ctl',
       'synod-scaler',
     ]);
     for (const { spec } of deployments) {
@@ -316,15 +331,8 @@ describe('production', () => {
     const [priority] = ofKind<KubeObject>(objects, 'PriorityClass');
     for (const role of ROLES)
       expect(statefulSet(objects, role).spec!.template.spec!.priorityClassName).toBe(priority!.metadata.name);
-    expect(ofKind<KubeObject>(objects, 'Deployment')).toMatchObject([
-      { spec: { template: { spec: { priorityClassName: priority!.metadata.name } } } },
-    ]);
-  });
-
-  test('says that traffic is not encrypted', () => {
-    expect(textOf(ROOT, 'deploy/kubernetes/overlays/production/kustomization.yaml')).toContain(
-      'TRAFFIC IS NOT ENCRYPTED',
-    );
+    const urgent = { spec: { template: { spec: { priorityClassName: priority!.metadata.name } } } };
+    expect(ofKind<KubeObject>(objects, 'Deployment')).toMatchObject([urgent, urgent]);
   });
 });
 

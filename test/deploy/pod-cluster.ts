@@ -1,20 +1,25 @@
 /** All pods of an overlay, on a part of loopback of their own, with the names that a cluster's DNS would give them. */
-import { mkdtempSync, readFileSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpsServer } from 'node:https';
 import { createServer } from 'node:net';
 import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { IConfigMap } from 'kubernetes-models/v1';
+import { issue, makeAuthority } from '../../services/cli/cert/authority.ts';
 import { eventually } from '../e2e/cluster.ts';
 import { DnsServer } from '../support/dns-server.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';
 import { assembleImage } from './image.ts';
-import { objectsOf } from './kustomize.ts';
+import { nameOf, objectsOf } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';
 import { Pod, makeWorld } from './pod.ts';
-import type { PodOptions, World } from './pod.ts';
+import type { Executed, PodOptions, World } from './pod.ts';
+import { SecretsApi } from './secrets-api.ts';
 
 export function statefulSet(objects: readonly KubeObject[], role: Role): IStatefulSet {
   return objects.find(
@@ -24,7 +29,7 @@ export function statefulSet(objects: readonly KubeObject[], role: Role): IStatef
 
 /** The ConfigMap that pods take their settings from. */
 export function settingsOf(objects: readonly KubeObject[]): IConfigMap {
-  const [from] = statefulSet(objects, 'acceptor').spec!.template.spec!.containers[0]!.envFrom!;
+  const from = statefulSet(objects, 'acceptor').spec!.template.spec!.containers[0]!.envFrom!.at(-1);
   const name = from!.configMapRef!.name;
   return objects.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === name) as IConfigMap;
 }
@@ -75,12 +80,24 @@ function socketsOf(pid: number): string[] {
   });
 }
 
+export interface ApiServer {
+  /** Its port is 6443. */
+  readonly host: string;
+  readonly token: string;
+  readonly ca: string;
+}
+
 export class PodCluster {
   readonly objects: readonly KubeObject[];
   readonly world: World & { remove(): void };
   readonly #network: Network;
   readonly #image: string;
   readonly dns: DnsServer;
+  readonly secrets: SecretsApi;
+  /** The API server that the Job calls. */
+  api: ApiServer | undefined;
+  #served: Server | undefined;
+  #ctl: Pod | undefined;
   readonly #pods = new Set<Pod>();
   /** At the addresses of pods that were replaced. */
   readonly #gone: Server[] = [];
@@ -91,16 +108,17 @@ export class PodCluster {
     this.#image = image;
     this.#network = network;
     this.dns = dns;
+    this.secrets = new SecretsApi(objects);
     // As the kubelet writes it.
     const conf = `search ${DOMAIN} svc.cluster.local cluster.local\nnameserver ${dns.at.host}\noptions ndots:5\n`;
     this.world = makeWorld(assembleImage(image, { built: true }), conf);
   }
 
-  /** Starts every pod that the replicas ask for. */
+  /** Starts the Job, and every pod that the replicas ask for. */
   static async start(overlay: Applied): Promise<PodCluster> {
     const cluster = await PodCluster.empty(objectsOf(overlay));
-    for (const role of ROLES)
-      for (let i = 1; i <= statefulSet(cluster.objects, role).spec!.replicas!; i++) cluster.start(role, i);
+    await cluster.startInit();
+    cluster.startMembers();
     return cluster;
   }
 
@@ -116,15 +134,74 @@ export class PodCluster {
   }
 
   /** Starts a pod that gets no name in DNS. */
-  run(options: Omit<PodOptions, 'world'>): Pod {
-    const pod = new Pod({ world: this.world, ...options });
+  run({ set, ...options }: Omit<PodOptions, 'world' | 'objects'> & { readonly set: IStatefulSet }): Pod {
+    const configMap = (name: string): Record<string, string> =>
+      (this.named(`ConfigMap/${name}`) as KubeObject as IConfigMap).data!;
+    const objects = { set, configMap, secret: (name: string) => this.secrets.files(name) };
+    const pod = new Pod({ world: this.world, objects, ...options });
     this.#pods.add(pod);
     return pod;
   }
 
-  /** All that run. */
+  /** `Deployment/synod-ctl`. Every workload has its pods where a StatefulSet has them. */
+  named(name: string): IStatefulSet & KubeObject {
+    return this.objects.find((each) => nameOf(each) === name) as IStatefulSet & KubeObject;
+  }
+
+  startMembers(): void {
+    for (const role of ROLES)
+      for (let i = 1; i <= statefulSet(this.objects, role).spec!.replicas!; i++) this.start(role, i);
+  }
+
+  /** Starts the pod of the Job. Resolves when the Secrets are there, which the other pods wait for. */
+  async startInit(env: Readonly<Record<string, string>> = {}): Promise<Pod> {
+    const { host, token, ca } = (this.api ??= await this.#serveSecrets());
+    const pod = this.run({
+      ...{ set: this.named('Job/synod-init'), ordinal: 1, ip: `${this.prefix}.0.6` },
+      files: { account: { token, namespace: 'synod', 'ca.crt': ca } },
+      env: { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: '6443', ...env },
+    });
+    await eventually('the Secrets are made', () => pod.log.includes('Members can start') || !pod.running);
+    if (!pod.running && (await pod.ended()) !== 0) throw new Error(pod.log);
+    return pod;
+  }
+
+  async #serveSecrets(): Promise<ApiServer> {
+    const host = `${this.prefix}.0.5`;
+    const authority = await makeAuthority({ cluster: 'api' });
+    const { certificate: cert, key } = await issue(authority, { cluster: 'api', name: 'learner', hosts: [host] });
+    this.#served = createHttpsServer({ cert, key }, (request, response) => {
+      void text(request).then((sent) => {
+        const { status, body } = this.secrets.answer(request.method!, request.url!, JSON.parse(sent || '{}') as object);
+        response.writeHead(status!).end(JSON.stringify(body));
+      });
+    });
+    await once(this.#served.listen(6443, host), 'listening');
+    return { host, token: 'of-init', ca: authority.certificate };
+  }
+
+  /** The pod for people, with the certificate of an operator. */
+  get ctlPod(): Pod {
+    return (this.#ctl ??= this.run({ set: this.named('Deployment/synod-ctl'), ordinal: 1, ip: `${this.prefix}.0.7` }));
+  }
+
+  ctl(...args: string[]): Promise<Executed> {
+    return this.ctlPod.exec(['/node', '/synod/bin/synod.mjs', 'ctl', ...args]);
+  }
+
+  /** The variables of a client outside of the pods. */
+  clientEnv(): Record<string, string> {
+    const at = (file: string): string => {
+      const path = join(this.world.folder, `client-${file}`);
+      writeFileSync(path, this.secrets.files('synod-client-tls')[file]!);
+      return path;
+    };
+    return { SYNOD_TLS_CA: at('ca.crt'), SYNOD_TLS_CERT: at('tls.crt'), SYNOD_TLS_KEY: at('tls.key') };
+  }
+
+  /** All that run, but for those of the Job and of synodctl. */
   get pods(): Pod[] {
-    return [...this.#pods].filter((pod) => pod.running);
+    return [...this.#pods].filter((pod) => pod.running && !/^synod-(init|ctl)-/.test(pod.name));
   }
 
   pod(role: Role, ordinal: number): Pod {
@@ -142,7 +219,7 @@ export class PodCluster {
       const bytes = Buffer.from(address, 'hex').reverse();
       const role = ROLES[(bytes[2] ?? 0) - 1];
       const isOurs = `${String(bytes[0])}.${String(bytes[1])}` === this.#network.prefix;
-      if (isOurs && state === ESTABLISHED && role !== undefined && parseInt(port, 16) === this.#grpcPort(role))
+      if (isOurs && state === ESTABLISHED && role !== undefined && parseInt(port, 16) === this.#membersPort(role))
         inodes.set(`socket:[${inode}]`, role);
     }
     const found = this.pods.flatMap((pod) => {
@@ -155,15 +232,14 @@ export class PodCluster {
     return new Set(found);
   }
 
-  #grpcPort(role: Role): number | undefined {
+  #membersPort(role: Role): number | undefined {
     const { ports = [] } = statefulSet(this.objects, role).spec!.template.spec!.containers[0]!;
-    return ports.find(({ name }) => name === 'grpc')?.containerPort;
+    return ports.find(({ name }) => name === 'members')?.containerPort;
   }
 
   start(role: Role, ordinal: number, { host = ordinal, unnamed = false, ...more }: StartOptions = {}): Pod {
     const ip = `${this.#network.prefix}.${ROLES.indexOf(role) + 1}.${host}`;
-    const objects = { set: statefulSet(this.objects, role), config: settingsOf(this.objects) };
-    const pod = this.run({ objects, ordinal, ip, ...more });
+    const pod = this.run({ set: statefulSet(this.objects, role), ordinal, ip, ...more });
     if (!unnamed) this.#addresses.set(pod.name, { role, ip });
     this.#tellNames(role);
     return pod;
@@ -178,10 +254,11 @@ export class PodCluster {
   }
 
   async stop(): Promise<void> {
-    for (const pod of this.pods) pod.signal('SIGKILL');
+    for (const pod of this.#pods) pod.signal('SIGKILL');
     await Promise.all([...this.#pods].map((pod) => pod.ended()));
     await this.dns.stop();
     for (const gone of this.#gone) gone.close();
+    this.#served?.close();
     this.#network.guard.close();
     this.world.remove();
     rmSync(this.#image, { recursive: true, force: true });
@@ -206,7 +283,7 @@ export class PodCluster {
     const gone = createServer({ pauseOnConnect: true }).unref();
     this.#gone.push(gone);
     await new Promise<void>((resolve, reject) => {
-      gone.once('error', reject).listen({ host: before.ip, port: this.#grpcPort(role) }, resolve);
+      gone.once('error', reject).listen({ host: before.ip, port: this.#membersPort(role) }, resolve);
     });
     return this.start(role, ordinal, { host: 100 + this.#gone.length });
   }

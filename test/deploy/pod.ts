@@ -5,13 +5,13 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { get as getSecured } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
-import type { IConfigMap, IContainer, IEnvVar, IProbe } from 'kubernetes-models/v1';
+import type { IContainer, IEnvVar, IProbe } from 'kubernetes-models/v1';
 import type { Image } from './image.ts';
 
 /** Why pods cannot be run here; undefined where they can. */
@@ -54,7 +54,9 @@ exec chroot "$root" "$@"
 
 export interface Objects {
   readonly set: IStatefulSet;
-  readonly config: IConfigMap;
+  /** The data of a ConfigMap or a Secret, by its name. */
+  readonly configMap: (name: string) => Readonly<Record<string, string>>;
+  readonly secret: (name: string) => Readonly<Record<string, string>>;
 }
 
 export interface World {
@@ -73,7 +75,7 @@ export interface PodOptions {
   readonly ip: string;
   /** The folder of its claim; default: one of its own that stays for all who have its name. */
   readonly claim?: string;
-  /** Volumes that Kubernetes fills, such as Secrets: the text of each file, by the name of the volume. */
+  /** Volumes that Kubernetes fills, other than Secrets: the text of each file, by the name of the volume. */
   readonly files?: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** What a test sets otherwise than the manifest. */
   readonly env?: Readonly<Record<string, string>>;
@@ -106,7 +108,8 @@ export class Pod {
     const [node = '', ...entrypoint] = world.image.entrypoint;
     if (node !== 'node') throw new Error(`the entry point begins with ${node}`);
     const command = this.container.command ?? ['/node', ...entrypoint];
-    this.#child = spawn('unshare', this.#enter([...command, ...(this.container.args ?? [])]), {
+    const args = (this.container.args ?? []).map((each) => filled(each, this.env));
+    this.#child = spawn('unshare', this.#enter([...command, ...args]), {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     for (const stream of [this.#child.stdout, this.#child.stderr])
@@ -139,26 +142,20 @@ export class Pod {
   /** The settings that the process gets. */
   get env(): Record<string, string> {
     const { objects, ordinal, ip, world, env = {} } = this.#options;
+    const all: Record<string, string> = { ...world.image.env };
     const resolve = ({ name, value, valueFrom }: IEnvVar): string => {
-      if (valueFrom === undefined) return value ?? '';
+      if (valueFrom === undefined) return filled(value ?? '', all);
+      if (valueFrom.fieldRef?.fieldPath === 'metadata.name') return this.name;
+      if (valueFrom.fieldRef?.fieldPath === 'metadata.namespace') return 'synod';
       // A test gives what is in a Secret.
       if (valueFrom.secretKeyRef !== undefined && env[name] !== undefined) return env[name];
       if (valueFrom.fieldRef?.fieldPath === "metadata.labels['apps.kubernetes.io/pod-index']") return String(ordinal);
       throw new Error(`not known here: ${JSON.stringify(valueFrom)}`);
     };
-    const shared = this.container.envFrom?.some(
-      ({ configMapRef }) => configMapRef?.name === objects.config.metadata?.name,
-    );
-    const hasSecret = this.container.envFrom?.some(({ secretRef }) => secretRef?.name === 'synod') === true;
-    const own = (this.container.env ?? [])
-      .filter(({ valueFrom }) => valueFrom?.secretKeyRef?.optional !== true)
-      .map((each) => [each.name, resolve(each)] as const);
-    const all: Record<string, string> = {
-      ...world.image.env,
-      ...(shared === true ? objects.config.data : {}),
-      ...(hasSecret ? { SYNOD_SECRET: 'what-the-pods-of-tests-share' } : {}),
-      ...Object.fromEntries(own),
-    };
+    for (const { configMapRef, secretRef } of this.container.envFrom ?? [])
+      Object.assign(all, configMapRef ? objects.configMap(configMapRef.name!) : objects.secret(secretRef!.name!));
+    for (const each of this.container.env ?? [])
+      if (each.valueFrom?.secretKeyRef?.optional !== true) all[each.name] = resolve(each);
     // All pods share one network here: each takes its own address of it, where in a cluster it would take all it has.
     const here = Object.entries(all).map(([name, value]) => [name, value.replace(/^0\.0\.0\.0:/, `${ip}:`)] as const);
     return { ...Object.fromEntries(here), ...env };
@@ -235,16 +232,24 @@ export class Pod {
 
   /** The folder of a claim, as the kubelet leaves it for `fsGroup`. */
   #claim(name: string): string {
-    const files = this.#options.files?.[name];
+    const { set, secret } = this.#options.objects;
+    const from = set.spec!.template.spec!.volumes?.find((each) => each.name === name)?.secret?.secretName;
+    const files = from === undefined ? this.#options.files?.[name] : secret(from);
     const claim = files === undefined ? this.#options.claim : undefined;
     const folder = claim ?? join(this.#options.world.folder, `${name}-${this.name}`);
     mkdirSync(folder, { recursive: true });
     chownSync(folder, 0, this.#options.objects.set.spec!.template.spec!.securityContext!.fsGroup!);
     chmodSync(folder, 0o2775);
     for (const [file, text] of Object.entries(files ?? {}))
-      if (!existsSync(join(folder, file))) writeFileSync(join(folder, file), text, { mode: 0o440 });
+      if (!existsSync(join(folder, file)) || readFileSync(join(folder, file), 'utf8') !== text)
+        writeFileSync(join(folder, file), text, { mode: 0o440 });
     return folder;
   }
+}
+
+/** `$(NAME)` stands for a variable. */
+function filled(text: string, env: Readonly<Record<string, string>>): string {
+  return text.replaceAll(/\$\((\w+)\)/g, (whole, name: string) => env[name] ?? whole);
 }
 
 /** The files that pods share, in a folder of their own. */

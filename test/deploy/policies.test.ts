@@ -8,7 +8,7 @@ import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import { MEMBERS_PORT } from '../../shared/platform/tls/membership.ts';
 import { filesOf } from '../tidy/source.ts';
 import { ROLES, dialled } from './edges.ts';
-import { KUBERNETES, copyOfProduction, kustomizeThat, missing, objectsOf, parseObjects } from './kustomize.ts';
+import { KUBERNETES, objectsOf } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
 import { allows } from './policy.ts';
 import type { End } from './policy.ts';
@@ -28,7 +28,7 @@ const ENDS: Readonly<Record<string, End>> = {
   stranger: other('shop', { app: 'shop' }),
   'stranger of this namespace': other('synod', { app: 'shop' }),
   prometheus: other('monitoring', { 'app.kubernetes.io/name': 'prometheus' }),
-  // Only the component tls has this pod.
+  init: other('synod', { 'app.kubernetes.io/name': 'synod-init' }),
   synodctl: other('synod', { 'app.kubernetes.io/name': 'synod-ctl' }),
   scaler: other('synod', { 'app.kubernetes.io/name': 'synod-scaler' }),
 };
@@ -49,7 +49,7 @@ const CLIENTS = ['client of another namespace', 'client of this namespace'].flat
   ['proposer', 'learner'].map((to) => `${from} → ${to}`),
 );
 
-const OPERATORS = [...ROLES.map((role) => `synodctl → ${role}`), 'scaler → acceptor'];
+const OPERATORS = [...ROLES.map((role) => `synodctl → ${role}`), 'scaler → acceptor', 'init → acceptor'];
 
 describe.each(['kind', 'production'] as const)('network policies of %s', (name) => {
   const policies = policiesOf(objectsOf(name));
@@ -60,19 +60,20 @@ describe.each(['kind', 'production'] as const)('network policies of %s', (name) 
       ...['learner → acceptor', 'learner → learner', 'learner → proposer'],
       ...['proposer → acceptor', 'proposer → learner', 'proposer → proposer'],
     ]);
-    expect(edges(policies, 0)).toEqual([...dialled(), ...CLIENTS, ...OPERATORS].sort());
-    expect(edges(policies, MEMBERS_PORT)).toEqual([]);
+    expect(edges(policies, 0)).toEqual([...CLIENTS, ...OPERATORS].sort());
+    expect(edges(policies, MEMBERS_PORT)).toEqual(dialled());
   });
 
   test('let Prometheus read metrics, and nobody else', () => {
     expect(edges(policies, 1_000)).toEqual(ROLES.map((role) => `prometheus → ${role}`).sort());
   });
 
-  test('let only acceptors ask the scaler, and let that reach the API server', () => {
+  test('let only acceptors ask the scaler, and let that and init reach the API server', () => {
     const scaler = ENDS['scaler']!;
     expect(Object.keys(ENDS).filter((from) => allows(policies, ENDS[from]!, scaler, 8001))).toEqual(['acceptor']);
     const outside = other('default', {});
-    expect([80, 443, 6443].filter((port) => allows(policies, scaler, outside, port))).toEqual([443, 6443]);
+    for (const end of [scaler, ENDS['init']!])
+      expect([80, 443, 6443].filter((port) => allows(policies, end, outside, port))).toEqual([443, 6443]);
   });
 
   test('no role may reach anything else, names apart', () => {
@@ -88,32 +89,14 @@ describe.each(['kind', 'production'] as const)('network policies of %s', (name) 
 
   test('negative controls: without a policy its edge is missing, without deny-all a stranger comes in, a stray one is found', () => {
     const without = (part: string): INetworkPolicy[] => policies.filter(({ metadata }) => metadata?.name !== part);
-    expect(edges(without('proposer-to-acceptor-egress'), 0)).not.toContain('proposer → acceptor');
-    expect(edges(without('proposer-to-acceptor-ingress'), 0)).not.toContain('proposer → acceptor');
+    expect(edges(without('proposer-to-acceptor-egress'), MEMBERS_PORT)).not.toContain('proposer → acceptor');
+    expect(edges(without('proposer-to-acceptor-ingress'), MEMBERS_PORT)).not.toContain('proposer → acceptor');
     expect(edges([], 0)).toContain('stranger → acceptor');
     const stray = {
       metadata: { name: 'stray', namespace: 'synod' },
       spec: { podSelector: {}, policyTypes: ['Ingress'], ingress: [{}] },
     };
     expect(edges([...policies, stray as INetworkPolicy], 0)).toContain('stranger → learner');
-  });
-});
-
-(missing === undefined ? describe : describe.skip)('network policies with TLS', () => {
-  test('let members reach one another at the members’ ports only, and all others at those for gRPC', () => {
-    const policies = policiesOf(copyOfProduction({}, ['tls']));
-    expect(edges(policies, MEMBERS_PORT)).toEqual(dialled());
-    expect(edges(policies, 0)).toEqual([...CLIENTS, ...OPERATORS].sort());
-    expect(edges(policies, 1_000)).toEqual(ROLES.map((role) => `prometheus → ${role}`).sort());
-  });
-
-  test('negative control: they stay as they are where the component tls is listed before them', () => {
-    const rendered = kustomizeThat((at) => ({
-      namespace: 'synod',
-      resources: [at('base')],
-      components: [at('components/tls'), at('components/network-policies')],
-    }));
-    expect(edges(policiesOf(parseObjects(rendered)), MEMBERS_PORT)).toEqual([]);
   });
 });
 

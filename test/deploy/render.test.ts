@@ -113,13 +113,13 @@ rendering('the component etcd', () => {
   test('opens one port of the learners, from the Service and through the policies to the container', () => {
     const text = kustomizeThat((at) => ({
       resources: [at('base')],
-      components: ['network-policies', 'tls', 'etcd'].map((each) => at(`components/${each}`)),
+      components: ['network-policies', 'etcd'].map((each) => at(`components/${each}`)),
     }));
     expect(parseObjects(text).flatMap(invalid)).toEqual([]);
     expect(text.match(/port: 2379|containerPort: 2379|value: 0\.0\.0\.0:2379/g)).toEqual([
       ...['port: 2379', 'value: 0.0.0.0:2379', 'containerPort: 2379'],
-      // Out of the pods of clients, proposers, synodctl and the console, and from each of them into those of learners.
-      ...Array.from({ length: 8 }, () => 'port: 2379'),
+      // Out of the pods of clients, synodctl and the console, and from each of them into those of learners.
+      ...Array.from({ length: 6 }, () => 'port: 2379'),
     ]);
   });
 
@@ -129,7 +129,6 @@ rendering('the component etcd', () => {
     const fields = new Map([
       ['metadata.name', `${metadata!.name}-1`],
       ['metadata.namespace', metadata!.namespace],
-      ['status.podIP', '10.0.0.1'],
     ]);
     const known = new Map<string, string | undefined>();
     return spec!.template.spec!.containers[0]!.env!.flatMap(({ name, value, valueFrom }) => {
@@ -139,10 +138,9 @@ rendering('the component etcd', () => {
     });
   }
 
-  test('lists a learner by its IP address, and with TLS by a name that its certificate has', () => {
+  test('lists a learner by a name that its certificate has', () => {
     const names = { namePrefix: 'team-', namespace: 'blue' };
-    expect(urlsOf(copyOfProduction(names, ['etcd']))).toEqual(['10.0.0.1:2379']);
-    const secured = copyOfProduction(names, ['cert-manager', 'tls', 'etcd']);
+    const secured = copyOfProduction(names, ['cert-manager', 'etcd']);
     const domain = 'team-synod-learners.blue.svc.cluster.local';
     expect(urlsOf(secured)).toEqual([`team-synod-learner-1.${domain}:2379`]);
     expect(secured.find((each) => nameOf(each) === 'Certificate/team-synod-learner-tls')).toMatchObject({

@@ -50,6 +50,8 @@ export function notHardened(spec: IPodSpec): string[] {
     for (const kind of ['requests', 'limits'] as const)
       for (const what of ['cpu', 'memory'])
         unless(container.resources?.[kind]?.[what] !== undefined, `${container.name}: no ${kind} of ${what}`);
+    // One without a port serves nothing.
+    if (container.ports === undefined) continue;
     for (const probe of ['startupProbe', 'readinessProbe', 'livenessProbe'] as const)
       unless(container[probe] !== undefined, `${container.name}: no ${probe}`);
   }

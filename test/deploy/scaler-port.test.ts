@@ -1,6 +1,7 @@
-/** Goal: with TLS, only an acceptor asks whether it may stop, and it believes only an operator. Method: port and hook, on loopback. */
+/** Goal: only an acceptor asks whether it may stop, and it believes only an operator. Method: port and hook, on loopback. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import type { IncomingMessage, Server } from 'node:http';
 import { request } from 'node:https';
 import { connect } from 'node:net';
@@ -49,14 +50,14 @@ function filesOf({ certificate, key }: Pair, revoked = 'client/old'): ScalerTls[
 }
 
 /** A scaler that lets everybody go, once `decided` resolves. */
-async function scalerWith(own: ScalerTls['files'] | undefined, decided?: Promise<unknown>) {
+async function scalerWith(own: ScalerTls['files'], decided?: Promise<unknown>) {
   const asked: number[] = [];
   const mayStop = async (id: number) => {
     asked.push(id);
     await decided;
     return { kind: 'go' } as const;
   };
-  server = serverOf({ trouble: undefined, mayStop }, own && { files: own, identities }, silentLog);
+  server = serverOf({ trouble: undefined, mayStop }, { files: own, identities }, silentLog);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return { asked, port: (server.address() as AddressInfo).port };
 }
@@ -126,42 +127,40 @@ test('nobody but that acceptor is heard, and probes need no certificate', async 
 test.each([
   ['a member', 'learner/1', undefined, 'its certificate is of learner 1, no operator'],
   ['a revoked scaler', 'operator/scaler', 'operator/scaler', 'its certificate is revoked'],
-  ['a server without TLS', undefined, undefined, ''],
 ])('the hook does not believe %s', async (_, name, revoked, why) => {
-  const { port, asked } = await scalerWith(name === undefined ? undefined : filesOf(await right(name)));
+  const { port, asked } = await scalerWith(filesOf(await right(name)));
   expect(await hook(port, filesOf(await right('acceptor'), revoked))).toMatch(`the scaler does not answer: ${why}`);
   expect(asked).toEqual([]);
 });
 
-test.each<readonly [string, string | undefined, boolean, string]>([
-  ['a flood of strangers does not push out the question of an acceptor', 'operator/scaler', false, '200 ok'],
-  ['control: without TLS it does', undefined, false, 'pushed out'],
+test('the hook does not believe a server without TLS', async () => {
+  server = createServer((_, response) => response.end('ok'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  expect(await hook(port, filesOf(await right('acceptor')))).toMatch('the scaler does not answer: ');
+});
+
+test.each<readonly [string, boolean]>([
+  ['a flood of strangers does not push out the question of an acceptor', false],
   // Only Linux has further loopback addresses by itself.
-  ...(process.platform === 'linux'
-    ? [['nor does that of another pod with the same certificate', 'operator/scaler', true, '200 ok'] as const]
-    : []),
-])('%s', async (_, name, isOfPod, outcome) => {
+  ...(process.platform === 'linux' ? [['nor does that of another pod with the same certificate', true] as const] : []),
+])('%s', async (_, isOfPod) => {
   let decide = (_value?: unknown): void => undefined;
   const decided = new Promise((resolve) => (decide = resolve));
-  const { port, asked } = await scalerWith(name === undefined ? undefined : filesOf(await right(name)), decided);
-  const post = (pair?: Pair): Promise<string> =>
-    (name === undefined
-      ? fetch(`http://127.0.0.1:${String(port)}/may-stop/1`, { method: 'POST' }).then(() => '200 ok')
-      : ask(port, '/may-stop/1', pair)
-    ).catch(() => 'pushed out');
+  const { port, asked } = await scalerWith(filesOf(await right('operator/scaler')), decided);
   const pair = await right('acceptor');
   const flooder = isOfPod ? { localAddress: '127.0.0.2', cert: pair.certificate, key: pair.key } : {};
-  const answer = post(pair);
+  const answer = ask(port, '/may-stop/1', pair).catch(() => 'pushed out');
   await until(() => asked.length === 1);
   // Each asks, so that it does not give way as an idle one, and stays.
   for (let i = 0; i < 70; i++) {
     const options = { host: '127.0.0.1', port, rejectUnauthorized: false, ...flooder };
-    const socket = name === undefined ? connect(options) : connectTls(options);
+    const socket = connectTls(options);
     socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
     await once(socket, 'data');
   }
   decide();
-  expect(await answer).toBe(outcome);
+  expect(await answer).toBe('200 ok');
 });
 
 // Only Linux has further loopback addresses by itself.

@@ -1,13 +1,13 @@
 /** What the scaler decides, without a cluster. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Acceptors } from '../../services/scaler/acceptors.ts';
 import { GoneNodes } from '../../services/scaler/gone.ts';
 import { PAUSE_MS, waitToStop } from '../../services/scaler/hook.ts';
-import type { Answer, Api } from '../../services/scaler/kubernetes.ts';
+import type { Answer, Api } from '../../shared/platform/kubernetes.ts';
 import { addressOf, isPodOf, mayStop, nextStep } from '../../services/scaler/order.ts';
 import type { Pod, Pods, Step, View } from '../../services/scaler/order.ts';
 import { Scaler } from '../../services/scaler/scaler.ts';
@@ -112,6 +112,9 @@ describe('a pod', () => {
 
 describe('the hook of a pod', () => {
   /** The pauses between questions pass at once. */
+  // scaler-port.test.ts has the handshake.
+  const secure = (socket: Socket): Promise<Socket> => Promise.resolve(socket);
+
   class HastyClock extends ManualClock {
     override after(ms: number, callback: () => void): () => void {
       if (ms === PAUSE_MS) setImmediate(() => this.advance(ms));
@@ -143,7 +146,7 @@ describe('the hook of a pod', () => {
     await once(server.listen(0, '127.0.0.1'), 'listening');
     try {
       const port = String((server.address() as AddressInfo).port);
-      expect([await waitToStop({ host: '127.0.0.1', port, id: '1' }, clock), answers]).toEqual([why, []]);
+      expect([await waitToStop({ host: '127.0.0.1', port, id: '1', secure }, clock), answers]).toEqual([why, []]);
     } finally {
       server.close();
     }
@@ -151,7 +154,7 @@ describe('the hook of a pod', () => {
 
   test('gives up after 30 s if no scaler listens', async () => {
     const [clock, [port]] = [new HastyClock(), await freePorts(1)];
-    const why = await waitToStop({ host: '127.0.0.1', port: String(port), id: '1' }, clock);
+    const why = await waitToStop({ host: '127.0.0.1', port: String(port), id: '1', secure }, clock);
     expect([why, clock.now()]).toEqual([expect.stringMatching(/^the scaler does not answer: .*ECONNREFUSED/), 30_000]);
   });
 });

@@ -32,9 +32,9 @@ function kubectl() {
   const inner = rest.includes('--') ? rest.slice(rest.indexOf('--') + 1) : [];
   if (verb === 'exec' && inner[0] === 'synod') synod(inner.slice(2));
   else if (verb === 'exec' && first === 'load') process.kill(Number(readFileSync(at('load.pid'), 'utf8')), 'SIGTERM');
-  else if (verb === 'exec' && first.includes('prometheus')) say('{"data":{"result":[{"value":[0,"7"]}]}}');
+  else if (verb === 'exec' && first.includes('prometheus'))
+    say(JSON.stringify({ data: { result: [{ value: [0, inner.join().includes('connected') ? '6' : '8'] }] } }));
   else if (verb === 'exec' && first.includes('grafana')) say(JSON.stringify(Array(5).fill({ type: 'dash-db' })));
-  else if (verb === 'exec') say('3');
   else if (verb === 'apply' && rest.includes('-')) pod(JSON.parse(readFileSync(0, 'utf8')), namespace);
   else if (verb === 'logs') say(readFileSync(at(`${first}.log`), 'utf8'));
   else if (verb === 'get' && first === 'nodes') say('synod-control-plane synod-worker synod-worker2');

@@ -1,26 +1,32 @@
 /**
- * Goal: the components tls and cert-manager give every role what TLS takes: its certificate, ports, probes and settings, with names that
- * those who call it know. Method: copies of overlays/production are rendered with both, under their own names and under others. No
- * cert-manager runs here: names in certificates are checked by Node, as clients check them.
+ * Goal: every role has what TLS takes: its certificate, ports, probes and settings, with names that those who call it know. Method:
+ * copies of overlays/production are rendered, under their own names and under others. `synodctl init` makes the Secrets for them; no
+ * cert-manager runs here. Names in certificates are checked by Node, as clients check them.
  */
+import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
 import type { PeerCertificate } from 'node:tls';
-import { describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { IPodSpec, IService } from 'kubernetes-models/v1';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
+import { factsOf } from '../../services/cli/cert/read.ts';
+import type { Facts } from '../../services/cli/cert/read.ts';
+import { provideCertificates } from '../../services/cli/init/certificates.ts';
+import { recordOf } from '../../services/cli/init/record.ts';
+import { Secrets } from '../../services/cli/init/secrets.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { envOf } from '../../shared/platform/config/load.ts';
 import { Identities } from '../../shared/platform/tls/identity.ts';
 import { MEMBERS_PORT } from '../../shared/platform/tls/membership.ts';
-import { ROOT, textOf } from '../tidy/source.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';
 import { copyOfProduction, missing, nameOf } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';
 import { settingsOf, statefulSet } from './pod-cluster.ts';
 import { notRestricted } from './restricted.ts';
+import { SecretsApi } from './secrets-api.ts';
 
 /** As far as it is looked at. */
 interface Certificate extends KubeObject {
@@ -86,8 +92,8 @@ function calledBy(objects: readonly KubeObject[], role: Role): string[] {
 
 const rendering = missing === undefined ? describe : describe.skip;
 
-rendering('the component tls', () => {
-  const objects = missing === undefined ? copyOfProduction({}, ['monitoring', 'tls']) : [];
+rendering('production', () => {
+  const objects = missing === undefined ? copyOfProduction({}, ['monitoring']) : [];
 
   test.each(ROLES)('gives the %s a port for members, which its headless Service has, too', (role) => {
     const set = statefulSet(objects, role);
@@ -140,14 +146,14 @@ rendering('the component tls', () => {
 });
 
 rendering.each([
-  ['its own names', {}, { cluster: 'synod-production', prefix: '', suffix: '' }],
+  ['its own names', {}, { cluster: 'synod', prefix: '', suffix: '' }],
   [
     'other names',
     { namePrefix: 'team-', nameSuffix: '-blue', namespace: 'blue' },
-    { cluster: 'synod-production', prefix: 'team-', suffix: '-blue' },
+    { cluster: 'synod', prefix: 'team-', suffix: '-blue' },
   ],
 ])('the component cert-manager in a copy with %s', (_, changes, { cluster, prefix, suffix }) => {
-  const objects = missing === undefined ? copyOfProduction(changes, ['monitoring', 'cert-manager', 'tls']) : [];
+  const objects = missing === undefined ? copyOfProduction(changes, ['monitoring', 'cert-manager']) : [];
   const certificates = certificatesOf(objects);
   const named = (secret: string | undefined): Certificate =>
     certificates.find(({ spec }) => spec.secretName === secret)!;
@@ -162,6 +168,11 @@ rendering.each([
     expect(names.filter((name) => !isFor(certificate.spec.dnsNames!, name))).toEqual([]);
     // Control.
     expect(isFor(certificate.spec.dnsNames!, 'synod-propose.shop')).toBe(false);
+  });
+
+  test('tells the Job to make none', () => {
+    const flags = objects.find((each) => /^ConfigMap\/.*synod-init-flags/.test(nameOf(each)));
+    expect(flags).toMatchObject({ data: { INIT_CERTIFICATES: 'own' } });
   });
 
   test('makes the certificate of the scaler', () => {
@@ -209,17 +220,67 @@ rendering.each([
   });
 });
 
-describe('docs/kubernetes.md', () => {
-  const text = textOf(ROOT, 'docs/kubernetes.md');
+rendering.each([
+  ['its own names', {}],
+  ['other names', { namePrefix: 'team-', nameSuffix: '-blue', namespace: 'blue' }],
+])('the Job in a copy with %s', (_, changes) => {
+  const objects = missing === undefined ? copyOfProduction(changes, ['console', 'monitoring']) : [];
+  const job = objects.find(({ kind }) => kind === 'Job') as KubeObject & IStatefulSet;
+  let secrets: SecretsApi;
 
-  test('says how to make the Secrets without cert-manager, with the names by which members are called', () => {
-    for (const key of KEYS) expect(text).toContain(`--from-file=${key}=`);
-    const called = { acceptor: [], proposer: ['synod-propose.synod'], learner: ['synod-read.synod'] };
-    for (const role of ROLES) {
-      const [, hosts = ''] = new RegExp(`cert issue ${role} --hosts '([^']+)'`).exec(text) ?? [];
-      const pod = `synod-${role}-1.synod-${role}s.synod.svc.cluster.local`;
-      for (const name of [pod, 'synod-metrics', ...called[role]])
-        expect([name, isFor(hosts.split(','), name)]).toEqual([name, true]);
-    }
+  async function open(): Promise<Secrets> {
+    return Secrets.open({
+      api: (...call) => Promise.resolve(secrets.answer(...call)),
+      namespace: job.metadata.namespace!,
+      record: container(job).env!.find(({ name }) => name === 'INIT_SECRET')!.value!,
+      acceptors: settingsOf(objects).data!['SYNOD_ACCEPTORS'],
+      ...{ hosts: [], console: 'reader/console' },
+    });
+  }
+
+  beforeEach(async () => {
+    secrets = new SecretsApi(objects);
+    const site = await open();
+    const record = await recordOf(site, { name: 'synod', cluster: undefined });
+    await provideCertificates(site, record, () => undefined);
+    await site.publish({ SYNOD_CLUSTER: record.cluster });
+  });
+
+  const factsIn = (name: string): Facts => factsOf(new X509Certificate(secrets.files(name)['tls.crt']!));
+
+  test.each(ROLES)(
+    'gives the %s the id, and a certificate for its role and the names by which it is called',
+    (role) => {
+      const set = statefulSet(objects, role);
+      const { SYNOD_CLUSTER: cluster } = secrets.files(container(set).envFrom![0]!.secretRef!.name!);
+      const { id, hosts } = factsIn(secretOf(set.spec!.template.spec!)!);
+      expect(id).toBe(`spiffe://${cluster!}/${role}`);
+      expect([...calledBy(objects, role), 'synod-metrics'].filter((name) => !isFor(hosts, name))).toEqual([]);
+    },
+  );
+
+  test('gives each workload one key that no other has, and none that of the authority', () => {
+    const workloads = objects.filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment') as IStatefulSet[];
+    const keys = workloads.map(({ spec }) => {
+      const mounted = spec!.template.spec!.volumes!.flatMap(({ secret }) => secret?.secretName ?? []);
+      expect(mounted.map((name) => Object.keys(secrets.files(name)).sort())).toEqual([KEYS.toSorted()]);
+      return secrets.files(mounted[0]!)['tls.key'];
+    });
+    expect(new Set(keys).size).toBe(6);
+    const [monitor] = objects.filter(({ kind }) => kind === 'PodMonitor') as unknown as PodMonitor[];
+    expect(factsIn(monitor!.spec.podMetricsEndpoints[0]!.tlsConfig.keySecret.name).id).toMatch(/reader\/prometheus$/);
+  });
+
+  test('is run again by the CronJob, for renewal', () => {
+    expect(objects.find(({ kind }) => kind === 'CronJob')).toMatchObject({
+      spec: { jobTemplate: { spec: { template: { spec: job.spec!.template.spec } } } },
+    });
+  });
+
+  test('of two that find no record at the same time, one fails', async () => {
+    secrets = new SecretsApi(objects);
+    const sites = [await open(), await open()];
+    const results = await Promise.allSettled(sites.map((site) => recordOf(site, { name: 'a', cluster: undefined })));
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
   });
 });

@@ -18,7 +18,10 @@ spec:
     - name: grpc
       port: 7101
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: https
+    - name: members
+      port: 7401
+      targetPort: members
     - name: http
       port: 8101
       targetPort: http
@@ -114,22 +117,24 @@ spec:
             - name: SYNOD_REPLACE_AFTER
               value: 5m
           envFrom:
+            # The id of the cluster. The pod waits until the Job synod-init has made this.
+            - secretRef:
+                name: synod-cluster
             - configMapRef:
                 name: synod
-            # SYNOD_SECRET, which members show one another. Without it, whoever reaches a pod can act as a member.
-            - secretRef:
-                name: synod
-                optional: true
           ports:
             - name: grpc
               containerPort: 7101
+            - name: members
+              containerPort: 7401
             - name: http
               containerPort: 8101
-          # /livez tells of the event loop alone; no probe restarts a pod because others are gone.
+          # /livez tells of the event loop alone; no probe restarts a pod because others are gone. Probes need no certificate.
           startupProbe:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             # A start takes about a second of processor time; a probe that comes before its end is a warning about nothing.
             initialDelaySeconds: 5
             periodSeconds: 5
@@ -139,6 +144,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -147,6 +153,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
@@ -169,6 +176,17 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            # The whole folder: a file that is mounted by itself (subPath) would never be renewed.
+            - name: tls
+              mountPath: /tls
+              readOnly: true
+      volumes:
+        - name: tls
+          secret:
+            # All pods share it, so its certificate is for the role, spiffe://CLUSTER/acceptor, and names no member's number.
+            secretName: synod-acceptor-tls
+            # 0440: for root and the group of the pod, which only its user is in.
+            defaultMode: 288
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -18,7 +18,10 @@ spec:
     - name: grpc
       port: 7301
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: https
+    - name: members
+      port: 7601
+      targetPort: members
     - name: http
       port: 8301
       targetPort: http
@@ -39,7 +42,7 @@ spec:
     - name: grpc
       port: 7301
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: https
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -65,7 +68,8 @@ metadata:
     app.kubernetes.io/name: synod
     app.kubernetes.io/component: learner
 spec:
-  replicas: 2
+  # Acceptors trim what two learners hold, so with three they go on while one is down.
+  replicas: 3
   serviceName: synod-learners
   # Ids begin at 1, and so do ordinals: synod-learner-1 is learner 1.
   ordinals:
@@ -130,22 +134,24 @@ spec:
             - name: SYNOD_DATA
               value: /data/synod
           envFrom:
+            # The id of the cluster. The pod waits until the Job synod-init has made this.
+            - secretRef:
+                name: synod-cluster
             - configMapRef:
                 name: synod
-            # SYNOD_SECRET, which members show one another. Without it, whoever reaches a pod can act as a member.
-            - secretRef:
-                name: synod
-                optional: true
           ports:
             - name: grpc
               containerPort: 7301
+            - name: members
+              containerPort: 7601
             - name: http
               containerPort: 8301
-          # /livez tells of the event loop alone; no probe restarts a pod because others are gone.
+          # /livez tells of the event loop alone; no probe restarts a pod because others are gone. Probes need no certificate.
           startupProbe:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             # A start takes about a second of processor time; a probe that comes before its end is a warning about nothing.
             initialDelaySeconds: 5
             periodSeconds: 5
@@ -155,6 +161,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -163,6 +170,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
@@ -190,6 +198,17 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            # The whole folder: a file that is mounted by itself (subPath) would never be renewed.
+            - name: tls
+              mountPath: /tls
+              readOnly: true
+      volumes:
+        - name: tls
+          secret:
+            # All pods share it, so its certificate is for the role, spiffe://CLUSTER/learner, and names no member's number.
+            secretName: synod-learner-tls
+            # 0440: for root and the group of the pod, which only its user is in.
+            defaultMode: 288
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

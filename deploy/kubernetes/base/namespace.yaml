@@ -3,6 +3,8 @@ kind: Namespace
 metadata:
   name: synod
   labels:
+    # With it go the claims, the record and the keys. To leave those: kubectl delete -k COPY --selector '!synod/keep'
+    synod/keep: 'true'
     # A pod that asks for more than that is not admitted.
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/enforce-version: latest

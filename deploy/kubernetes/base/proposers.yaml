@@ -18,7 +18,10 @@ spec:
     - name: grpc
       port: 7201
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: https
+    - name: members
+      port: 7501
+      targetPort: members
     - name: http
       port: 8201
       targetPort: http
@@ -39,7 +42,7 @@ spec:
     - name: grpc
       port: 7201
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: https
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -124,22 +127,24 @@ spec:
             - name: SYNOD_LISTEN
               value: 0.0.0.0:7201
           envFrom:
+            # The id of the cluster. The pod waits until the Job synod-init has made this.
+            - secretRef:
+                name: synod-cluster
             - configMapRef:
                 name: synod
-            # SYNOD_SECRET, which members show one another. Without it, whoever reaches a pod can act as a member.
-            - secretRef:
-                name: synod
-                optional: true
           ports:
             - name: grpc
               containerPort: 7201
+            - name: members
+              containerPort: 7501
             - name: http
               containerPort: 8201
-          # /livez tells of the event loop alone; no probe restarts a pod because others are gone.
+          # /livez tells of the event loop alone; no probe restarts a pod because others are gone. Probes need no certificate.
           startupProbe:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             # A start takes about a second of processor time; a probe that comes before its end is a warning about nothing.
             initialDelaySeconds: 5
             periodSeconds: 5
@@ -149,6 +154,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -157,6 +163,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
@@ -181,3 +188,15 @@ spec:
               drop: ['ALL']
           # What it said last: why it refused to run.
           terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            # The whole folder: a file that is mounted by itself (subPath) would never be renewed.
+            - name: tls
+              mountPath: /tls
+              readOnly: true
+      volumes:
+        - name: tls
+          secret:
+            # All pods share it, so its certificate is for the role, spiffe://CLUSTER/proposer, and names no member's number.
+            secretName: synod-proposer-tls
+            # 0440: for root and the group of the pod, which only its user is in.
+            defaultMode: 288

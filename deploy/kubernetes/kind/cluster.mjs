@@ -6,6 +6,7 @@ const CONTEXT = 'kind-synod';
 const NAMESPACE = 'synod';
 export const IMAGE = 'synod:kind';
 const WAIT = '300s';
+const TLS = { SYNOD_TLS_CA: '/tls/ca.crt', SYNOD_TLS_CERT: '/tls/tls.crt', SYNOD_TLS_KEY: '/tls/tls.key' };
 
 /** Runs a command to its end; resolves to its exit code and what it said. */
 export function run(command, args, { input, show = false } = {}) {
@@ -33,9 +34,9 @@ export async function kubectl(args, options = {}) {
   return out;
 }
 
-/** `synod ctl` in a pod; resolves to the lines of its JSON. */
-export async function ctl(args, pod = 'synod-proposer-1') {
-  return parseLines(await kubectl(['exec', pod, '--', 'synod', 'ctl', ...args, '--json']));
+/** `synod ctl` in its pod; resolves to the lines of its JSON. */
+export async function ctl(args) {
+  return parseLines(await kubectl(['exec', 'deployment/synod-ctl', '--', 'synod', 'ctl', ...args, '--json']));
 }
 
 /** Waits for a condition, asking ever less often; rejects with what was waited for. */
@@ -65,7 +66,7 @@ export async function podIp(pod) {
   return (await kubectl(['get', 'pod', pod, '--output', 'jsonpath={.status.podIP}'])).trim();
 }
 
-/** A pod of the image that runs a script, by the standard that the namespace enforces. */
+/** A pod of the image that runs a script, by the standard that the namespace enforces. With `files`, it is a client and has its certificate. */
 export function podOf({ name, labels = {}, command, node, files }) {
   return {
     apiVersion: 'v1',
@@ -78,7 +79,12 @@ export function podOf({ name, labels = {}, command, node, files }) {
       terminationGracePeriodSeconds: 90,
       // What is drained must not take it along.
       ...(node === undefined ? {} : { nodeName: node }),
-      securityContext: { runAsNonRoot: true, runAsUser: 10001, seccompProfile: { type: 'RuntimeDefault' } },
+      securityContext: {
+        runAsNonRoot: true,
+        runAsUser: 10001,
+        fsGroup: 10001,
+        seccompProfile: { type: 'RuntimeDefault' },
+      },
       containers: [
         {
           name: 'main',
@@ -90,10 +96,18 @@ export function podOf({ name, labels = {}, command, node, files }) {
             readOnlyRootFilesystem: true,
             capabilities: { drop: ['ALL'] },
           },
-          ...(files === undefined ? {} : { volumeMounts: [{ name: 'files', mountPath: '/files' }] }),
+          ...(files && {
+            env: Object.entries(TLS).map(([name, value]) => ({ name, value })),
+            volumeMounts: ['files', 'tls'].map((name) => ({ name, mountPath: `/${name}` })),
+          }),
         },
       ],
-      ...(files === undefined ? {} : { volumes: [{ name: 'files', configMap: { name: files } }] }),
+      ...(files && {
+        volumes: [
+          { name: 'files', configMap: { name: files } },
+          { name: 'tls', secret: { secretName: 'synod-client-tls', defaultMode: 0o440 } },
+        ],
+      }),
     },
   };
 }

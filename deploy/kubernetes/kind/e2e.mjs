@@ -118,16 +118,19 @@ const steps = {
     }
     await allConnected();
   },
-  async 'a third learner and proposer are found by the others'() {
-    await kubectl(['scale', 'statefulset/synod-learner', 'statefulset/synod-proposer', '--replicas=3']);
-    await rolledOut('learner');
-    await rolledOut('proposer');
-    for (const role of ['proposer', 'learner'])
-      await eventually(`${role} 3 is in the status`, async () => {
-        const ip = await podIp(`synod-${role}-3`);
+  async 'one more learner and proposer are found by the others'() {
+    for (const [role, id] of [
+      ['proposer', 3],
+      ['learner', 4],
+    ]) {
+      await kubectl(['scale', `statefulset/synod-${role}`, `--replicas=${id}`]);
+      await rolledOut(role);
+      await eventually(`${role} ${id} is in the status`, async () => {
+        const ip = await podIp(`synod-${role}-${id}`);
         return JSON.stringify(await ctl(['status'])).includes(ip);
       });
-    await kubectl(['scale', 'statefulset/synod-learner', 'statefulset/synod-proposer', '--replicas=2']);
+      await kubectl(['scale', `statefulset/synod-${role}`, `--replicas=${id - 1}`]);
+    }
     await load.goesOn();
   },
   async 'the network refuses who is not named in a policy'() {
@@ -149,11 +152,7 @@ const steps = {
     }
   },
   async 'Prometheus reads every member, and Grafana has the dashboards'() {
-    const query = 'http://127.0.0.1:9090/api/v1/query?query=sum(up%7Bjob%3D%22synod%22%7D)';
-    await eventually('seven members are up', async () => {
-      const { data } = JSON.parse(await kubectl(['exec', 'deployment/prometheus', '--', 'wget', '-qO-', query]));
-      return data.result[0]?.value[1] === '7';
-    });
+    await eventually('eight members are up', async () => (await measured('sum(up{job="synod"})')) === '8');
     const search = 'http://127.0.0.1:3000/api/search?query=';
     const found = JSON.parse(await kubectl(['exec', 'deployment/grafana', '--', 'wget', '-qO-', search]));
     check(found.filter(({ type }) => type === 'dash-db').length >= 5, `Grafana has ${found.length} dashboards`);
@@ -187,14 +186,17 @@ async function succeed(command, args) {
   check(code === 0, `${command} ${args.join(' ')}: ${(err || out).trim()}`);
 }
 
-/** Every proposer is connected to every acceptor: it says so on its page. */
+/** Both proposers are connected to every acceptor: Prometheus reads that from their pages. */
 async function allConnected() {
-  const script =
-    "fetch('http://127.0.0.1:8201/metrics').then((r) => r.text()).then((t) => console.log((t.match(/^synod_proposer_acceptor_connected.* 1$/gm) ?? []).length))";
-  for (const pod of ['synod-proposer-1', 'synod-proposer-2'])
-    await eventually(`${pod} is connected to three acceptors`, async () => {
-      return (await kubectl(['exec', pod, '--', 'node', '-e', script])).trim() === '3';
-    });
+  await eventually('two proposers are connected to three acceptors', async () => {
+    return (await measured('sum(synod_proposer_acceptor_connected)')) === '6';
+  });
+}
+
+async function measured(query) {
+  const url = `http://127.0.0.1:9090/api/v1/query?query=${encodeURIComponent(query)}`;
+  const { data } = JSON.parse(await kubectl(['exec', 'deployment/prometheus', '--', 'wget', '-qO-', url]));
+  return data.result[0]?.value[1];
 }
 
 /** What is missing here, a sentence each. */

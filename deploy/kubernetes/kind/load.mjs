@@ -2,7 +2,7 @@
  * What e2e.mjs runs in a pod: proposes values one after the other until SIGTERM, and prints a line for each answer. Values are
  * numbered; one whose outcome is unknown is said to be so and not proposed again under its number.
  *
- *   node load.mjs LOG PROPOSER…       with SYNOD_ROOT, the folder of the image's program (default /synod)
+ *   node load.mjs LOG PROPOSER…       with SYNOD_TLS_…, and SYNOD_ROOT, the folder of the image's program (default /synod)
  */
 import { pathToFileURL } from 'node:url';
 
@@ -10,7 +10,8 @@ const root = process.env.SYNOD_ROOT ?? '/synod';
 const { connect } = await import(pathToFileURL(`${root}/dist/shared/client/index.js`).href);
 
 const [log, ...proposers] = process.argv.slice(2);
-const synod = connect({ proposers, timeoutMs: 60_000 });
+const { SYNOD_TLS_CA: ca, SYNOD_TLS_CERT: cert, SYNOD_TLS_KEY: key } = process.env;
+const synod = connect({ proposers, tls: ca && { ca, cert, key }, timeoutMs: 60_000 });
 let stopping = false;
 for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => (stopping = true));
 const say = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);

@@ -63,18 +63,21 @@ else
   kind load image-archive "$archive" --name "$CLUSTER"
 fi
 
+# A Job cannot be changed. The new one goes on where this one was.
+on_cluster delete job synod-init --ignore-not-found
 kubectl --context "$CONTEXT" apply -k "$here/../overlays/kind"
 if ! on_cluster get secret synod-console >/dev/null 2>&1; then
   on_cluster create secret generic synod-console --from-literal="SYNOD_TOKEN=$(od -An -N32 -tx1 /dev/urandom | tr -d ' \n')"
 fi
 if [ "$existed" = true ] && [ "$build" = true ]; then
   # The image has the tag that it had: only pods that are made anew take the new one.
-  on_cluster rollout restart statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-scaler deployment/synod-console
+  on_cluster rollout restart statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-ctl deployment/synod-scaler deployment/synod-console
 fi
 echo "Waiting until all pods are ready …"
-for workload in statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-scaler deployment/synod-console deployment/prometheus deployment/grafana; do
+for workload in statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-ctl deployment/synod-scaler deployment/synod-console deployment/prometheus deployment/grafana; do
   if ! on_cluster rollout status "$workload" --timeout=300s; then
     on_cluster get pods --output wide >&2
+    on_cluster logs job/synod-init >&2 || true
     fail 1 "$workload is not ready; see: kubectl --context $CONTEXT --namespace $NAMESPACE describe pods"
   fi
 done
@@ -83,8 +86,8 @@ cat <<TEXT
 
 Synod runs in namespace $NAMESPACE of kind cluster $CLUSTER (context $CONTEXT).
 
-  for clients in the cluster   synod-propose.$NAMESPACE.svc:7201 (proposals), synod-read.$NAMESPACE.svc:7301 (reads);
-                               network policies let in pods with the label synod-client=true
+  for clients in the cluster   synod-propose.$NAMESPACE.svc:7201 (proposals), synod-read.$NAMESPACE.svc:7301 (reads) and :2379 (etcd);
+                               they need the files of the Secret synod-client-tls, and the label synod-client=true
   Prometheus, Grafana          prometheus.$NAMESPACE.svc:9090, grafana.$NAMESPACE.svc:3000
 
 The console, at http://127.0.0.1:7701. It asks for the token that the first command prints:
@@ -92,9 +95,16 @@ The console, at http://127.0.0.1:7701. It asks for the token that the first comm
   kubectl --context $CONTEXT -n $NAMESPACE port-forward deployment/synod-console 7701
 
 Try:
-  kubectl --context $CONTEXT -n $NAMESPACE exec synod-proposer-1 -- synod ctl propose hello
-  kubectl --context $CONTEXT -n $NAMESPACE exec synod-proposer-1 -- synod ctl status
+  kubectl --context $CONTEXT -n $NAMESPACE exec deployment/synod-ctl -- synod ctl propose hello
+  kubectl --context $CONTEXT -n $NAMESPACE exec deployment/synod-ctl -- synod ctl status
   kubectl --context $CONTEXT -n $NAMESPACE port-forward service/grafana 3000    # then http://127.0.0.1:3000
+
+With etcdctl on this machine:
+  for file in ca.crt tls.crt tls.key; do
+    (umask 077; kubectl --context $CONTEXT -n $NAMESPACE get secret synod-client-tls --output "go-template={{index .data \"\$file\" | base64decode}}" >"\$file")
+  done
+  kubectl --context $CONTEXT -n $NAMESPACE port-forward service/synod-read 2379 &
+  etcdctl --endpoints https://localhost:2379 --cacert ca.crt --cert tls.crt --key tls.key put greeting hello
 
 Remove all of it: deploy/kubernetes/kind/down.sh
 TEXT

@@ -1,30 +1,40 @@
-/** Goal: compose.yaml starts the cluster that it says. Method: it is read as data, and every service's settings by its role's schema. */
+/**
+ * Goal: compose.yaml starts the cluster that it says. Method: it is read as data, and the commands of its services run as processes,
+ * on a machine of their own (machine.ts).
+ */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, test } from '@jest/globals';
+import { parseEnv } from 'node:util';
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { IDeployment } from 'kubernetes-models/apps/v1';
 import { parse } from 'yaml';
-import { acceptorSettings } from '../../../services/acceptor/config.ts';
-import { consoleSettings } from '../../../services/console/config.ts';
-import { learnerSettings } from '../../../services/learner/config.ts';
-import { proposerSettings } from '../../../services/proposer/config.ts';
-import { parseEndpoints } from '../../../shared/view/endpoints.ts';
-import { loadConfig } from '../../../shared/platform/config/load.ts';
+import { built, eventually } from '../../e2e/cluster.ts';
 import { ROOT, textOf } from '../../tidy/source.ts';
 import { describeWith } from '../../examples/support.ts';
 import { objectsOf } from '../kustomize.ts';
 import { ROLES } from '../edges.ts';
 import type { Role } from '../edges.ts';
+import { Machine, machineMissing } from '../machine.ts';
+import type { Command } from '../machine.ts';
 import { heapBytes } from '../restricted.ts';
 
+jest.setTimeout(300_000);
+
+interface Mount {
+  readonly source: string;
+  readonly target: string;
+  readonly volume?: { readonly subpath: string };
+}
 interface Service {
   readonly image: string;
   readonly build?: Readonly<Record<string, string>>;
   readonly command?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  readonly ports: readonly string[];
-  readonly volumes?: readonly string[];
+  readonly entrypoint?: readonly string[];
+  readonly working_dir?: string;
+  readonly ports?: readonly string[];
+  readonly volumes?: readonly (string | Mount)[];
   readonly healthcheck?: { readonly test: readonly string[] };
   readonly read_only?: boolean;
   readonly cap_drop?: readonly string[];
@@ -40,7 +50,6 @@ interface Compose {
 
 const FOLDER = 'deploy/compose';
 const compose = parse(textOf(ROOT, `${FOLDER}/compose.yaml`), { merge: true }) as Compose;
-const SETTINGS = { acceptor: acceptorSettings, proposer: proposerSettings, learner: learnerSettings };
 const PORT: Readonly<Record<Role, number>> = { acceptor: 7101, proposer: 7201, learner: 7301 };
 const { version } = JSON.parse(textOf(ROOT, 'package.json')) as { version: string };
 const members = Object.entries(compose.services).flatMap(([name, service]) => {
@@ -48,33 +57,28 @@ const members = Object.entries(compose.services).flatMap(([name, service]) => {
   return role === undefined ? [] : [{ name, role: role as Role, id: Number(id), service }];
 });
 
+function mountOf(given: string | Mount): Mount {
+  if (typeof given !== 'string') return given;
+  const [source = '', target = ''] = given.split(':');
+  return { source, target };
+}
+
 describe('compose.yaml', () => {
-  test('has three acceptors, two proposers, two learners, the console, Prometheus and Grafana', () => {
+  test('has three acceptors, two proposers, three learners, the console, Prometheus and Grafana', () => {
     const count = (role: Role): number => members.filter((each) => each.role === role).length;
-    expect(ROLES.map(count)).toEqual([3, 2, 2]);
-    expect(Object.keys(compose.services)).toHaveLength(10);
+    expect(ROLES.map(count)).toEqual([3, 2, 3]);
+    expect(
+      Object.keys(compose.services)
+        .filter((name) => !/-\d$/.test(name))
+        .join(' '),
+    ).toBe('keys init ctl console prometheus grafana');
+    for (const { service } of members) expect(service.image).toBe(`synod:${version}`);
   });
 
   test('the image is built by one service alone, for builds of one tag side by side fail', () => {
     const builds = Object.values(compose.services).flatMap(({ build }) => (build === undefined ? [] : [build]));
     expect(builds).toEqual([{ context: '../..', dockerfile: 'deploy/docker/Dockerfile' }]);
   });
-
-  test.each(members)(
-    '$name takes its settings, and listens where the others look for it',
-    ({ name, role, id, service }) => {
-      expect(service.command).toEqual([role]);
-      expect(service.image).toBe(`synod:${version}`);
-      const loaded = loadConfig(SETTINGS[role], { name, summary: '', argv: [], env: service.environment! });
-      if (loaded.kind !== 'config') throw new Error('it printed its help');
-      expect(loaded.warnings).toEqual([]);
-      expect(loaded.config.id).toBe(id);
-      expect(loaded.config.listen).toEqual({ host: '0.0.0.0', port: PORT[role] });
-      const all = members.filter((each) => each.role === role);
-      const list = all.map((each) => `${each.id}=${each.name}:${PORT[role]}`).join(',');
-      for (const each of members) expect(each.service.environment![`SYNOD_${role.toUpperCase()}S`]).toBe(list);
-    },
-  );
 
   test.each(members)(
     '$name is published where npm start would have it, on this machine alone',
@@ -84,31 +88,15 @@ describe('compose.yaml', () => {
       const http = `${String(port + 1_000 + id - 1)}:${String(port + 1_000)}`;
       const etcd = port === 7301 ? [`127.0.0.1:${id === 1 ? '' : id}2379:2379`] : [];
       expect(service.ports).toEqual([`127.0.0.1:${published}`, `127.0.0.1:${http}`, ...etcd]);
-      expect(service.healthcheck!.test.at(-1)).toContain(`http://127.0.0.1:${String(port + 1_000)}/readyz`);
+      expect(service.healthcheck!.test.at(-1)).toContain(`port: ${String(port + 1_000)}, path: '/readyz'`);
     },
   );
-
-  test('the console takes its settings, is read-only, and is published where npm start would have it', () => {
-    const { command, environment, ports } = compose.services['console']!;
-    expect([command, ports]).toEqual([['console'], ['127.0.0.1:7701:7701']]);
-    const endpoints = members[0]!.service.environment!['SYNOD_ENDPOINTS'];
-    expect(loadConfig(consoleSettings, { name: 'console', summary: '', argv: [], env: environment! })).toMatchObject({
-      warnings: [],
-      config: { listen: { host: '0.0.0.0', port: 7701 }, allow: [], endpoints },
-    });
-  });
-
-  test('synodctl in a container finds all', () => {
-    const { places } = parseEndpoints(members[0]!.service.environment!['SYNOD_ENDPOINTS']!, 'SYNOD_ENDPOINTS');
-    const all = members.map(({ name, role }) => `${name}:${PORT[role]}`);
-    expect(places.map(({ address }) => address).sort()).toEqual(all.sort());
-  });
 
   test('containers are read-only, without rights, and have time to stop', () => {
     for (const [name, service] of Object.entries(compose.services)) {
       expect([name, service.read_only, service.cap_drop]).toEqual([name, true, ['ALL']]);
       expect(service.security_opt).toEqual(['no-new-privileges:true']);
-      for (const each of service.ports) expect(each).toMatch(/^127\.0\.0\.1:/);
+      for (const each of service.ports ?? []) expect(each).toMatch(/^127\.0\.0\.1:/);
     }
     for (const { service } of members) {
       expect(service).toMatchObject({ restart: 'on-failure:5', stop_grace_period: '15s', mem_limit: '1g' });
@@ -117,14 +105,24 @@ describe('compose.yaml', () => {
   });
 
   test('every volume is there, and every folder that is mounted', () => {
-    const mounted = Object.values(compose.services).flatMap(({ volumes = [] }) =>
-      volumes.map((each) => each.split(':')[0]!),
-    );
-    for (const source of mounted)
+    const mounted = Object.values(compose.services).flatMap(({ volumes = [] }) => volumes.map(mountOf));
+    for (const { source } of mounted)
       if (source.startsWith('.')) expect([source, existsSync(join(ROOT, FOLDER, source))]).toEqual([source, true]);
       else expect(Object.keys(compose.volumes)).toContain(source);
+  });
+
+  test('of what init makes, a member sees its own folder and no other', () => {
     for (const { name, role, service } of members)
-      expect(service.volumes ?? []).toEqual(role === 'proposer' ? [] : [`${name}:/data`]);
+      expect(service.volumes).toEqual([
+        expect.objectContaining({
+          source: 'init',
+          read_only: true,
+          volume: { subpath: `cluster/${name}`, nocopy: true },
+        }),
+        ...(role === 'proposer' ? [] : [`${name}:/data`]),
+      ]);
+    const seeAll = Object.entries(compose.services).filter(([, { volumes }]) => volumes?.includes('init:/data'));
+    expect(seeAll.map(([name]) => name)).toEqual(['keys', 'init']);
   });
 
   test('Prometheus reads all members', () => {
@@ -148,6 +146,82 @@ describe('compose.yaml', () => {
     expect(Object.fromEntries((container!.env ?? []).map(({ name, value }) => [name, value]))).toEqual(environment);
     // It would fetch plugins at each start, from where network policies let it not.
     expect(environment).toMatchObject({ GF_PLUGINS_PREINSTALL_DISABLED: 'true' });
+  });
+});
+
+describeWith({ missing: machineMissing }, 'the commands of compose.yaml', () => {
+  const names = [...members.map(({ name }) => name), 'console'];
+  let machine: Machine;
+
+  /** Volumes are folders of /var. All containers share one network here, so each listens on its own address. */
+  function commandOf(name: string, args = compose.services[name]!.command!, cluster = ''): Command {
+    const { entrypoint = ['node', '/synod/bin/synod.mjs'], working_dir = '/', ...service } = compose.services[name]!;
+    const mounts = service.volumes!.map(mountOf);
+    const moved = (text: string): string =>
+      mounts
+        .reduce(
+          (now, { source, target, volume }) => now.replace(target, join('/var', source, volume?.subpath ?? '')),
+          text,
+        )
+        .replace(/^\/synod\//, `${ROOT}/`)
+        .replace('${SYNOD_CLUSTER:-}', cluster);
+    const file = machine.path(join(moved(working_dir), 'member.env'));
+    const listening = Object.entries({
+      ...(existsSync(file) && parseEnv(readFileSync(file, 'utf8'))),
+      ...service.environment,
+    });
+    const own = listening.flatMap(([key, value = '']) =>
+      value.startsWith('0.0.0.0:') ? [[key, here(name, value)] as const] : [],
+    );
+    const env = Object.entries(service.environment ?? {}).map(([key, value]) => [key, moved(value)] as const);
+    for (const { source } of mounts) mkdirSync(machine.path(join('/var', source)), { recursive: true, mode: 0o700 });
+    return {
+      args: [...entrypoint, ...args].map(moved),
+      cwd: moved(working_dir),
+      env: Object.fromEntries([...env, ...own]),
+    };
+  }
+
+  const here = (name: string, text: string): string =>
+    text.replace(/0\.0\.0\.0|127\.0\.0\.1/, `10.0.0.${names.indexOf(name) + 1}`);
+
+  async function isHealthy(name: string): Promise<boolean> {
+    const args = compose.services[name]!.healthcheck!.test.slice(1).map((each) => here(name, each));
+    return (await machine.run({ args })).code === 0;
+  }
+
+  beforeAll(async () => {
+    await built();
+    machine = await Machine.start(names);
+    expect(await machine.run(commandOf('keys'))).toMatchObject({ code: 0, err: '' });
+    for (const name of names) machine.start(commandOf(name));
+    expect(await machine.run(commandOf('init'))).toMatchObject({ code: 0, err: '' });
+  });
+  afterAll(() => machine.stop());
+
+  test('make every container healthy, and take a put', async () => {
+    for (const name of names) await eventually(`${name} is healthy`, () => isHealthy(name), 120_000);
+    expect(await machine.run(commandOf('ctl', ['kv', 'put', 'key', 'confidential']))).toMatchObject({ code: 0 });
+    expect(await machine.run(commandOf('ctl'))).toMatchObject({ code: 0, err: '' });
+  });
+
+  test('give a caller without a certificate nothing', async () => {
+    const get = ['node', join(ROOT, 'bin/synodctl.mjs'), 'kv', 'get', 'key', '--endpoint', 'learner-1:2379'];
+    const refused = await machine.run({ args: [...get, '--tls-ca', '/var/init/cluster/client/ca.crt'] });
+    expect(refused).toMatchObject({ out: '', err: expect.stringContaining('showed no certificate') });
+    expect((await machine.run(commandOf('ctl', ['kv', 'get', 'key']))).out).toContain('confidential');
+  });
+
+  test('let the certificate of Prometheus read metrics', async () => {
+    const { scrape_configs: scrapes } = parse(textOf(ROOT, `${FOLDER}/prometheus.yaml`)) as {
+      scrape_configs: [{ scheme: string; tls_config: Record<`${'ca' | 'cert' | 'key'}_file`, string> }];
+    };
+    const [{ scheme, tls_config: tls }] = scrapes;
+    const { target, volume } = mountOf(compose.services['prometheus']!.volumes!.at(-1)!);
+    const files = ['--cacert', tls.ca_file, '--cert', tls.cert_file, '--key', tls.key_file];
+    const args = files.map((each) => each.replace(target, `/var/init/${volume!.subpath}`));
+    const { out } = await machine.run({ args: ['curl', '-s', ...args, `${scheme}://learner-3:8301/metrics`] });
+    expect(out).toContain('synod_learner_');
   });
 });
 

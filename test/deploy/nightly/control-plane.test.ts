@@ -11,10 +11,11 @@ import type { IPersistentVolumeClaim, IPod } from 'kubernetes-models/v1';
 import { built, eventually } from '../../e2e/cluster.ts';
 import { ControlPlane, planeMissing } from '../control-plane.ts';
 import { Kubelet } from '../kubelet.ts';
-import { objectsOf } from '../kustomize.ts';
+import { nameOf, objectsOf } from '../kustomize.ts';
 import { Load } from '../load.ts';
 import { PodCluster } from '../pod-cluster.ts';
 import { podsMissing } from '../pod.ts';
+import type { Secret } from '../secrets-api.ts';
 import { ServiceAddress } from '../service-address.ts';
 
 /** Only for a run that hangs. */
@@ -121,7 +122,7 @@ function localClaim(): object[] {
   async function settled(count: number): Promise<void> {
     await until(`${count} acceptors and all others are ready`, async () => {
       const all = await podsOf('');
-      return (await acceptors()).length === count && all.length >= count + 5 && all.every(isReady);
+      return (await acceptors()).length === count && all.length >= count + 6 && all.every(isReady);
     });
   }
 
@@ -169,9 +170,15 @@ function localClaim(): object[] {
     ends.push(() => plane.stop());
     await plane.start(PATIENCE_MS);
     // The namespace is the first object. The claim must be there before the StatefulSet makes one.
-    const items = [...hardware(), objects[0], ...localClaim(), ...objects.slice(1)];
+    const applied = objects.slice(1).filter((each) => nameOf(each) !== 'Deployment/synod-ctl');
+    const items = [...hardware(), objects[0], ...localClaim(), ...applied];
     await kubectl('create -f -', JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
     await provision();
+    // The Job runs with the rights of its account.
+    cluster.api = { host: plane.host, ca: plane.ca, token: (await kubectl('create token synod-init')).trim() };
+    await cluster.startInit();
+    const secrets = await plane.call<{ items: Secret[] }>('GET', '/api/v1/namespaces/synod/secrets');
+    for (const each of secrets.items) cluster.secrets.stored.set(each.metadata.name, each);
     kubelet = new Kubelet(plane, cluster, { SYNOD_REPLACE_AFTER: '20s' });
     const running = kubelet.run();
     ends.push(() => (kubelet.stop(), running));
@@ -181,7 +188,7 @@ function localClaim(): object[] {
       service.ready.clear();
       for (const { name, ip } of cluster.pods) if (name.includes('proposer')) service.ready.add(ip);
     }, 200);
-    load = new Load([service.address]);
+    load = new Load(cluster, [service.address]);
     ends.push(() => (clearInterval(follow), service.stop(), load.stop()));
     await load.goesOn(PATIENCE_MS);
   });
@@ -191,6 +198,14 @@ function localClaim(): object[] {
   });
   afterAll(async () => {
     for (const end of ends.reverse()) await end();
+  });
+
+  test('the account of the Job can neither create nor read Secrets other than its own', async () => {
+    const as = '--as=system:serviceaccount:synod:synod-init';
+    const other = JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'other' } });
+    for (const line of ['create -f -', 'apply --server-side -f -', 'get secrets'])
+      expect(await plane.kubectl(`${line} ${as}`, other)).toMatchObject({ err: expect.stringContaining('forbidden') });
+    expect(await kubectl(`get secret synod-init -o name ${as}`)).toBe('secret/synod-init\n');
   });
 
   test('a node is deleted, and the disk of its acceptor with it: the scaler replaces that acceptor without anybody', async () => {
@@ -304,6 +319,6 @@ function localClaim(): object[] {
   });
 
   test('every answered value is in its slot', async () => {
-    expect(await load.faults(cluster.pod('proposer', 1))).toEqual([]);
+    expect(await load.faults()).toEqual([]);
   });
 });

@@ -33,8 +33,16 @@ const ran = (
 
 const shellcheck = ran('shellcheck', ['--version']).code === 0;
 describeWith({ missing: shellcheck ? undefined : 'on Debian: apt-get install shellcheck' }, 'shellcheck', () => {
-  test('finds nothing in the scripts for kind', () => {
-    expect(ran('shellcheck', ['-x', ...['up.sh', 'down.sh', 'common.sh'].map((name) => join(KIND, name))])).toEqual({
+  test('finds nothing in the scripts for kind, Compose and systemd', () => {
+    const names = [
+      'up.sh',
+      'down.sh',
+      'common.sh',
+      '../../compose/up.sh',
+      '../../systemd/up.sh',
+      '../../systemd/install.sh',
+    ];
+    expect(ran('shellcheck', ['-x', ...names.map((name) => join(KIND, name))])).toEqual({
       code: 0,
       said: '',
     });

@@ -7,14 +7,13 @@ import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import { EXIT } from '../../../shared/platform/lifecycle.ts';
 import { built, eventually } from '../../e2e/cluster.ts';
 import { ROOT } from '../../tidy/source.ts';
 import { ROLES, dialled } from '../edges.ts';
+import type { Role } from '../edges.ts';
 import { faultsOf, parseLines } from '../judge.ts';
-import { nameOf } from '../kustomize.ts';
-import { PodCluster, settingsOf, statefulSet } from '../pod-cluster.ts';
+import { DOMAIN, PodCluster, statefulSet } from '../pod-cluster.ts';
 import type { StartOptions } from '../pod-cluster.ts';
 import { podsMissing } from '../pod.ts';
 import type { Executed, Pod } from '../pod.ts';
@@ -38,21 +37,18 @@ described('pods', () => {
     await (cluster as PodCluster | undefined)?.stop();
   });
 
-  /** A value that is chosen, asked for in a pod of a proposer. */
-  const propose = (value: string): Promise<Executed> =>
-    cluster.pod('proposer', 1).exec([...SYNODCTL, 'propose', value, '--json', '--timeout', '300']);
+  const propose = (value: string): Promise<Executed> => cluster.ctl('propose', value, '--json', '--timeout', '300');
 
   const token = 'the-token-of-the-secret';
   function startConsole(env: Record<string, string> = {}): Pod {
-    const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-console') as IStatefulSet;
-    const objects = { set, config: settingsOf(cluster.objects) };
-    return cluster.run({ objects, ordinal: 1, ip: `${cluster.prefix}.4.1`, env: { SYNOD_TOKEN: token, ...env } });
+    const set = cluster.named('Deployment/synod-console');
+    return cluster.run({ set, ordinal: 1, ip: `${cluster.prefix}.4.1`, env: { SYNOD_TOKEN: token, ...env } });
   }
 
   const sentence = (text: string): string => text.trim().split('\n').at(-1) ?? '';
 
   test('of every role start, answer the startup and the liveness probe, and become ready', async () => {
-    expect(cluster.pods).toHaveLength(7);
+    expect(cluster.pods).toHaveLength(8);
     for (const pod of cluster.pods) {
       const { startupProbe, livenessProbe } = pod.container;
       await eventually(`${pod.name} has started`, async () => (await pod.probe(startupProbe)).status === 200);
@@ -81,11 +77,41 @@ described('pods', () => {
     expect(out.trim().replaceAll('\t', ' ').split('\n')).toEqual(['10001', '10001', ...rights]);
   });
 
-  test('have synodctl inside, which finds the cluster by itself', async () => {
+  test('have one for synodctl, which finds the cluster by itself', async () => {
     expect(await propose('hello')).toMatchObject({ code: 0, err: '', out: expect.stringContaining('"value":"hello"') });
-    const status = await cluster.pod('proposer', 1).exec([...SYNODCTL, 'status', '--timeout', '60', '--json']);
+    const status = await cluster.ctl('status', '--timeout', '60', '--json');
     expect(status).toMatchObject({ code: 0, err: '' });
     expect(status.out.match(/"role":"(acceptor|proposer|learner)"/g)).not.toBeNull();
+  });
+
+  test('give a caller without a certificate nothing: no key, no value, no leader, no store, no metric', async () => {
+    const learner = cluster.pod('learner', 1);
+    const store = ['--endpoint', `${learner.ip}:2379`];
+    expect(await cluster.ctl('kv', 'put', 'key', 'confidential', ...store, '--timeout', '120')).toMatchObject({
+      code: 0,
+    });
+    const calls = [
+      ['kv', 'get', 'key', ...store],
+      ['kv', 'put', 'key', 'overwritten', ...store],
+      ['log', '--log', 'synod.machine.store.1'],
+      ['propose', 'of a stranger'],
+      ['leader', 'move', '2'],
+      ['store', 'create', 'other'],
+    ];
+    const [noCertificate, noTls] = [['-uSYNOD_TLS_CERT', '-uSYNOD_TLS_KEY'], ['-uSYNOD_TLS_CA']];
+    // It trusts the members by the name that their certificates have.
+    const named = (role: Role): string => `synod-${role}-1.synod-${role}s.${DOMAIN}`;
+    const found = `SYNOD_ENDPOINTS=proposer=${named('proposer')}:7201,learner=${named('learner')}:7301`;
+    for (const call of calls) {
+      const args = call.map((each) => each.replace(learner.ip, named('learner')));
+      const secured = await cluster.ctlPod.exec(['env', ...noCertificate, found, ...SYNODCTL, ...args]);
+      expect([call, secured]).toMatchObject([call, { out: '', err: expect.stringContaining('showed no certificate') }]);
+    }
+    const plain = await cluster.ctlPod.exec(['env', ...noCertificate, ...noTls, ...SYNODCTL, ...calls[0]!]);
+    expect([plain.code === 0, plain.out]).toEqual([false, '']);
+    const metrics = await learner.probe({ httpGet: { path: '/metrics', port: 'http', scheme: 'HTTPS' } });
+    expect(metrics.status).toBe(403);
+    expect((await cluster.ctl(...calls[0]!)).out).toContain('confidential');
   });
 
   test('dial those whom the code names, and nobody else', async () => {
@@ -130,18 +156,18 @@ described('pods', () => {
   });
 
   test('a learner that is scaled up is found by the others, and may go again', async () => {
-    const third = cluster.start('learner', 3);
-    await cluster.ready(third);
+    const added = cluster.start('learner', 4);
+    await cluster.ready(added);
     /** What synodctl in a pod says of it: found by its name, or missing though others still remember it. */
     const said = async (): Promise<string | undefined> => {
-      const { out } = await cluster.pod('proposer', 1).exec([...SYNODCTL, 'status', '--timeout', '60', '--json']);
+      const { out } = await cluster.ctl('status', '--timeout', '60', '--json');
       const { members } = JSON.parse(out) as { members: { address: string; state: string }[] };
-      return members.find(({ address }) => address === `${third.ip}:7301`)?.state;
+      return members.find(({ address }) => address === `${added.ip}:7301`)?.state;
     };
     const first = cluster.pod('learner', 1);
-    await eventually('learner 1 knows learner 3', () => first.log.includes('"learner":3,"address":'));
+    await eventually('learner 1 knows learner 4', () => first.log.includes('"learner":4,"address":'));
     expect(await said()).toBe('ready');
-    await cluster.remove(third);
+    await cluster.remove(added);
     expect([undefined, 'missing', 'not asked']).toContain(await said());
     expect(await propose('without it')).toMatchObject({ code: 0 });
   });
@@ -178,7 +204,7 @@ described('pods', () => {
   test('a rolling update of every role under load loses nothing, and proposals go on', async () => {
     const proposers = [1, 2].map((id) => `${cluster.pod('proposer', id).ip}:7201`);
     const load = spawn(process.execPath, [join(KIND, 'load.mjs'), 'rolling', ...proposers], {
-      env: { ...process.env, SYNOD_ROOT: ROOT },
+      env: { ...process.env, ...cluster.clientEnv(), SYNOD_ROOT: ROOT },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const loadEnded = new Promise((resolve) => load.once('exit', resolve));
@@ -201,8 +227,8 @@ described('pods', () => {
       load.kill('SIGTERM');
       await loadEnded;
     }
-    const command = [...SYNODCTL, 'log', '--log', 'rolling', '--limit', '1000000', '--timeout', '300', '--json'];
-    const { code, out: log, err } = await cluster.pod('proposer', 1).exec(command);
+    const command = ['log', '--log', 'rolling', '--limit', '1000000', '--timeout', '300', '--json'];
+    const { code, out: log, err } = await cluster.ctl(...command);
     // A log that could not be read says nothing about what is in it.
     expect({ code, err }).toEqual({ code: 0, err: '' });
     const answers = parseLines(out).filter(({ value }) => value !== undefined);
@@ -267,10 +293,12 @@ described('pods', () => {
       const folder = claim('data-synod-acceptor-2');
       const before = contents(folder);
       expect(Object.keys(before)).toContain('identity.json');
-      const pod = cluster.start('acceptor', 2, { env: { SYNOD_CLUSTER: 'other' } });
+      const { SYNOD_CLUSTER: id = '' } = cluster.secrets.files('synod-cluster');
+      const env = { SYNOD_CLUSTER: 'other', SYNOD_TLS_ID: `spiffe://${id}/{role}/{id}` };
+      const pod = cluster.start('acceptor', 2, { env });
       await refused(pod);
       expect(sentence(pod.terminationMessage)).toContain(
-        'the data folder belongs to cluster kind, and this process is of cluster other',
+        `the data folder belongs to cluster ${id}, and this process is of cluster other`,
       );
       expect(contents(folder)).toEqual(before);
       // Control: with its own settings it starts.

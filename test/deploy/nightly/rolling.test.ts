@@ -90,7 +90,7 @@ described('a rolling restart where names are cached', () => {
   test('of all roles at once takes no acceptor away before the others were found, and loses nothing', async () => {
     const script = join(ROOT, 'deploy', 'kubernetes', 'kind', 'load.mjs');
     const load = spawn(process.execPath, [script, 'rolling', service.address], {
-      env: { ...process.env, SYNOD_ROOT: ROOT },
+      env: { ...process.env, ...cluster.clientEnv(), SYNOD_ROOT: ROOT },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const loadEnded = new Promise((resolve) => load.once('exit', resolve));
@@ -107,8 +107,7 @@ described('a rolling restart where names are cached', () => {
     expect(unfound).toEqual([]);
     const answers = parseLines(out).filter(({ value }) => value !== undefined);
     process.stderr.write(`${answers.length} values, the longest time without one ${longestGapMs(answers)} ms\n`);
-    const command = ['/node', '/synod/bin/synod.mjs', 'ctl', 'log', '--log', 'rolling', '--limit', '1000000', '--json'];
-    const read = await cluster.pod('proposer', 1).exec([...command, '--timeout', '300']);
+    const read = await cluster.ctl('log', '--log', 'rolling', '--limit', '1000000', '--json', '--timeout', '300');
     expect(read).toMatchObject({ code: 0 });
     expect(faultsOf(answers, parseLines(read.out))).toEqual([]);
   });

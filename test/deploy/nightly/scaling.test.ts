@@ -6,13 +6,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
-import type { Pair } from '../../../services/cli/cert/authority.ts';
 import { built, eventually } from '../../e2e/cluster.ts';
-import type { Role } from '../edges.ts';
-import { kustomizeThat, missing, nameOf, parseObjects } from '../kustomize.ts';
-import { DOMAIN, PodCluster, settingsOf, statefulSet } from '../pod-cluster.ts';
+import { DOMAIN, PodCluster, statefulSet } from '../pod-cluster.ts';
 import { podsMissing } from '../pod.ts';
 import type { Executed, Pod } from '../pod.ts';
 
@@ -20,15 +16,13 @@ import type { Executed, Pod } from '../pod.ts';
 const PATIENCE_MS = 240_000;
 jest.setTimeout(2 * PATIENCE_MS);
 
-const lacking = podsMissing ?? missing;
-if (lacking !== undefined) process.stderr.write(`skipped: test/deploy/nightly/scaling: ${lacking}\n`);
+if (podsMissing !== undefined) process.stderr.write(`skipped: test/deploy/nightly/scaling: ${podsMissing}\n`);
 
-const CLUSTER = 'kind';
+const CLUSTER = 'api';
 const TOKEN = 'of-the-scaler';
 
-(lacking === undefined ? describe : describe.skip)('the scaler', () => {
+(podsMissing === undefined ? describe : describe.skip)('the scaler', () => {
   let cluster: PodCluster;
-  let authority: Pair;
   /** The API server's own certificate. Like an intermediate authority, it is trusted only if partial chains are. */
   let anchor: string;
   let api: Server | undefined;
@@ -36,41 +30,26 @@ const TOKEN = 'of-the-scaler';
   let replicas = 3;
   let isOverloaded = false;
 
-  async function tls(name: string): Promise<Record<string, string>> {
-    const { certificate, key } = await issue(authority, { cluster: CLUSTER, name });
-    return { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': authority.certificate };
-  }
-
-  const start = async (role: Role, id: number): Promise<Pod> =>
-    cluster.start(role, id, { files: { tls: await tls(role) } });
-
-  async function startScaler(): Promise<Pod> {
-    const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-scaler') as IStatefulSet;
+  function startScaler(): Pod {
+    const set = cluster.named('Deployment/synod-scaler');
     const account = { token: TOKEN, namespace: 'synod', 'ca.crt': anchor };
     const ip = `${cluster.prefix}.0.4`;
     cluster.dns.hosts.set(`synod-scaler.${DOMAIN}`, [ip]);
     return cluster.run({
-      ...{ objects: { set, config: settingsOf(cluster.objects) }, ordinal: 1, ip },
-      files: { account, tls: await tls('operator/scaler') },
+      ...{ set, ordinal: 1, ip },
+      files: { account },
       env: { KUBERNETES_SERVICE_HOST: `${cluster.prefix}.0.2`, KUBERNETES_SERVICE_PORT: '6443' },
     });
   }
 
-  /** The scaler's pod has an operator's certificate, too. */
-  const ctl = (...args: string[]): Promise<Executed> =>
-    scaler.exec(['/node', '/synod/bin/synod.mjs', 'ctl', ...args, '--json', '--timeout', '120']);
+  const ctl = (...args: string[]): Promise<Executed> => cluster.ctl(...args, '--json', '--timeout', '120');
   const logs = (pod: Pod, text: string): Promise<boolean> =>
     eventually(`${pod.name} logs ${text}`, () => pod.log.includes(text), PATIENCE_MS);
 
   beforeAll(async () => {
     await built();
-    const text = kustomizeThat((at) => ({
-      namespace: 'synod',
-      resources: [at('overlays/kind')],
-      components: [at('components/tls')],
-    }));
-    cluster = await PodCluster.empty(parseObjects(text));
-    authority = await makeAuthority({ cluster: CLUSTER });
+    cluster = await PodCluster.start('kind');
+    const authority = await makeAuthority({ cluster: CLUSTER });
     const host = `${cluster.prefix}.0.2`;
     const { certificate: cert, key } = await issue(authority, { cluster: CLUSTER, name: 'learner/9', hosts: [host] });
     anchor = cert;
@@ -93,9 +72,7 @@ const TOKEN = 'of-the-scaler';
       else response.end(JSON.stringify({ ...set, spec: { ...set.spec, replicas } }));
     });
     await once(api.listen(6443, host), 'listening');
-    const learners = [1, 2].map((id) => start('learner', id));
-    await Promise.all([...[1, 2, 3].map((id) => start('acceptor', id)), start('proposer', 1), ...learners]);
-    scaler = await startScaler();
+    scaler = startScaler();
     for (const pod of cluster.pods) await cluster.ready(pod, PATIENCE_MS);
     expect(await ctl('propose', 'of three')).toMatchObject({ code: 0 });
   });
@@ -111,9 +88,9 @@ const TOKEN = 'of-the-scaler';
 
   test('adds new pods in one change, once all of them run', async () => {
     replicas = 6;
-    const added = await Promise.all([4, 5].map((id) => start('acceptor', id)));
+    const added = [4, 5].map((id) => cluster.start('acceptor', id));
     await logs(scaler, 'the acceptors cannot be changed now');
-    added.push(await start('acceptor', 6));
+    added.push(cluster.start('acceptor', 6));
     await logs(scaler, '"number":2,"change":"add 4, add 5, add 6"');
     for (const pod of added) await cluster.ready(pod, PATIENCE_MS);
     expect(await ctl('propose', 'of six')).toMatchObject({ code: 0 });
@@ -125,7 +102,7 @@ const TOKEN = 'of-the-scaler';
     replicas = 3;
     const going = [4, 5, 6].map((id) => cluster.pod('acceptor', id));
     const hooks = Promise.all(going.map((pod) => pod.terminate()));
-    scaler = await startScaler();
+    scaler = startScaler();
     expect(await hooks).toMatchObject([{ code: 0 }, { code: 0 }, { code: 0 }]);
     expect(scaler.log).not.toContain('the pod of an acceptor cannot be read');
     for (const { log } of going)
@@ -137,7 +114,7 @@ const TOKEN = 'of-the-scaler';
 
   test('adds a pod again that has kept its claim', async () => {
     replicas = 4;
-    await cluster.ready(await start('acceptor', 4), PATIENCE_MS);
+    await cluster.ready(cluster.start('acceptor', 4), PATIENCE_MS);
     await logs(scaler, '"number":4,"change":"add 4"');
   });
 

@@ -3,22 +3,26 @@
  * started as its unit says, under strace, and the system calls that it makes are looked for in the unit's filter, by systemd's lists.
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
+import { get as getSecured } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseEnv } from 'node:util';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { acceptorSettings } from '../../../services/acceptor/config.ts';
 import { consoleSettings } from '../../../services/console/config.ts';
 import { learnerSettings } from '../../../services/learner/config.ts';
 import { proposerSettings } from '../../../services/proposer/config.ts';
 import { loadConfig } from '../../../shared/platform/config/load.ts';
-import { hostPortText } from '../../../shared/platform/config/values.ts';
 import { EXIT } from '../../../shared/platform/lifecycle.ts';
-import { built, eventually } from '../../e2e/cluster.ts';
+import { built, eventually, main, runToEnd, scratch } from '../../e2e/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ROOT, textOf } from '../../tidy/source.ts';
+import { describeWith } from '../../examples/support.ts';
 import { ROLES } from '../edges.ts';
+import { Machine, machineMissing } from '../machine.ts';
+import type { Executed } from '../pod.ts';
 
 jest.setTimeout(180_000);
 
@@ -31,37 +35,43 @@ type Unit = (typeof UNITS)[number];
 /** The name of its file; with an id, that of a unit that runs. */
 const nameOf = (role: Unit, id = ''): string => `synod-${role}${role === 'console' ? '' : `@${id}`}.service`;
 
-/** The lines of a unit: `Name=value`, each name with all its values, `%i` as 1. */
-function unitOf(role: Unit): Map<string, string[]> {
+/** The lines of a unit: `Name=value`, each name with all its values, `%i` as the id. */
+function unitOf(role: Unit, id = '1'): Map<string, string[]> {
   const unit = new Map<string, string[]>();
   for (const line of textOf(ROOT, `${FOLDER}/${nameOf(role)}`).split('\n')) {
     const [, name, value = ''] = /^(\w+)=(.*)$/.exec(line) ?? [];
-    if (name !== undefined) unit.set(name, [...(unit.get(name) ?? []), value.replaceAll('%i', '1')]);
+    if (name !== undefined) unit.set(name, [...(unit.get(name) ?? []), value.replaceAll('%i', id)]);
   }
   return unit;
 }
 
-/** The variables of member 1, by the unit and the example files that it names. */
-function environmentOf(role: Unit): Record<string, string> {
-  const unit = unitOf(role);
-  const files = unit.get('EnvironmentFile')!.map((path) => textOf(ROOT, path.replace(/^-?\/etc\/synod/, FOLDER)));
-  const lines = [...files.flatMap((text) => text.split('\n')), ...unit.get('Environment')!];
-  const pairs = lines.flatMap((line) => {
-    const [, name, value = ''] = /^"?([A-Z_]+)=([^"]*)"?$/.exec(line) ?? [];
-    return name === undefined ? [] : [[name, value] as const];
-  });
-  return Object.fromEntries(pairs);
+/** The variables of a unit. `root`: where its files are. */
+function environmentOf(unit: Map<string, string[]>, root: string): Record<string, string> {
+  const files = unit.get('EnvironmentFile')!.filter((path) => !path.startsWith('-'));
+  const own = unit.get('Environment')!.map((line) => line.replaceAll('"', ''));
+  const lines = [...own, ...files.map((path) => readFileSync(root + path, 'utf8'))];
+  return parseEnv(lines.join('\n')) as Record<string, string>;
 }
+
+/** Holds an /etc/synod as install.sh makes it. */
+const made = scratch();
+beforeAll(async () => {
+  await built();
+  const lists = ROLES.flatMap((role, at) => [`--${role}s`, `1-3=10.0.0.*:7${at + 1}01`]);
+  await runToEnd([main('cli'), 'init', '--dir', join(made.path, 'etc/synod'), ...lists, '--no-wait']);
+});
+afterAll(made.remove);
 
 describe.each(ROLES)('the unit of the %s', (role) => {
   const unit = unitOf(role);
 
   test('has settings that the role takes, and listens where the others look for it', () => {
-    const env = environmentOf(role);
+    const env = environmentOf(unit, made.path);
     const loaded = loadConfig(SETTINGS[role], { name: role, summary: '', argv: [], env });
     if (loaded.kind !== 'config') throw new Error('it printed its help');
     expect(loaded.warnings).toEqual([]);
-    expect(env[`SYNOD_${role.toUpperCase()}S`]).toContain(`1=${hostPortText(loaded.config.listen)}`);
+    expect(env[`SYNOD_${role.toUpperCase()}S`]).toBe(`1-3=10.0.0.*:${loaded.config.listen.port}`);
+    expect(loaded.config).toMatchObject({ id: 1, listen: { host: '10.0.0.1' }, 'tls.key': 'tls.key' });
   });
 
   test('starts the launcher, and not again after a refusal', () => {
@@ -82,7 +92,7 @@ describe.each(ROLES)('the unit of the %s', (role) => {
       ...[
         ['CapabilityBoundingSet', ''],
         ['RestrictAddressFamilies', 'AF_INET AF_INET6 AF_UNIX'],
-        ['User', 'synod'],
+        ['User', `synod-${role}`],
       ],
     ])
       expect([name, unit.get(name!)]).toEqual([name, [value]]);
@@ -93,26 +103,98 @@ describe.each(ROLES)('the unit of the %s', (role) => {
 });
 
 describe('the unit of the console', () => {
-  test('has settings that it takes: read-only, on loopback, and without the secret of the members', () => {
-    const env = environmentOf('console');
+  test('has settings that it takes: read-only, and on loopback', () => {
+    const env = environmentOf(unitOf('console'), made.path);
     expect(loadConfig(consoleSettings, { name: 'console', summary: '', argv: [], env })).toMatchObject({
       warnings: [],
-      config: { listen: { host: '127.0.0.1', port: 7701 }, allow: [] },
+      config: { allow: [], 'tls.key': 'tls.key' },
     });
-    expect(unitOf('console').get('EnvironmentFile')).toEqual(['/etc/synod/console.env']);
+    expect(env).not.toHaveProperty('SYNOD_LISTEN');
   });
 
   test('is as hardened as that of a proposer, and has a user of its own', () => {
     const own = unitOf('console');
     const differing = [...unitOf('proposer')].filter(([name, values]) => own.get(name)?.join() !== values.join());
     expect(differing.map(([name]) => name).join(' ')).toBe(
-      'Description EnvironmentFile Environment ExecStart User Group',
+      'Description WorkingDirectory EnvironmentFile ExecStart User Group',
     );
     expect(own.get('ExecStart')).toEqual(['/usr/bin/node /opt/synod/bin/synod.mjs console']);
   });
 });
 
-const has = (command: string): boolean => spawnSync('which', [command], { stdio: 'ignore' }).status === 0;
+describeWith({ missing: machineMissing }, 'up.sh', () => {
+  let machine: Machine;
+  let up: Executed;
+
+  /** As systemd starts a unit. */
+  function start(name: string): void {
+    const [, role, id] = /^synod-(\w+)@(\d)$/.exec(name) ?? [];
+    const unit = unitOf(role as Unit, id);
+    const one = (key: string): string => unit.get(key)?.[0] ?? '';
+    const command = one('ExecStart').replace('/usr/bin/node /opt/synod', `/var/node ${ROOT}`);
+    const state = unit.has('StateDirectory')
+      ? `install -d -m 0700 -o ${one('User')} /var/lib/${one('StateDirectory')};`
+      : '';
+    machine.start({
+      args: [
+        'sh',
+        '-c',
+        `${state} exec setpriv --reuid ${one('User')} --regid ${one('Group')} --clear-groups ${command}`,
+      ],
+      cwd: one('WorkingDirectory'),
+      env: environmentOf(unit, machine.path('')),
+    });
+  }
+
+  const sh = (line: string): Promise<Executed> =>
+    machine.run({ args: ['sh', '-c', `synodctl() { node ${ROOT}/bin/synodctl.mjs "$@"; }; ${line}`] });
+
+  // All three machines are this one.
+  beforeAll(async () => {
+    machine = await Machine.start();
+    mkdirSync(machine.path('/var/bin'));
+    for (const [name, script] of Object.entries({
+      ssh: `exec "${ROOT}\${3#/opt/synod}"`,
+      systemctl: '[ "$1" != enable ] || echo "$3" >>/var/enabled',
+    }))
+      writeFileSync(machine.path(`/var/bin/${name}`), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    // Node may be where only root can reach it.
+    await sh(`touch /var/enabled /var/node; mount --bind ${process.execPath} /var/node`);
+    const running = sh(`PATH=/var/bin:$PATH ${ROOT}/${FOLDER}/up.sh /var/prod 10.0.0.1 10.0.0.2 10.0.0.3`);
+    const enabled = (): string[] => readFileSync(machine.path('/var/enabled'), 'utf8').match(/\S+/g) ?? [];
+    await eventually('nine units are enabled', () => enabled().length === 9);
+    for (const name of enabled()) start(name);
+    up = await running;
+  });
+  afterAll(() => machine.stop());
+
+  test('brings three machines to a put, with the commands that it prints', async () => {
+    expect(up).toMatchObject({ code: 0, err: '' });
+    const [source, status, put] = up.out.split('To connect:\n')[1]!.split('\n');
+    await eventually('all are ready', async () => (await sh(`${source!}; ${status!}`)).code === 0, 120_000);
+    const written = await sh(`${source!}; ${has('etcdctl') ? put! : put!.replace('etcdctl', 'synodctl kv')}`);
+    expect(written).toMatchObject({ code: 0 });
+    expect((await sh(`${source!}; synodctl kv get greeting`)).out).toContain('hello');
+  });
+
+  test('gives a caller without a certificate nothing', async () => {
+    const refused = await sh('synodctl kv get greeting --endpoint 10.0.0.1:2379 --tls-ca /var/prod/client/ca.crt');
+    expect(refused).toMatchObject({ out: '', err: expect.stringContaining('showed no certificate') });
+  });
+
+  test('lets a role read the keys of its role and no others, and installs no authority', async () => {
+    const as = 'setpriv --reuid synod-learner --regid synod-learner --clear-groups';
+    const { out } = await sh(`${as} grep -rls 'PRIVATE KEY' /etc/synod /var/prod | sort`);
+    expect(out).toBe([1, 2, 3].map((id) => `/etc/synod/learner-${id}/tls.key\n`).join(''));
+    const installed = await sh(`tar -C /var/prod -c authority | ${ROOT}/${FOLDER}/install.sh`);
+    expect([installed.code, existsSync(machine.path('/etc/synod/authority'))]).toEqual([64, false]);
+  });
+});
+
+function has(command: string): boolean {
+  return spawnSync('which', [command], { stdio: 'ignore' }).status === 0;
+}
+
 const systemd = has('systemd-analyze') ? describe : describe.skip;
 
 systemd('systemd itself', () => {
@@ -168,8 +250,7 @@ const traced = has('systemd-analyze') && has('strace') ? describe : describe.ski
 
 traced('the system calls', () => {
   let folder: string;
-  beforeAll(async () => {
-    await built();
+  beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'synod-strace-'));
   });
   afterAll(() => {
@@ -177,12 +258,14 @@ traced('the system calls', () => {
   });
 
   test.each(UNITS)('of the %s are allowed by its unit', async (role) => {
-    const [grpc = 0, http = 0, other = 0] = await freePorts(3);
+    const [grpc = 0, http = 0, other = 0, store = 0] = await freePorts(4);
     const at = `127.0.0.1:${String(grpc)}`;
     const elsewhere = [2, 3].map((id) => `${String(id)}=127.0.0.${String(id)}:${String(other)}`).join(',');
     const list = `1=${at},${elsewhere}`;
     const env = {
-      ...environmentOf(role),
+      ...environmentOf(unitOf(role), made.path),
+      SYNOD_ETCD_LISTEN: `127.0.0.1:${String(store)}`,
+      SYNOD_ENDPOINTS: `learner=127.0.0.2:${String(other)}`,
       SYNOD_LISTEN: at,
       SYNOD_HTTP: `127.0.0.1:${String(http)}`,
       SYNOD_DATA: join(folder, role),
@@ -194,10 +277,16 @@ traced('the system calls', () => {
     const trace = join(folder, `${role}.trace`);
     // With -D the child is the role itself, which signals reach.
     const command = ['-D', '-f', '-qq', '-o', trace, process.execPath, join(ROOT, 'bin/synod.mjs'), role];
-    const child = spawn('strace', command, { env: { PATH: process.env['PATH'], ...env }, stdio: 'ignore' });
+    const child = spawn('strace', command, {
+      cwd: made.path + unitOf(role).get('WorkingDirectory')![0]!,
+      env: { PATH: process.env['PATH'], ...env },
+      stdio: 'ignore',
+    });
     const ended = new Promise((resolve) => child.once('exit', resolve));
     try {
-      await eventually(`the ${role} is alive`, () => isAlive(role === 'console' ? grpc : http));
+      await eventually(`the ${role} is alive`, () =>
+        role === 'console' ? isAlive(get, grpc) : isAlive(getSecured, http),
+      );
     } finally {
       child.kill('SIGTERM');
       await ended;
@@ -206,20 +295,20 @@ traced('the system calls', () => {
       'the trace is whole',
       () => existsSync(trace) && /^\d+ +exit_group\(/m.test(readFileSync(trace, 'utf8')),
     );
-    const made = new Set([...readFileSync(trace, 'utf8').matchAll(/^\d+ +(\w+)\(/gm)].map(([, call = '']) => call));
-    expect(made.size).toBeGreaterThan(40);
+    const calls = new Set([...readFileSync(trace, 'utf8').matchAll(/^\d+ +(\w+)\(/gm)].map(([, call = '']) => call));
+    expect(calls.size).toBeGreaterThan(40);
     const filters = unitOf(role).get('SystemCallFilter')!;
     const allowed = allowedBy(filters);
-    expect([...made].filter((call) => !allowed.has(call))).toEqual([]);
+    expect([...calls].filter((call) => !allowed.has(call))).toEqual([]);
     // Control: a filter that forbids the network is seen to be too narrow.
     const narrow = allowedBy([...filters, '~@network-io']);
-    expect([...made].filter((call) => !narrow.has(call))).toContain('bind');
+    expect([...calls].filter((call) => !narrow.has(call))).toContain('bind');
   });
 });
 
-function isAlive(port: number): Promise<boolean> {
+function isAlive(ask: typeof getSecured, port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    get({ host: '127.0.0.1', port, path: '/livez', agent: false }, (response) => {
+    ask({ host: '127.0.0.1', port, path: '/livez', agent: false, rejectUnauthorized: false }, (response) => {
       response.resume();
       resolve(response.statusCode === 200);
     }).on('error', () => resolve(false));

@@ -7,6 +7,7 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/enforce-version: latest
     pod-security.kubernetes.io/warn: restricted
+    synod/keep: "true"
   name: synod
 ---
 apiVersion: v1
@@ -19,20 +20,89 @@ metadata:
   namespace: synod
 ---
 apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+rules:
+  - apiGroups:
+      - ""
+    resourceNames:
+      - synod-init
+      - synod-cluster
+      - synod-authority
+      - synod-acceptor-tls
+      - synod-proposer-tls
+      - synod-learner-tls
+      - synod-operator-tls
+      - synod-scaler-tls
+      - synod-client-tls
+      - synod-console-tls
+      - synod-prometheus-tls
+    resources:
+      - secrets
+    verbs:
+      - get
+      - create
+      - patch
+      - update
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: synod-init
+subjects:
+  - kind: ServiceAccount
+    name: synod-init
+    namespace: synod
+---
+apiVersion: v1
 data:
   NODE_OPTIONS: --disable-proto=delete --max-old-space-size=640
   SYNOD_ACCEPTORS: 1-3=synod-acceptor-*.synod-acceptors:7101
-  SYNOD_CLUSTER: synod
   SYNOD_ENDPOINTS: acceptor=dns:synod-acceptors:7101,proposer=dns:synod-proposers:7201,learner=dns:synod-learners:7301
   SYNOD_LEARNERS: dns:synod-learners:7301
   SYNOD_PROPOSERS: dns:synod-proposers:7201
   SYNOD_QUORUM: majority
+  SYNOD_TLS_CA: /tls/ca.crt
+  SYNOD_TLS_CERT: /tls/tls.crt
+  SYNOD_TLS_KEY: /tls/tls.key
   UV_THREADPOOL_SIZE: "8"
 kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: synod
-  name: synod-7ft42m9k5k
+  name: synod-f47bgt5gc4
+  namespace: synod
+---
+apiVersion: v1
+data:
+  INIT_CERTIFICATES: made
+  INIT_CONSOLE: reader
+  INIT_NAME: synod
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init-flags-cm967bgck7
   namespace: synod
 ---
 apiVersion: v1
@@ -47,10 +117,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7101
       targetPort: grpc
+    - name: members
+      port: 7401
+      targetPort: members
     - name: http
       port: 8101
       targetPort: http
@@ -71,10 +144,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7301
       targetPort: grpc
+    - name: members
+      port: 7601
+      targetPort: members
     - name: http
       port: 8301
       targetPort: http
@@ -94,7 +170,7 @@ metadata:
   namespace: synod
 spec:
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7201
       targetPort: grpc
@@ -114,10 +190,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7201
       targetPort: grpc
+    - name: members
+      port: 7501
+      targetPort: members
     - name: http
       port: 8201
       targetPort: http
@@ -137,13 +216,79 @@ metadata:
   namespace: synod
 spec:
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7301
       targetPort: grpc
   selector:
     app.kubernetes.io/component: learner
     app.kubernetes.io/name: synod
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-ctl
+    app.kubernetes.io/part-of: synod
+  name: synod-ctl
+  namespace: synod
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: synod-ctl
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-ctl
+        app.kubernetes.io/part-of: synod
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - command:
+            - sleep
+            - infinity
+          env:
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=320
+          envFrom:
+            - configMapRef:
+                name: synod-f47bgt5gc4
+          image: synod:0.1.0
+          imagePullPolicy: IfNotPresent
+          name: ctl
+          resources:
+            limits:
+              cpu: "1"
+              memory: 512Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod
+      terminationGracePeriodSeconds: 1
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-operator-tls
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -200,11 +345,10 @@ spec:
             - name: SYNOD_REPLACE_AFTER
               value: 5m
           envFrom:
-            - configMapRef:
-                name: synod-7ft42m9k5k
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-f47bgt5gc4
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
@@ -212,12 +356,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: acceptor
           ports:
             - containerPort: 7101
               name: grpc
+            - containerPort: 7401
+              name: members
             - containerPort: 8101
               name: http
           readinessProbe:
@@ -225,6 +372,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -245,6 +393,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
@@ -252,6 +401,9 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -263,6 +415,11 @@ spec:
           type: RuntimeDefault
       serviceAccountName: synod
       terminationGracePeriodSeconds: 30
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-acceptor-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
@@ -297,7 +454,7 @@ spec:
     whenDeleted: Retain
     whenScaled: Retain
   podManagementPolicy: Parallel
-  replicas: 2
+  replicas: 3
   selector:
     matchLabels:
       app.kubernetes.io/component: learner
@@ -334,11 +491,10 @@ spec:
             - name: SYNOD_DATA
               value: /data/synod
           envFrom:
-            - configMapRef:
-                name: synod-7ft42m9k5k
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-f47bgt5gc4
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -350,12 +506,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: learner
           ports:
             - containerPort: 7301
               name: grpc
+            - containerPort: 7601
+              name: members
             - containerPort: 8301
               name: http
           readinessProbe:
@@ -363,6 +522,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -383,6 +543,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
@@ -390,6 +551,9 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -401,6 +565,11 @@ spec:
           type: RuntimeDefault
       serviceAccountName: synod
       terminationGracePeriodSeconds: 30
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-learner-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
@@ -467,11 +636,10 @@ spec:
             - name: SYNOD_LISTEN
               value: 0.0.0.0:7201
           envFrom:
-            - configMapRef:
-                name: synod-7ft42m9k5k
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-f47bgt5gc4
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -483,12 +651,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: proposer
           ports:
             - containerPort: 7201
               name: grpc
+            - containerPort: 7501
+              name: members
             - containerPort: 8201
               name: http
           readinessProbe:
@@ -496,6 +667,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -516,10 +688,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -531,10 +708,107 @@ spec:
           type: RuntimeDefault
       serviceAccountName: synod
       terminationGracePeriodSeconds: 30
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-proposer-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
     type: RollingUpdate
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-init
+    app.kubernetes.io/part-of: synod
+  name: synod-renew
+  namespace: synod
+spec:
+  concurrencyPolicy: Replace
+  jobTemplate:
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: synod
+    spec:
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: synod-init
+            app.kubernetes.io/part-of: synod
+        spec:
+          automountServiceAccountToken: false
+          containers:
+            - args:
+                - ctl
+                - init
+                - --secret=$(INIT_SECRET)
+                - --name=$(INIT_NAME)
+                - --certificates=$(INIT_CERTIFICATES)
+                - --console=$(INIT_CONSOLE)
+              env:
+                - name: INIT_SECRET
+                  value: synod-init
+                - name: NODE_OPTIONS
+                  value: --disable-proto=delete --max-old-space-size=128
+              envFrom:
+                - configMapRef:
+                    name: synod-init-flags-cm967bgck7
+                - configMapRef:
+                    name: synod-f47bgt5gc4
+              image: synod:0.1.0
+              imagePullPolicy: IfNotPresent
+              name: init
+              resources:
+                limits:
+                  cpu: "1"
+                  memory: 256Mi
+                requests:
+                  cpu: 20m
+                  memory: 128Mi
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                    - ALL
+                readOnlyRootFilesystem: true
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+                - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+                  name: account
+                  readOnly: true
+                - mountPath: /tmp
+                  name: tmp
+          enableServiceLinks: false
+          restartPolicy: Never
+          securityContext:
+            fsGroup: 10001
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          serviceAccountName: synod-init
+          volumes:
+            - name: account
+              projected:
+                sources:
+                  - serviceAccountToken:
+                      path: token
+                  - configMap:
+                      name: kube-root-ca.crt
+                  - downwardAPI:
+                      items:
+                        - fieldRef:
+                            fieldPath: metadata.namespace
+                          path: namespace
+            - emptyDir:
+                medium: Memory
+                sizeLimit: 1Mi
+              name: tmp
+  schedule: 17 3 * * 1
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -585,3 +859,89 @@ spec:
       app.kubernetes.io/component: proposer
       app.kubernetes.io/name: synod
   unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-init
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+spec:
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-init
+        app.kubernetes.io/part-of: synod
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - args:
+            - ctl
+            - init
+            - --secret=$(INIT_SECRET)
+            - --name=$(INIT_NAME)
+            - --certificates=$(INIT_CERTIFICATES)
+            - --console=$(INIT_CONSOLE)
+          env:
+            - name: INIT_SECRET
+              value: synod-init
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=128
+          envFrom:
+            - configMapRef:
+                name: synod-init-flags-cm967bgck7
+            - configMapRef:
+                name: synod-f47bgt5gc4
+          image: synod:0.1.0
+          imagePullPolicy: IfNotPresent
+          name: init
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 20m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+              name: account
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod-init
+      volumes:
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken:
+                  path: token
+              - configMap:
+                  name: kube-root-ca.crt
+              - downwardAPI:
+                  items:
+                    - fieldRef:
+                        fieldPath: metadata.namespace
+                      path: namespace
+        - emptyDir:
+            medium: Memory
+            sizeLimit: 1Mi
+          name: tmp
+  ttlSecondsAfterFinished: 300

@@ -7,6 +7,7 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/enforce-version: latest
     pod-security.kubernetes.io/warn: restricted
+    synod/keep: "true"
   name: synod
 ---
 apiVersion: v1
@@ -29,8 +30,47 @@ apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
   name: synod-scaler
   namespace: synod
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+rules:
+  - apiGroups:
+      - ""
+    resourceNames:
+      - synod-init
+      - synod-cluster
+      - synod-authority
+      - synod-acceptor-tls
+      - synod-proposer-tls
+      - synod-learner-tls
+      - synod-operator-tls
+      - synod-scaler-tls
+      - synod-client-tls
+      - synod-console-tls
+      - synod-prometheus-tls
+    resources:
+      - secrets
+    verbs:
+      - get
+      - create
+      - patch
+      - update
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -93,6 +133,22 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: synod-init
+subjects:
+  - kind: ServiceAccount
+    name: synod-init
+    namespace: synod
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
   name: synod-scaler
   namespace: synod
 roleRef:
@@ -128,6 +184,12 @@ data:
       - /etc/prometheus-rules/*.yaml
     scrape_configs:
       - job_name: synod
+        scheme: https
+        tls_config:
+          server_name: synod-metrics
+          ca_file: /tls/ca.crt
+          cert_file: /tls/tls.crt
+          key_file: /tls/tls.key
         dns_sd_configs:
           - type: SRV
             refresh_interval: 5s
@@ -144,7 +206,27 @@ data:
             target_label: instance
 kind: ConfigMap
 metadata:
-  name: prometheus-4f449bb9h2
+  name: prometheus-bgd6m2kb94
+  namespace: synod
+---
+apiVersion: v1
+data:
+  NODE_OPTIONS: --disable-proto=delete --max-old-space-size=320
+  SYNOD_ACCEPTORS: 1-3=synod-acceptor-*.synod-acceptors:7101
+  SYNOD_ENDPOINTS: acceptor=dns:synod-acceptors:7101,proposer=dns:synod-proposers:7201,learner=dns:synod-learners:7301
+  SYNOD_JOURNAL_BYTES_MAX: 256MiB
+  SYNOD_LEARNERS: dns:synod-learners:7301
+  SYNOD_PROPOSERS: dns:synod-proposers:7201
+  SYNOD_QUORUM: majority
+  SYNOD_TLS_CA: /tls/ca.crt
+  SYNOD_TLS_CERT: /tls/tls.crt
+  SYNOD_TLS_KEY: /tls/tls.key
+  UV_THREADPOOL_SIZE: "8"
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-2kdkdhk4cf
   namespace: synod
 ---
 apiVersion: v1
@@ -158,30 +240,24 @@ metadata:
   namespace: synod
 ---
 apiVersion: v1
-data:
-  NODE_OPTIONS: --disable-proto=delete --max-old-space-size=320
-  SYNOD_ACCEPTORS: 1-3=synod-acceptor-*.synod-acceptors:7101
-  SYNOD_CLUSTER: kind
-  SYNOD_ENDPOINTS: acceptor=dns:synod-acceptors:7101,proposer=dns:synod-proposers:7201,learner=dns:synod-learners:7301
-  SYNOD_JOURNAL_BYTES_MAX: 256MiB
-  SYNOD_LEARNERS: dns:synod-learners:7301
-  SYNOD_PROPOSERS: dns:synod-proposers:7201
-  SYNOD_QUORUM: majority
-  UV_THREADPOOL_SIZE: "8"
-kind: ConfigMap
-metadata:
-  labels:
-    app.kubernetes.io/part-of: synod
-  name: synod-gbk2766tdb
-  namespace: synod
----
-apiVersion: v1
 data: {}
 kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: synod
   name: synod-grafana-provisioning
+  namespace: synod
+---
+apiVersion: v1
+data:
+  INIT_CERTIFICATES: made
+  INIT_CONSOLE: reader
+  INIT_NAME: kind
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init-flags-bkffbff2ck
   namespace: synod
 ---
 apiVersion: v1
@@ -235,10 +311,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7101
       targetPort: grpc
+    - name: members
+      port: 7401
+      targetPort: members
     - name: http
       port: 8101
       targetPort: http
@@ -259,10 +338,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7301
       targetPort: grpc
+    - name: members
+      port: 7601
+      targetPort: members
     - name: http
       port: 8301
       targetPort: http
@@ -282,7 +364,7 @@ metadata:
   namespace: synod
 spec:
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7201
       targetPort: grpc
@@ -302,10 +384,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7201
       targetPort: grpc
+    - name: members
+      port: 7501
+      targetPort: members
     - name: http
       port: 8201
       targetPort: http
@@ -325,10 +410,13 @@ metadata:
   namespace: synod
 spec:
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7301
       targetPort: grpc
+    - name: etcd
+      port: 2379
+      targetPort: etcd
   selector:
     app.kubernetes.io/component: learner
     app.kubernetes.io/name: synod
@@ -532,6 +620,9 @@ spec:
               readOnly: true
             - mountPath: /prometheus
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 65534
@@ -542,8 +633,12 @@ spec:
           type: RuntimeDefault
       serviceAccountName: synod
       volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-prometheus-tls
         - configMap:
-            name: prometheus-4f449bb9h2
+            name: prometheus-bgd6m2kb94
           name: config
         - configMap:
             name: synod-prometheus-rules
@@ -591,9 +686,17 @@ spec:
                   optional: true
             - name: NODE_OPTIONS
               value: --disable-proto=delete --max-old-space-size=320
+            - name: STORE_SERVICE
+              value: synod-read
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: SYNOD_ENDPOINT
+              value: $(STORE_SERVICE).$(POD_NAMESPACE):2379
           envFrom:
             - configMapRef:
-                name: synod-gbk2766tdb
+                name: synod-2kdkdhk4cf
           image: synod:kind
           imagePullPolicy: IfNotPresent
           livenessProbe:
@@ -636,6 +739,10 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -655,6 +762,77 @@ spec:
           key: node.kubernetes.io/not-ready
           operator: Exists
           tolerationSeconds: 10
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-console-tls
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-ctl
+    app.kubernetes.io/part-of: synod
+  name: synod-ctl
+  namespace: synod
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: synod-ctl
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-ctl
+        app.kubernetes.io/part-of: synod
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - command:
+            - sleep
+            - infinity
+          env:
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=320
+          envFrom:
+            - configMapRef:
+                name: synod-2kdkdhk4cf
+          image: synod:kind
+          imagePullPolicy: IfNotPresent
+          name: ctl
+          resources:
+            limits:
+              cpu: "1"
+              memory: 512Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod
+      terminationGracePeriodSeconds: 1
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-operator-tls
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -692,11 +870,10 @@ spec:
             - name: NODE_OPTIONS
               value: --disable-proto=delete --max-old-space-size=128
           envFrom:
-            - configMapRef:
-                name: synod-gbk2766tdb
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-2kdkdhk4cf
           image: synod:kind
           imagePullPolicy: IfNotPresent
           livenessProbe:
@@ -704,6 +881,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: scaler
@@ -715,6 +893,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -735,6 +914,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
@@ -742,6 +922,9 @@ spec:
           volumeMounts:
             - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
               name: account
+              readOnly: true
+            - mountPath: /tls
+              name: tls
               readOnly: true
       enableServiceLinks: false
       securityContext:
@@ -763,6 +946,10 @@ spec:
           operator: Exists
           tolerationSeconds: 10
       volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-scaler-tls
         - name: account
           projected:
             sources:
@@ -841,11 +1028,10 @@ spec:
             - name: SYNOD_REPLACE_AFTER
               value: 5m
           envFrom:
-            - configMapRef:
-                name: synod-gbk2766tdb
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-2kdkdhk4cf
           image: synod:kind
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -859,6 +1045,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             terminationGracePeriodSeconds: 30
             timeoutSeconds: 5
@@ -866,6 +1053,8 @@ spec:
           ports:
             - containerPort: 7101
               name: grpc
+            - containerPort: 7401
+              name: members
             - containerPort: 8101
               name: http
           readinessProbe:
@@ -873,6 +1062,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -893,6 +1083,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             terminationGracePeriodSeconds: 30
@@ -901,6 +1092,9 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -921,6 +1115,11 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-acceptor-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
@@ -955,7 +1154,7 @@ spec:
     whenDeleted: Retain
     whenScaled: Retain
   podManagementPolicy: Parallel
-  replicas: 2
+  replicas: 3
   selector:
     matchLabels:
       app.kubernetes.io/component: learner
@@ -991,12 +1190,25 @@ spec:
               value: 0.0.0.0:7301
             - name: SYNOD_DATA
               value: /data/synod
+            - name: SYNOD_ETCD_LISTEN
+              value: 0.0.0.0:2379
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_SERVICE
+              value: synod-learners
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: SYNOD_ETCD_URL
+              value: $(POD_NAME).$(POD_SERVICE).$(POD_NAMESPACE).svc.cluster.local:2379
           envFrom:
-            - configMapRef:
-                name: synod-gbk2766tdb
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-2kdkdhk4cf
           image: synod:kind
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -1008,19 +1220,25 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: learner
           ports:
             - containerPort: 7301
               name: grpc
+            - containerPort: 7601
+              name: members
             - containerPort: 8301
               name: http
+            - containerPort: 2379
+              name: etcd
           readinessProbe:
             failureThreshold: 2
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -1041,6 +1259,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
@@ -1048,6 +1267,9 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -1074,6 +1296,11 @@ spec:
           maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-learner-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
@@ -1140,11 +1367,10 @@ spec:
             - name: SYNOD_LISTEN
               value: 0.0.0.0:7201
           envFrom:
-            - configMapRef:
-                name: synod-gbk2766tdb
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-2kdkdhk4cf
           image: synod:kind
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -1156,12 +1382,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: proposer
           ports:
             - containerPort: 7201
               name: grpc
+            - containerPort: 7501
+              name: members
             - containerPort: 8201
               name: http
           readinessProbe:
@@ -1169,6 +1398,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -1189,10 +1419,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -1219,10 +1454,107 @@ spec:
           maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-proposer-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
     type: RollingUpdate
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-init
+    app.kubernetes.io/part-of: synod
+  name: synod-renew
+  namespace: synod
+spec:
+  concurrencyPolicy: Replace
+  jobTemplate:
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: synod
+    spec:
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: synod-init
+            app.kubernetes.io/part-of: synod
+        spec:
+          automountServiceAccountToken: false
+          containers:
+            - args:
+                - ctl
+                - init
+                - --secret=$(INIT_SECRET)
+                - --name=$(INIT_NAME)
+                - --certificates=$(INIT_CERTIFICATES)
+                - --console=$(INIT_CONSOLE)
+              env:
+                - name: INIT_SECRET
+                  value: synod-init
+                - name: NODE_OPTIONS
+                  value: --disable-proto=delete --max-old-space-size=128
+              envFrom:
+                - configMapRef:
+                    name: synod-init-flags-bkffbff2ck
+                - configMapRef:
+                    name: synod-2kdkdhk4cf
+              image: synod:kind
+              imagePullPolicy: IfNotPresent
+              name: init
+              resources:
+                limits:
+                  cpu: "1"
+                  memory: 256Mi
+                requests:
+                  cpu: 20m
+                  memory: 128Mi
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                    - ALL
+                readOnlyRootFilesystem: true
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+                - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+                  name: account
+                  readOnly: true
+                - mountPath: /tmp
+                  name: tmp
+          enableServiceLinks: false
+          restartPolicy: Never
+          securityContext:
+            fsGroup: 10001
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          serviceAccountName: synod-init
+          volumes:
+            - name: account
+              projected:
+                sources:
+                  - serviceAccountToken:
+                      path: token
+                  - configMap:
+                      name: kube-root-ca.crt
+                  - downwardAPI:
+                      items:
+                        - fieldRef:
+                            fieldPath: metadata.namespace
+                          path: namespace
+            - emptyDir:
+                medium: Memory
+                sizeLimit: 1Mi
+              name: tmp
+  schedule: 17 3 * * 1
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -1274,6 +1606,92 @@ spec:
       app.kubernetes.io/name: synod
   unhealthyPodEvictionPolicy: AlwaysAllow
 ---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-init
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+spec:
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-init
+        app.kubernetes.io/part-of: synod
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - args:
+            - ctl
+            - init
+            - --secret=$(INIT_SECRET)
+            - --name=$(INIT_NAME)
+            - --certificates=$(INIT_CERTIFICATES)
+            - --console=$(INIT_CONSOLE)
+          env:
+            - name: INIT_SECRET
+              value: synod-init
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=128
+          envFrom:
+            - configMapRef:
+                name: synod-init-flags-bkffbff2ck
+            - configMapRef:
+                name: synod-2kdkdhk4cf
+          image: synod:kind
+          imagePullPolicy: IfNotPresent
+          name: init
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 20m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+              name: account
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod-init
+      volumes:
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken:
+                  path: token
+              - configMap:
+                  name: kube-root-ca.crt
+              - downwardAPI:
+                  items:
+                    - fieldRef:
+                        fieldPath: metadata.namespace
+                      path: namespace
+        - emptyDir:
+            medium: Memory
+            sizeLimit: 1Mi
+          name: tmp
+  ttlSecondsAfterFinished: 300
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -1282,7 +1700,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
       to:
         - podSelector:
@@ -1309,7 +1727,7 @@ spec:
               app.kubernetes.io/component: acceptor
               app.kubernetes.io/name: synod
       ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1326,7 +1744,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
       to:
         - podSelector:
@@ -1353,7 +1771,7 @@ spec:
               app.kubernetes.io/component: acceptor
               app.kubernetes.io/name: synod
       ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1370,7 +1788,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
       to:
         - podSelector:
@@ -1397,7 +1815,7 @@ spec:
               app.kubernetes.io/component: acceptor
               app.kubernetes.io/name: synod
       ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1417,6 +1835,8 @@ spec:
         - port: 7201
           protocol: TCP
         - port: 7301
+          protocol: TCP
+        - port: 2379
           protocol: TCP
       to:
         - podSelector:
@@ -1454,6 +1874,8 @@ spec:
                   - "true"
       ports:
         - port: 7301
+          protocol: TCP
+        - port: 2379
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1501,6 +1923,8 @@ spec:
           protocol: TCP
         - port: 7301
           protocol: TCP
+        - port: 2379
+          protocol: TCP
       to:
         - podSelector:
             matchLabels:
@@ -1529,6 +1953,8 @@ spec:
           protocol: TCP
         - port: 7301
           protocol: TCP
+        - port: 2379
+          protocol: TCP
   podSelector:
     matchLabels:
       app.kubernetes.io/name: synod
@@ -1548,6 +1974,8 @@ spec:
         - port: 7201
           protocol: TCP
         - port: 7301
+          protocol: TCP
+        - port: 2379
           protocol: TCP
       to:
         - podSelector:
@@ -1576,6 +2004,8 @@ spec:
         - port: 7201
           protocol: TCP
         - port: 7301
+          protocol: TCP
+        - port: 2379
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1646,12 +2076,72 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: learner-to-acceptor-egress
+  name: init-api-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 443
+          protocol: TCP
+        - port: 6443
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-init
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: init-egress
   namespace: synod
 spec:
   egress:
     - ports:
         - port: 7101
+          protocol: TCP
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: acceptor
+              app.kubernetes.io/name: synod
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-init
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: init-ingress
+  namespace: synod
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod-init
+      ports:
+        - port: 7101
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: acceptor
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: learner-to-acceptor-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 7401
           protocol: TCP
       to:
         - podSelector:
@@ -1678,7 +2168,7 @@ spec:
               app.kubernetes.io/component: learner
               app.kubernetes.io/name: synod
       ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1695,7 +2185,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
       to:
         - podSelector:
@@ -1722,7 +2212,7 @@ spec:
               app.kubernetes.io/component: learner
               app.kubernetes.io/name: synod
       ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1739,7 +2229,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
       to:
         - podSelector:
@@ -1766,7 +2256,7 @@ spec:
               app.kubernetes.io/component: learner
               app.kubernetes.io/name: synod
       ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1886,7 +2376,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
       to:
         - podSelector:
@@ -1913,7 +2403,7 @@ spec:
               app.kubernetes.io/component: proposer
               app.kubernetes.io/name: synod
       ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1930,7 +2420,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
       to:
         - podSelector:
@@ -1957,7 +2447,7 @@ spec:
               app.kubernetes.io/component: proposer
               app.kubernetes.io/name: synod
       ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1974,7 +2464,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
       to:
         - podSelector:
@@ -2001,7 +2491,7 @@ spec:
               app.kubernetes.io/component: proposer
               app.kubernetes.io/name: synod
       ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
   podSelector:
     matchLabels:

@@ -7,6 +7,7 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/enforce-version: latest
     pod-security.kubernetes.io/warn: restricted
+    synod/keep: "true"
   name: synod
 ---
 apiVersion: v1
@@ -22,8 +23,47 @@ apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
   name: synod-scaler
   namespace: synod
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+rules:
+  - apiGroups:
+      - ""
+    resourceNames:
+      - synod-init
+      - synod-cluster
+      - synod-authority
+      - synod-acceptor-tls
+      - synod-proposer-tls
+      - synod-learner-tls
+      - synod-operator-tls
+      - synod-scaler-tls
+      - synod-client-tls
+      - synod-console-tls
+      - synod-prometheus-tls
+    resources:
+      - secrets
+    verbs:
+      - get
+      - create
+      - patch
+      - update
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -86,6 +126,22 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: synod-init
+subjects:
+  - kind: ServiceAccount
+    name: synod-init
+    namespace: synod
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
   name: synod-scaler
   namespace: synod
 roleRef:
@@ -112,20 +168,34 @@ subjects:
 ---
 apiVersion: v1
 data:
+  INIT_CERTIFICATES: made
+  INIT_CONSOLE: reader
+  INIT_NAME: synod
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/part-of: synod
+  name: synod-init-flags-cm967bgck7
+  namespace: synod
+---
+apiVersion: v1
+data:
   NODE_OPTIONS: --disable-proto=delete --max-old-space-size=1400
   SYNOD_ACCEPTORS: 1-5=synod-acceptor-*.synod-acceptors:7101
-  SYNOD_CLUSTER: synod-production
   SYNOD_ENDPOINTS: acceptor=dns:synod-acceptors:7101,proposer=dns:synod-proposers:7201,learner=dns:synod-learners:7301
   SYNOD_JOURNAL_BYTES_MAX: 8GiB
   SYNOD_LEARNERS: dns:synod-learners:7301
   SYNOD_PROPOSERS: dns:synod-proposers:7201
   SYNOD_QUORUM: majority
+  SYNOD_TLS_CA: /tls/ca.crt
+  SYNOD_TLS_CERT: /tls/tls.crt
+  SYNOD_TLS_KEY: /tls/tls.key
   UV_THREADPOOL_SIZE: "8"
 kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: synod
-  name: synod-fgth645d4g
+  name: synod-kgdm6997gt
   namespace: synod
 ---
 apiVersion: v1
@@ -140,10 +210,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7101
       targetPort: grpc
+    - name: members
+      port: 7401
+      targetPort: members
     - name: http
       port: 8101
       targetPort: http
@@ -164,10 +237,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7301
       targetPort: grpc
+    - name: members
+      port: 7601
+      targetPort: members
     - name: http
       port: 8301
       targetPort: http
@@ -187,7 +263,7 @@ metadata:
   namespace: synod
 spec:
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7201
       targetPort: grpc
@@ -207,10 +283,13 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7201
       targetPort: grpc
+    - name: members
+      port: 7501
+      targetPort: members
     - name: http
       port: 8201
       targetPort: http
@@ -230,7 +309,7 @@ metadata:
   namespace: synod
 spec:
   ports:
-    - appProtocol: kubernetes.io/h2c
+    - appProtocol: https
       name: grpc
       port: 7301
       targetPort: grpc
@@ -259,6 +338,73 @@ kind: PriorityClass
 metadata:
   name: synod
 value: 1000000
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-ctl
+    app.kubernetes.io/part-of: synod
+  name: synod-ctl
+  namespace: synod
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: synod-ctl
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-ctl
+        app.kubernetes.io/part-of: synod
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - command:
+            - sleep
+            - infinity
+          env:
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=320
+          envFrom:
+            - configMapRef:
+                name: synod-kgdm6997gt
+          image: synod:0.1.0
+          imagePullPolicy: IfNotPresent
+          name: ctl
+          resources:
+            limits:
+              cpu: "1"
+              memory: 512Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
+      enableServiceLinks: false
+      priorityClassName: synod
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod
+      terminationGracePeriodSeconds: 1
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-operator-tls
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -296,11 +442,10 @@ spec:
             - name: NODE_OPTIONS
               value: --disable-proto=delete --max-old-space-size=128
           envFrom:
-            - configMapRef:
-                name: synod-fgth645d4g
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-kgdm6997gt
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
@@ -308,6 +453,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: scaler
@@ -319,6 +465,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -339,6 +486,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
@@ -346,6 +494,9 @@ spec:
           volumeMounts:
             - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
               name: account
+              readOnly: true
+            - mountPath: /tls
+              name: tls
               readOnly: true
       enableServiceLinks: false
       priorityClassName: synod
@@ -368,6 +519,10 @@ spec:
           operator: Exists
           tolerationSeconds: 10
       volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-scaler-tls
         - name: account
           projected:
             sources:
@@ -446,11 +601,10 @@ spec:
             - name: SYNOD_REPLACE_AFTER
               value: 5m
           envFrom:
-            - configMapRef:
-                name: synod-fgth645d4g
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-kgdm6997gt
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -464,6 +618,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             terminationGracePeriodSeconds: 30
             timeoutSeconds: 5
@@ -471,6 +626,8 @@ spec:
           ports:
             - containerPort: 7101
               name: grpc
+            - containerPort: 7401
+              name: members
             - containerPort: 8101
               name: http
           readinessProbe:
@@ -478,6 +635,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -498,6 +656,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             terminationGracePeriodSeconds: 30
@@ -506,6 +665,9 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       priorityClassName: synod
       securityContext:
@@ -527,6 +689,11 @@ spec:
           nodeTaintsPolicy: Honor
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-acceptor-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
@@ -598,11 +765,10 @@ spec:
             - name: SYNOD_DATA
               value: /data/synod
           envFrom:
-            - configMapRef:
-                name: synod-fgth645d4g
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-kgdm6997gt
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -614,12 +780,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: learner
           ports:
             - containerPort: 7301
               name: grpc
+            - containerPort: 7601
+              name: members
             - containerPort: 8301
               name: http
           readinessProbe:
@@ -627,6 +796,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -647,6 +817,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
@@ -654,6 +825,9 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       priorityClassName: synod
       securityContext:
@@ -681,6 +855,11 @@ spec:
           maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-learner-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
@@ -747,11 +926,10 @@ spec:
             - name: SYNOD_LISTEN
               value: 0.0.0.0:7201
           envFrom:
-            - configMapRef:
-                name: synod-fgth645d4g
             - secretRef:
-                name: synod
-                optional: true
+                name: synod-cluster
+            - configMapRef:
+                name: synod-kgdm6997gt
           image: synod:0.1.0
           imagePullPolicy: IfNotPresent
           lifecycle:
@@ -763,12 +941,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
           name: proposer
           ports:
             - containerPort: 7201
               name: grpc
+            - containerPort: 7501
+              name: members
             - containerPort: 8201
               name: http
           readinessProbe:
@@ -776,6 +957,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
           resources:
@@ -796,10 +978,15 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 5
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
       enableServiceLinks: false
       priorityClassName: synod
       securityContext:
@@ -827,10 +1014,107 @@ spec:
           maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            secretName: synod-proposer-tls
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1
     type: RollingUpdate
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-init
+    app.kubernetes.io/part-of: synod
+  name: synod-renew
+  namespace: synod
+spec:
+  concurrencyPolicy: Replace
+  jobTemplate:
+    metadata:
+      labels:
+        app.kubernetes.io/part-of: synod
+    spec:
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: synod-init
+            app.kubernetes.io/part-of: synod
+        spec:
+          automountServiceAccountToken: false
+          containers:
+            - args:
+                - ctl
+                - init
+                - --secret=$(INIT_SECRET)
+                - --name=$(INIT_NAME)
+                - --certificates=$(INIT_CERTIFICATES)
+                - --console=$(INIT_CONSOLE)
+              env:
+                - name: INIT_SECRET
+                  value: synod-init
+                - name: NODE_OPTIONS
+                  value: --disable-proto=delete --max-old-space-size=128
+              envFrom:
+                - configMapRef:
+                    name: synod-init-flags-cm967bgck7
+                - configMapRef:
+                    name: synod-kgdm6997gt
+              image: synod:0.1.0
+              imagePullPolicy: IfNotPresent
+              name: init
+              resources:
+                limits:
+                  cpu: "1"
+                  memory: 256Mi
+                requests:
+                  cpu: 20m
+                  memory: 128Mi
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                    - ALL
+                readOnlyRootFilesystem: true
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+                - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+                  name: account
+                  readOnly: true
+                - mountPath: /tmp
+                  name: tmp
+          enableServiceLinks: false
+          restartPolicy: Never
+          securityContext:
+            fsGroup: 10001
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          serviceAccountName: synod-init
+          volumes:
+            - name: account
+              projected:
+                sources:
+                  - serviceAccountToken:
+                      path: token
+                  - configMap:
+                      name: kube-root-ca.crt
+                  - downwardAPI:
+                      items:
+                        - fieldRef:
+                            fieldPath: metadata.namespace
+                          path: namespace
+            - emptyDir:
+                medium: Memory
+                sizeLimit: 1Mi
+              name: tmp
+  schedule: 17 3 * * 1
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -882,6 +1166,92 @@ spec:
       app.kubernetes.io/name: synod
   unhealthyPodEvictionPolicy: AlwaysAllow
 ---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-init
+    app.kubernetes.io/part-of: synod
+  name: synod-init
+  namespace: synod
+spec:
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-init
+        app.kubernetes.io/part-of: synod
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - args:
+            - ctl
+            - init
+            - --secret=$(INIT_SECRET)
+            - --name=$(INIT_NAME)
+            - --certificates=$(INIT_CERTIFICATES)
+            - --console=$(INIT_CONSOLE)
+          env:
+            - name: INIT_SECRET
+              value: synod-init
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=128
+          envFrom:
+            - configMapRef:
+                name: synod-init-flags-cm967bgck7
+            - configMapRef:
+                name: synod-kgdm6997gt
+          image: synod:0.1.0
+          imagePullPolicy: IfNotPresent
+          name: init
+          resources:
+            limits:
+              cpu: "1"
+              memory: 256Mi
+            requests:
+              cpu: 20m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+              name: account
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod-init
+      volumes:
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken:
+                  path: token
+              - configMap:
+                  name: kube-root-ca.crt
+              - downwardAPI:
+                  items:
+                    - fieldRef:
+                        fieldPath: metadata.namespace
+                      path: namespace
+        - emptyDir:
+            medium: Memory
+            sizeLimit: 1Mi
+          name: tmp
+  ttlSecondsAfterFinished: 300
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -890,7 +1260,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
       to:
         - podSelector:
@@ -917,7 +1287,7 @@ spec:
               app.kubernetes.io/component: acceptor
               app.kubernetes.io/name: synod
       ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
   podSelector:
     matchLabels:
@@ -934,7 +1304,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
       to:
         - podSelector:
@@ -961,7 +1331,7 @@ spec:
               app.kubernetes.io/component: acceptor
               app.kubernetes.io/name: synod
       ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
   podSelector:
     matchLabels:
@@ -978,7 +1348,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
       to:
         - podSelector:
@@ -1005,7 +1375,7 @@ spec:
               app.kubernetes.io/component: acceptor
               app.kubernetes.io/name: synod
       ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1233,12 +1603,72 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: learner-to-acceptor-egress
+  name: init-api-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 443
+          protocol: TCP
+        - port: 6443
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-init
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: init-egress
   namespace: synod
 spec:
   egress:
     - ports:
         - port: 7101
+          protocol: TCP
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: acceptor
+              app.kubernetes.io/name: synod
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-init
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: init-ingress
+  namespace: synod
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod-init
+      ports:
+        - port: 7101
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: acceptor
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: learner-to-acceptor-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 7401
           protocol: TCP
       to:
         - podSelector:
@@ -1265,7 +1695,7 @@ spec:
               app.kubernetes.io/component: learner
               app.kubernetes.io/name: synod
       ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1282,7 +1712,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
       to:
         - podSelector:
@@ -1309,7 +1739,7 @@ spec:
               app.kubernetes.io/component: learner
               app.kubernetes.io/name: synod
       ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1326,7 +1756,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
       to:
         - podSelector:
@@ -1353,7 +1783,7 @@ spec:
               app.kubernetes.io/component: learner
               app.kubernetes.io/name: synod
       ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1440,7 +1870,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
       to:
         - podSelector:
@@ -1467,7 +1897,7 @@ spec:
               app.kubernetes.io/component: proposer
               app.kubernetes.io/name: synod
       ports:
-        - port: 7101
+        - port: 7401
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1484,7 +1914,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
       to:
         - podSelector:
@@ -1511,7 +1941,7 @@ spec:
               app.kubernetes.io/component: proposer
               app.kubernetes.io/name: synod
       ports:
-        - port: 7301
+        - port: 7601
           protocol: TCP
   podSelector:
     matchLabels:
@@ -1528,7 +1958,7 @@ metadata:
 spec:
   egress:
     - ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
       to:
         - podSelector:
@@ -1555,7 +1985,7 @@ spec:
               app.kubernetes.io/component: proposer
               app.kubernetes.io/name: synod
       ports:
-        - port: 7201
+        - port: 7501
           protocol: TCP
   podSelector:
     matchLabels:

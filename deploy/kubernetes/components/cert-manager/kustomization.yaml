@@ -1,8 +1,7 @@
-# The Secrets that the component tls mounts, made and renewed by cert-manager (https://cert-manager.io), which must run in the cluster.
+# The certificates are made and renewed by cert-manager (https://cert-manager.io), which must run in the cluster, and not by synod-init.
 #
-# The names in the certificates are those of an unchanged base: the cluster `synod` in the namespace `synod`. certificates.yaml of
-# overlays/production puts in the names of its copy (SYNOD_CLUSTER, namespace, namePrefix, nameSuffix); an overlay without that file has to
-# change them here.
+# Their hosts are those of an unchanged base, in the namespace `synod`. certificates.yaml of overlays/production puts in the names of its
+# copy (namespace, namePrefix, nameSuffix); an overlay without that file has to change them here.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
@@ -11,3 +10,8 @@ resources:
   - callers.yaml
 configurations:
   - references.yaml
+configMapGenerator:
+  - name: synod-init-flags
+    behavior: merge
+    literals:
+      - INIT_CERTIFICATES=own

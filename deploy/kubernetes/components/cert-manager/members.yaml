@@ -13,6 +13,7 @@ spec:
   dnsNames:
     - '*.synod-acceptors.synod.svc.cluster.local'
     - synod-metrics
+    - localhost
   usages: [digital signature, server auth, client auth]
   duration: 2160h # 90 days
   renewBefore: 720h
@@ -41,6 +42,7 @@ spec:
     - synod-propose.synod
     - synod-propose
     - synod-metrics
+    - localhost
   usages: [digital signature, server auth, client auth]
   duration: 2160h # 90 days
   renewBefore: 720h
@@ -69,6 +71,7 @@ spec:
     - synod-read.synod
     - synod-read
     - synod-metrics
+    - localhost
   usages: [digital signature, server auth, client auth]
   duration: 2160h # 90 days
   renewBefore: 720h

@@ -103,3 +103,12 @@ spec:
             capabilities:
               drop: ['ALL']
           terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - name: tls
+              mountPath: /tls
+              readOnly: true
+      volumes:
+        - name: tls
+          secret:
+            secretName: synod-console-tls
+            defaultMode: 288

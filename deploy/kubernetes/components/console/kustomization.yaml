@@ -2,8 +2,6 @@
 #
 #   kubectl -n synod create secret generic synod-console --from-literal=SYNOD_TOKEN=$(openssl rand -hex 32)
 #   kubectl -n synod port-forward deployment/synod-console 7701
-#
-# List this component before tls, which gives it a certificate.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,4 +1,4 @@
-# Learners serve clients of etcd at port 2379 (docs/etcd.md). List this component after network-policies, console and tls, which it changes.
+# Learners serve clients of etcd at port 2379 (docs/etcd.md). List this component after network-policies and console, which it changes.
 #
 # Each further store (`synodctl store create`) is served 10 ports higher: add those ports in the same places.
 apiVersion: kustomize.config.k8s.io/v1alpha1
@@ -16,24 +16,7 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/ports/-
         value: { name: etcd, containerPort: 2379 }
-  # The address in the list of members. An IP address holds whatever the domain of the cluster is.
-  - target:
-      kind: StatefulSet
-      name: synod-learner
-      annotationSelector: '!synod/tls'
-    patch: |-
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value: { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value: { name: SYNOD_ETCD_URL, value: '$(POD_IP):2379' }
-  # With TLS, clients check the address against the certificate, which has the names of the pods.
-  - target:
-      kind: StatefulSet
-      name: synod-learner
-      annotationSelector: synod/tls
-    patch: |-
+      # The address in the list of members. Clients check it against the certificate, which has the names of the pods.
       - op: add
         path: /spec/template/spec/containers/0/env/-
         value: { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
@@ -67,17 +50,17 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/env/-
         value: { name: SYNOD_ENDPOINT, value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' }
-  # Also for `synod ctl kv`, which runs in the pod of a proposer or, with TLS, in its own; and for the console.
+  # Also for `synod ctl kv` and the console.
   - target:
       kind: NetworkPolicy
-      name: client-to-learner-ingress|proposer-to-learner-ingress|ctl-ingress|console-ingress
+      name: client-to-learner-ingress|ctl-ingress|console-ingress
     patch: |-
       - op: add
         path: /spec/ingress/0/ports/-
         value: { protocol: TCP, port: 2379 }
   - target:
       kind: NetworkPolicy
-      name: client-egress|proposer-to-learner-egress|ctl-egress|console-egress
+      name: client-egress|ctl-egress|console-egress
     patch: |-
       - op: add
         path: /spec/egress/0/ports/-

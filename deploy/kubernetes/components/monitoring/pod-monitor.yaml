@@ -11,6 +11,13 @@ spec:
   podMetricsEndpoints:
     - port: http
       path: /metrics
+      scheme: https
+      tlsConfig:
+        # Pods are scraped by their IP addresses, which no certificate has. All roles have this name in theirs instead.
+        serverName: synod-metrics
+        ca: { secret: { name: synod-prometheus-tls, key: ca.crt } }
+        cert: { secret: { name: synod-prometheus-tls, key: tls.crt } }
+        keySecret: { name: synod-prometheus-tls, key: tls.key }
       interval: 15s
       scrapeTimeout: 10s
       # What the rules and dashboards expect: the job synod, and a cluster to tell this one from others by.

@@ -17,7 +17,7 @@ spec:
               app.kubernetes.io/component: acceptor
       ports:
         - protocol: TCP
-          port: 7101
+          port: 7401
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -37,4 +37,4 @@ spec:
               app.kubernetes.io/component: acceptor
       ports:
         - protocol: TCP
-          port: 7101
+          port: 7401

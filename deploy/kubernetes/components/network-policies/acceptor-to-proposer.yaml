@@ -18,7 +18,7 @@ spec:
               app.kubernetes.io/component: proposer
       ports:
         - protocol: TCP
-          port: 7201
+          port: 7501
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -38,4 +38,4 @@ spec:
               app.kubernetes.io/component: acceptor
       ports:
         - protocol: TCP
-          port: 7201
+          port: 7501

@@ -1,5 +1,4 @@
-# The pod that the component tls adds for people with synodctl: it may call every member at its gRPC port. Without that component no pod
-# has this label.
+# The pod for people with synodctl: it may call every member at its gRPC port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

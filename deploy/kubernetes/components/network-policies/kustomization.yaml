@@ -16,6 +16,7 @@ resources:
   - client-to-proposer.yaml
   - console.yaml
   - ctl.yaml
+  - init.yaml
   - learner-to-acceptor.yaml
   - learner-to-learner.yaml
   - learner-to-proposer.yaml

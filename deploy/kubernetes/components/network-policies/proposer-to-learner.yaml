@@ -17,7 +17,7 @@ spec:
               app.kubernetes.io/component: learner
       ports:
         - protocol: TCP
-          port: 7301
+          port: 7601
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -37,4 +37,4 @@ spec:
               app.kubernetes.io/component: proposer
       ports:
         - protocol: TCP
-          port: 7301
+          port: 7601

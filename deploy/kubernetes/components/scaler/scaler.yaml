@@ -141,12 +141,10 @@ spec:
             - name: NODE_OPTIONS
               value: --disable-proto=delete --max-old-space-size=128
           envFrom:
+            - secretRef:
+                name: synod-cluster
             - configMapRef:
                 name: synod
-            # Without TLS, the acceptors are changed only for a caller that knows it.
-            - secretRef:
-                name: synod
-                optional: true
           ports:
             - name: http
               containerPort: 8001
@@ -154,6 +152,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
@@ -162,6 +161,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -170,6 +170,7 @@ spec:
             httpGet:
               path: /readyz
               port: http
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 5
@@ -190,7 +191,14 @@ spec:
             - name: account
               mountPath: /var/run/secrets/kubernetes.io/serviceaccount
               readOnly: true
+            - name: tls
+              mountPath: /tls
+              readOnly: true
       volumes:
+        - name: tls
+          secret:
+            secretName: synod-scaler-tls
+            defaultMode: 288
         - name: account
           projected:
             sources:

@@ -1,4 +1,4 @@
-# Small, for one machine: kind/up.sh applies it. With the console, Prometheus and Grafana.
+# Small, for one machine: kind/up.sh applies it. With the store, the console, Prometheus and Grafana.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: synod
@@ -12,6 +12,7 @@ components:
   - ../../components/network-policies
   - ../../components/scaler
   - ../../components/console
+  - ../../components/etcd
 images:
   - name: synod
     newTag: kind
@@ -19,10 +20,13 @@ configMapGenerator:
   - name: prometheus
     files:
       - prometheus.yaml=prometheus-config.yaml
+  - name: synod-init-flags
+    behavior: merge
+    literals:
+      - INIT_NAME=kind
   - name: synod
     behavior: merge
     literals:
-      - SYNOD_CLUSTER=kind
       - SYNOD_JOURNAL_BYTES_MAX=256MiB
       - NODE_OPTIONS=--disable-proto=delete --max-old-space-size=320
 patches:

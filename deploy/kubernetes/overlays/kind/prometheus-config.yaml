@@ -6,6 +6,12 @@ rule_files:
   - /etc/prometheus-rules/*.yaml
 scrape_configs:
   - job_name: synod
+    scheme: https
+    tls_config:
+      server_name: synod-metrics
+      ca_file: /tls/ca.crt
+      cert_file: /tls/tls.crt
+      key_file: /tls/tls.key
     dns_sd_configs:
       - type: SRV
         refresh_interval: 5s

@@ -91,7 +91,14 @@ spec:
               readOnly: true
             - name: data
               mountPath: /prometheus
+            - name: tls
+              mountPath: /tls
+              readOnly: true
       volumes:
+        - name: tls
+          secret:
+            secretName: synod-prometheus-tls
+            defaultMode: 288
         - name: config
           configMap:
             name: prometheus

@@ -1,10 +1,5 @@
-# Certificates of the component cert-manager have the id of the cluster, and the names of its Services, as this overlay sets them. Where
-# that component is not used, there is nothing to replace.
-- source: { kind: ConfigMap, name: synod, fieldPath: data.SYNOD_CLUSTER }
-  targets:
-    - select: { kind: Certificate, labelSelector: app.kubernetes.io/name=synod }
-      fieldPaths: [spec.uris.0]
-      options: { delimiter: '/', index: 2 }
+# Certificates of the component cert-manager have the names of the Services as this overlay sets them. Where that component is not used,
+# there is nothing to replace.
 - source: { kind: Service, name: synod-acceptors }
   targets:
     - select: { kind: Certificate, name: synod-acceptor-tls }

@@ -1,10 +1,7 @@
 # Five acceptors over three zones (two may be lost), three proposers, three learners, network policies. For a cluster with at least five nodes in
 # three zones whose network enforces policies.
 #
-# TRAFFIC IS NOT ENCRYPTED until you turn on TLS with the components cert-manager and tls (docs/kubernetes.md). Until then, any pod with
-# the label synod-client, in any namespace, may do what operators may.
-#
-# Copy this folder, and set in the copy: images (where yours is, by digest), SYNOD_CLUSTER, storageClassName, sizes; namespace, namePrefix,
+# Copy this folder, and set in the copy: images (where yours is, by digest), storageClassName, sizes; namespace, namePrefix,
 # nameSuffix and labels as you like. Set names here, not in a kustomization above this one: addresses.yaml, certificates.yaml and
 # rights.yaml follow only those.
 apiVersion: kustomize.config.k8s.io/v1beta1
@@ -22,9 +19,8 @@ components:
   # - ../../components/console
   # Where the Prometheus operator runs:
   # - ../../components/monitoring
-  # For TLS, after the others: certificates by cert-manager (or by hand), and the roles that use them.
+  # To have cert-manager make the certificates:
   # - ../../components/cert-manager
-  # - ../../components/tls
   # To let the users of the console change keys, leaders and acceptors:
   # - ../../components/console-operator
   # To serve clients of etcd, after all others:
@@ -37,7 +33,8 @@ configMapGenerator:
   - name: synod
     behavior: merge
     literals:
-      - SYNOD_CLUSTER=synod-production
+      # Only for data that exists, from an earlier release or a restore: its id. A new cluster draws its own.
+      # - SYNOD_CLUSTER=ID
       # The first acceptors. It stays as it is when you scale them.
       - SYNOD_ACCEPTORS=1-5=synod-acceptor-*.synod-acceptors:7101
       - SYNOD_JOURNAL_BYTES_MAX=8GiB
@@ -46,8 +43,6 @@ replicas:
   - name: synod-acceptor
     count: 5
   - name: synod-proposer
-    count: 3
-  - name: synod-learner
     count: 3
 replacements:
   - path: addresses.yaml
@@ -62,10 +57,10 @@ patches:
       - op: replace
         path: /spec/maxUnavailable
         value: 2
-  # Otherwise Synod's own pods could preempt the scaler and the console.
+  # Otherwise Synod's own pods could preempt the scaler, the console and synodctl.
   - target:
       kind: Deployment
-      name: synod-scaler|synod-console
+      name: synod-scaler|synod-console|synod-ctl
     patch: |-
       - op: add
         path: /spec/template/spec/priorityClassName

@@ -1,0 +1,82 @@
+/** `synodctl init`: creates a cluster, or adopts one. Every step is skipped if it is done, so it can always be run again. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { apiOf, ofAccount } from '../../../shared/platform/kubernetes.ts';
+import { showLine } from '../../../shared/view/text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { hostsOf } from '../cert/names.ts';
+import { EXIT } from '../exit.ts';
+import { idFormOf, provideCertificates } from '../init/certificates.ts';
+import { Folder } from '../init/folder.ts';
+import { recordOf } from '../init/record.ts';
+import { Secrets } from '../init/secrets.ts';
+import { OPERATOR } from '../init/site.ts';
+import type { Files, Site } from '../init/site.ts';
+import type { Io } from '../io.ts';
+
+export interface InitOptions {
+  readonly dir?: string;
+  readonly secret?: string;
+  readonly acceptors?: string;
+  readonly proposers?: string;
+  readonly learners?: string;
+  readonly name: string;
+  readonly cluster?: string;
+  readonly hosts?: string;
+  readonly certificates: 'made' | 'own';
+  readonly console: 'reader' | 'operator';
+  readonly wait: boolean;
+}
+
+/** Between two looks for a certificate that somebody else makes. Milliseconds. */
+const LOOK_MS = 1_000;
+
+export async function init(options: InitOptions, io: Io): Promise<number> {
+  if (!/^[a-z0-9][a-z0-9_-]{0,39}$/.test(options.name))
+    throw new UsageError(
+      `--name must be 1 to 40 small letters, digits, dashes or underscores, not ${JSON.stringify(options.name)}`,
+    );
+  const say = (line: string): void => {
+    io.out(showLine(line));
+  };
+  const site = await siteOf(options, io);
+  const given = options.cluster ?? (options.secret === undefined ? undefined : io.env['SYNOD_CLUSTER']);
+  // Compose passes a variable that is not set as an empty text.
+  const record = await recordOf(site, { name: options.name, cluster: given === '' ? undefined : given });
+  const { cluster } = record;
+  say(`The id of the cluster is ${cluster}.`);
+  const hasTls = site.holders.length > 0;
+  if (hasTls && options.certificates === 'made') await provideCertificates(site, record, say);
+  const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
+  const idForm = operator && idFormOf(operator, cluster);
+  await site.publish({ SYNOD_CLUSTER: cluster, ...(idForm === undefined ? {} : { SYNOD_TLS_ID: idForm }) });
+  say('Members can start: their settings and keys are there.');
+  if (!options.wait) return EXIT.ok;
+  for (const line of ['', 'To connect:', ...site.usage()]) say(line);
+  return EXIT.ok;
+}
+
+async function siteOf(options: InitOptions, { env }: Io): Promise<Site> {
+  const { dir = '', secret = '' } = options;
+  if ((dir === '') === (secret === ''))
+    throw new UsageError('give either --dir DIR, the folder for the record and the keys, or on Kubernetes --secret');
+  const common = {
+    hosts: hostsOf(options.hosts?.split(',').map((each) => each.trim()) ?? []),
+    console: `${options.console}/console`,
+  };
+  if (secret === '') return new Folder({ ...options, ...common, dir });
+  const namespace = await ofAccount('namespace').catch((error: unknown) => {
+    throw new SynodError('FAILED_PRECONDITION', `--secret is for a pod with a service account: ${messageOf(error)}`);
+  });
+  const acceptors = options.acceptors ?? env['SYNOD_ACCEPTORS'];
+  return Secrets.open({ ...common, api: apiOf(env), namespace, record: secret, acceptors });
+}
+
+async function operatorOf(site: Site, say: (line: string) => void, signal: AbortSignal): Promise<Files> {
+  for (let isSaid = false; ; isSaid = true) {
+    const files = await site.read(OPERATOR);
+    if (['ca.crt', 'tls.crt', 'tls.key'].every((file) => file in files)) return files;
+    if (!isSaid) say(`Waiting for ca.crt, tls.crt and tls.key of an operator in ${site.where(OPERATOR)} …`);
+    await sleep(LOOK_MS, undefined, { signal });
+  }
+}

@@ -1,0 +1,35 @@
+/** The members that init is told of. */
+import { isIP } from 'node:net';
+import type { RoleName } from '../../../shared/client/local-ports.ts';
+import { endpoints, parseHostPort } from '../../../shared/platform/config/values.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { hostsOf } from '../cert/names.ts';
+
+export interface Member {
+  readonly role: RoleName;
+  readonly id: number;
+  readonly address: string;
+  /** As certificates have it. */
+  readonly host: string;
+  readonly port: number;
+}
+
+/** `from`: the flag or variable, for errors. Throws UsageError. */
+export function membersOf(role: RoleName, given: string | undefined, from: string): Member[] {
+  if (given === undefined) throw new UsageError(`${from} is needed: the ${role}s, as ID=HOST:PORT,…`);
+  const list = endpoints({ describe: from }).safeParse(given);
+  if (!list.success)
+    throw new UsageError(`${from} ${list.error.issues[0]?.message ?? 'is wrong'}, not ${JSON.stringify(given)}`);
+  return [...list.data].map(([id, address]) => {
+    const { host = '', port = 0 } = parseHostPort(address) ?? {};
+    return { role, id, address, host: hostsOf([host]).join(), port };
+  });
+}
+
+export function addressesOf(members: readonly Member[]): Map<number, string> {
+  return new Map(members.map(({ id, address }) => [id, address]));
+}
+
+export function isOnLoopback({ host }: Member): boolean {
+  return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
+}

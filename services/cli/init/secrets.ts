@@ -1,0 +1,153 @@
+/** What init makes, in Secrets of its pod's namespace. No manifest has them, so they stay when the workloads are deleted. */
+import { randomBytes } from 'node:crypto';
+import { z } from 'zod';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { CORE, bodyOf, find } from '../../../shared/platform/kubernetes.ts';
+import type { Api } from '../../../shared/platform/kubernetes.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { addressesOf, membersOf } from './members.ts';
+import { AUTHORITY, OPERATOR, RECORD } from './site.ts';
+import type { Files, Holder, Settings, Site } from './site.ts';
+
+/** The name of the record in the manifests. Other names have the prefix and the suffix that it has. */
+const USUAL_RECORD = 'synod-init';
+const SETTINGS = 'cluster';
+
+const secret = z.looseObject({
+  metadata: z.looseObject({ resourceVersion: z.string() }),
+  data: z.record(z.string(), z.string()).default({}),
+});
+type Secret = z.output<typeof secret>;
+
+export interface SecretsOptions {
+  readonly api: Api;
+  readonly namespace: string;
+  /** The name of the record's Secret. */
+  readonly record: string;
+  /** SYNOD_ACCEPTORS */
+  readonly acceptors: string | undefined;
+  /** Further hosts for the certificates of all members. */
+  readonly hosts: readonly string[];
+  /** The id of the console. */
+  readonly console: string;
+}
+
+export class Secrets implements Site {
+  readonly acceptors: ReadonlyMap<number, string>;
+  readonly holders: readonly Holder[];
+  settings: Settings = {};
+  readonly #options: SecretsOptions;
+  /** As they were last read or written. */
+  readonly #seen = new Map<string, Secret | undefined>();
+
+  static async open(options: SecretsOptions): Promise<Secrets> {
+    const secrets = new Secrets(options);
+    secrets.settings = await secrets.read(SETTINGS);
+    return secrets;
+  }
+
+  private constructor(options: SecretsOptions) {
+    if (!options.record.includes(USUAL_RECORD))
+      throw new UsageError(`--secret must have ${USUAL_RECORD} in it, not ${JSON.stringify(options.record)}`);
+    this.#options = options;
+    this.acceptors = addressesOf(membersOf('acceptor', options.acceptors, 'SYNOD_ACCEPTORS'));
+    const { namespace } = options;
+    const domains = ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.cluster.local`];
+    // All pods of a role mount one Secret. Prometheus calls them by their addresses, and a port-forward as localhost.
+    const member = (role: string, ...services: string[]): Holder => ({
+      name: role,
+      id: role,
+      hosts: [
+        `*.${this.#named(`${role}s`)}.${namespace}.svc.cluster.local`,
+        ...services.flatMap((service) => domains.map((domain) => this.#named(service) + domain)),
+        ...['synod-metrics', 'localhost', ...options.hosts],
+      ],
+    });
+    this.holders = [
+      member('acceptor'),
+      member('proposer', 'propose'),
+      member('learner', 'read'),
+      { name: OPERATOR, id: 'operator/ctl', hosts: [] },
+      { name: 'scaler', id: 'operator/scaler', hosts: [] },
+      { name: 'client', id: 'client/example', hosts: [] },
+      { name: 'console', id: options.console, hosts: [] },
+      { name: 'prometheus', id: 'reader/prometheus', hosts: [] },
+    ];
+  }
+
+  get reset(): string {
+    return `delete the Secrets ${this.#nameOf(RECORD)} and ${this.#nameOf(SETTINGS)}, and run this again`;
+  }
+
+  where(name: string): string {
+    return `the Secret ${this.#nameOf(name)}`;
+  }
+
+  async read(name: string): Promise<Files> {
+    const found = await this.#call(name, 'read', (path) => find(this.#options.api, path, secret));
+    this.#seen.set(name, found);
+    const entries = Object.entries(found?.data ?? {});
+    return Object.fromEntries(entries.map(([file, text]) => [file, Buffer.from(text, 'base64').toString()]));
+  }
+
+  write(name: string, files: Files): Promise<void> {
+    return this.#apply(name, { ...this.#seen.get(name)?.data, ...encoded(files) });
+  }
+
+  async publish(settings: Settings): Promise<void> {
+    const names = new Set([...Object.keys(settings), ...Object.keys(this.settings)]);
+    if ([...names].some((name) => settings[name] !== this.settings[name]))
+      await this.#apply(SETTINGS, encoded(settings));
+  }
+
+  usage(): string[] {
+    const { namespace } = this.#options;
+    const [propose, read] = ['propose', 'read'].map((service) => `${this.#named(service)}.${namespace}`);
+    return [
+      `  kubectl -n ${namespace} exec deployment/${this.#named('ctl')} -- synod ctl status`,
+      `Programs use ${propose}:7201 and ${read}:7301, with the files of ${this.where('client')}. With the component etcd:`,
+      `  etcdctl --endpoints https://${read}:2379 --cacert ca.crt --cert tls.crt --key tls.key put greeting hello`,
+    ];
+  }
+
+  /**
+   * A Role can limit the creation of Secrets to some names only if they are created by a server-side apply. A new one has a manager of its
+   * own, so that it conflicts with what another init has created meanwhile; for one that is there, its version does that.
+   */
+  async #apply(name: string, data: Files): Promise<void> {
+    const old = this.#seen.get(name);
+    const object = { apiVersion: 'v1', kind: 'Secret', metadata: { name: this.#nameOf(name) }, ...old, data };
+    const written = await this.#call(name, 'written', async (path) => {
+      const { api } = this.#options;
+      const manager = `synod-init-${randomBytes(4).toString('hex')}`;
+      const answer = await (old === undefined
+        ? api('PATCH', `${path}?fieldManager=${manager}`, object)
+        : api('PUT', path, object));
+      return secret.parse(bodyOf(answer));
+    });
+    this.#seen.set(name, written);
+  }
+
+  async #call<T>(name: string, what: 'read' | 'written', call: (path: string) => Promise<T>): Promise<T> {
+    try {
+      return await call(`${CORE}/secrets/${this.#nameOf(name)}`);
+    } catch (error) {
+      const text = `${this.where(name)} cannot be ${what}: ${messageOf(error)}`;
+      throw new SynodError('UNAVAILABLE', text, what === 'read' ? 'none' : 'unknown', error);
+    }
+  }
+
+  #nameOf(name: string): string {
+    if (name === RECORD) return this.#options.record;
+    return this.#named(name === AUTHORITY || name === SETTINGS ? name : `${name}-tls`);
+  }
+
+  /** `read` → `team-synod-read` */
+  #named(name: string): string {
+    return this.#options.record.replace(USUAL_RECORD, `synod-${name}`);
+  }
+}
+
+function encoded(files: Files): Files {
+  return Object.fromEntries(Object.entries(files).map(([file, text]) => [file, Buffer.from(text).toString('base64')]));
+}

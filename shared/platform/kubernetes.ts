@@ -1,0 +1,82 @@
+/** Calls to the API server of the Kubernetes that this pod runs in. */
+import { readFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { z } from 'zod';
+
+/** Where a pod finds its token, its namespace and the authority of the API server. */
+const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
+const ANSWER_MS = 5_000;
+/** How many characters are quoted of an answer that is not JSON. */
+const QUOTED_MAX = 200;
+/** In a path, it stands for the namespace of this pod. */
+export const OWN = '{namespace}';
+export const CORE = `/api/v1/namespaces/${OWN}`;
+
+export interface Answer {
+  readonly status: number | undefined;
+  readonly body: unknown;
+}
+
+/** PATCH is a server-side apply. */
+export type Api = (method: 'GET' | 'DELETE' | 'PUT' | 'PATCH', path: string, body?: object) => Promise<Answer>;
+
+export async function find<T>(api: Api, path: string, schema: z.ZodType<T>): Promise<T | undefined> {
+  const answer = await api('GET', path);
+  return isNotFound(answer) ? undefined : schema.parse(bodyOf(answer));
+}
+
+/** Only the API server's own word counts: a proxy before it may answer 404, too. */
+export function isNotFound({ status, body }: Answer): boolean {
+  return status === 404 && z.object({ reason: z.literal('NotFound') }).safeParse(body).success;
+}
+
+export function bodyOf({ status, body }: Answer): unknown {
+  if (status === 200 || status === 201 || status === 202) return body;
+  const why = z.object({ message: z.string() }).safeParse(body).data?.message ?? '';
+  throw new Error(`the API server answers ${String(status)}: ${why}`);
+}
+
+export async function ofAccount(file: 'token' | 'namespace' | 'ca.crt'): Promise<string> {
+  return (await readFile(`${ACCOUNT}/${file}`, 'utf8')).trim();
+}
+
+export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
+  return async (method, path, body) => {
+    // Each time, because the kubelet renews the token.
+    const [token, namespace, ca] = await Promise.all([ofAccount('token'), ofAccount('namespace'), ofAccount('ca.crt')]);
+    const sent = body === undefined ? '' : JSON.stringify(body);
+    const options = {
+      host: env['KUBERNETES_SERVICE_HOST'],
+      port: env['KUBERNETES_SERVICE_PORT'],
+      method,
+      path: path.replace(OWN, namespace),
+      headers: {
+        authorization: `Bearer ${token}`,
+        accept: 'application/json',
+        'content-type': method === 'PATCH' ? 'application/apply-patch+yaml' : 'application/json',
+        // Without it, Node does not frame the body of a DELETE, and the preconditions would be lost.
+        'content-length': Buffer.byteLength(sent),
+      },
+      ca,
+      // As for Go's clients: the cluster's authority may be signed by a root that is not in the file.
+      allowPartialTrustChain: true,
+      signal: AbortSignal.timeout(ANSWER_MS),
+    };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(options, resolve).on('error', reject).end(sent);
+    });
+    return answerOf(response.statusCode, await text(response));
+  };
+}
+
+/** An overloaded API server, or a balancer before it, answers in plain text or HTML. Throws for those. */
+function answerOf(status: number | undefined, body: string): Answer {
+  try {
+    return { status, body: JSON.parse(body) };
+  } catch {
+    const start = body.replace(/\s+/g, ' ').trim().slice(0, QUOTED_MAX);
+    throw new Error(`the API server answers ${String(status)}: ${start || 'no text'}`);
+  }
+}

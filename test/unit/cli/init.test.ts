@@ -1,0 +1,183 @@
+/**
+ * Goal: `synodctl init` gives each holder its own files, changes nothing that is done, renews in time, and never gives an id to a second
+ * cluster. Method: command lines in this process, on a folder of their own.
+ */
+import { X509Certificate } from 'node:crypto';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { parseEnv } from 'node:util';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
+import type { Pair } from '../../../services/cli/cert/authority.ts';
+import { factsOf } from '../../../services/cli/cert/read.ts';
+import type { Facts } from '../../../services/cli/cert/read.ts';
+import { run } from '../../../services/cli/program.ts';
+
+const listsAt = (host: string): string[] =>
+  ['acceptors', 'proposers', 'learners'].flatMap((list, at) => [`--${list}`, `1-3=${host}:7${at + 1}01`]);
+const LISTS = listsAt('node-*.invalid');
+
+let dir: string;
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), 'synod-init-'));
+});
+afterEach(() => {
+  rmSync(dir, { recursive: true });
+});
+
+async function ctl(...args: string[]): Promise<{ code: number; said: string }> {
+  let said = '';
+  const say = (line: string): void => void (said += `${line}\n`);
+  const code = await run(args, {
+    ...{ out: say, err: say, env: {}, piped: false },
+    input: (async function* () {})(),
+    listens: async () => false,
+    signal: new AbortController().signal,
+  });
+  return { code, said };
+}
+
+const init = (...args: string[]): ReturnType<typeof ctl> => ctl('init', '--dir', dir, '--no-wait', ...args);
+const read = (file: string): string => readFileSync(join(dir, file), 'utf8');
+const record = (): { cluster: string } => JSON.parse(read('init.json')) as { cluster: string };
+const facts = (name: string): Facts => factsOf(new X509Certificate(read(`${name}/tls.crt`)));
+const mark = (more: object): void => writeFileSync(join(dir, 'init.json'), JSON.stringify({ ...record(), ...more }));
+
+function all(): Record<string, string> {
+  const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
+  const paths = files.map(({ parentPath, name }) => relative(dir, join(parentPath, name)));
+  return Object.fromEntries(paths.map((path) => [path, read(path)]));
+}
+
+async function changedBy(action: () => Promise<unknown>): Promise<string[]> {
+  const before = all();
+  await action();
+  return Object.entries(all())
+    .flatMap(([path, text]) => (before[path] === text ? [] : path))
+    .sort();
+}
+
+function put(name: string, { certificate, key }: Pair, ca?: string): void {
+  mkdirSync(join(dir, name), { recursive: true });
+  const files = { 'tls.crt': certificate, 'tls.key': key, ...(ca && { 'ca.crt': ca }) };
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(dir, name, file), text);
+}
+
+test('draws an id, and gives each member a folder with its settings and its key alone', async () => {
+  expect(await init(...LISTS, '--name', 'shop', '--hosts', '10.0.0.9')).toMatchObject({ code: 0 });
+  expect(record()).toEqual({ cluster: expect.stringMatching(/^shop-[0-9a-f]{16}$/) });
+  const { cluster } = record();
+  expect(readdirSync(join(dir, 'learner-2')).sort()).toEqual(['ca.crt', 'member.env', 'tls.crt', 'tls.key']);
+  expect(facts('learner-2')).toMatchObject({
+    id: `spiffe://${cluster}/learner/2`,
+    hosts: ['node-2.invalid', '10.0.0.9'],
+  });
+  expect(parseEnv(read('learner-2/member.env'))).toEqual({
+    ...parseEnv(read('cluster.env')),
+    ...{ SYNOD_CLUSTER: cluster, SYNOD_ID: '2', SYNOD_LISTEN: '0.0.0.0:7301' },
+    ...{ SYNOD_ETCD_LISTEN: '0.0.0.0:2379', SYNOD_ETCD_URL: 'node-2.invalid:2379' },
+    ...{ SYNOD_TLS_CA: 'ca.crt', SYNOD_TLS_CERT: 'tls.crt', SYNOD_TLS_KEY: 'tls.key' },
+  });
+  const keys = Object.values(all()).filter((text) => text.includes('PRIVATE KEY'));
+  expect([keys.length, new Set(keys).size]).toEqual([14, 14]);
+  expect(['', 'authority/ca.key'].map((path) => statSync(join(dir, path)).mode & 0o777)).toEqual([0o700, 0o600]);
+});
+
+test('on loopback makes a secret and no certificate, and keeps it', async () => {
+  await init(...listsAt('127.0.0.*'));
+  expect(Object.keys(all()).filter((path) => !/\.(env|json|sh)$/.test(path))).toEqual([]);
+  expect(read('acceptor-1/member.env')).toMatch(/^SYNOD_SECRET=[0-9a-f]{64}$/m);
+  expect(await changedBy(init)).toEqual([]);
+});
+
+test('run again, changes nothing; after a crash, makes what is missing or half written', async () => {
+  await init(...LISTS);
+  expect(await changedBy(init)).toEqual([]);
+  rmSync(join(dir, 'client'), { recursive: true });
+  cpSync(join(dir, 'learner-1/tls.key'), join(dir, 'learner-2/tls.key'));
+  expect(await changedBy(init)).toEqual([
+    ...['client/ca.crt', 'client/tls.crt', 'client/tls.key', 'learner-2/tls.crt', 'learner-2/tls.key'],
+  ]);
+});
+
+test('renews a certificate with less than 120 days left, with its hosts, and no other', async () => {
+  await init(...LISTS);
+  mark({ isFinished: true });
+  const authority = { certificate: read('authority/ca.crt'), key: read('authority/ca.key') };
+  for (const [id, days] of [119, 121].entries()) {
+    const hosts = [`node-${id + 1}.invalid`, 'more.invalid'];
+    put(`acceptor-${id + 1}`, await issue(authority, { ...record(), name: `acceptor/${id + 1}`, hosts, days }));
+  }
+  expect(await changedBy(init)).toEqual(['acceptor-1/tls.crt', 'acceptor-1/tls.key']);
+  expect(facts('acceptor-1').hosts).toEqual(['node-1.invalid', 'more.invalid']);
+  expect(facts('acceptor-1').until.getTime()).toBeGreaterThan(facts('acceptor-2').until.getTime());
+});
+
+test('hands on a setting of cluster.env and a revocation, and makes the folder of a new member', async () => {
+  await init(...LISTS);
+  writeFileSync(join(dir, 'cluster.env'), `${read('cluster.env')}SYNOD_LOG_LEVEL=debug\n`);
+  await ctl('cert', 'revoke', 'client/app', '--dir', join(dir, 'authority'));
+  await init('--learners', '1-4=node-*.invalid:7301');
+  expect(parseEnv(read('acceptor-1/member.env'))).toMatchObject({
+    SYNOD_LOG_LEVEL: 'debug',
+    SYNOD_LEARNERS: '1-4=node-*.invalid:7301',
+  });
+  expect(read('acceptor-1/ca.crt')).toMatch(/^Revoked: .*client\/app$/m);
+  expect(facts('learner-4').id).toMatch(/learner\/4$/);
+});
+
+test('an id that was forgotten can be given later, until disks are bound', async () => {
+  await init(...LISTS);
+  expect(await init('--cluster', 'old')).toMatchObject({ code: 0 });
+  expect([record(), facts('acceptor-1').id]).toEqual([{ cluster: 'old', isAdopted: true }, 'spiffe://old/acceptor/1']);
+  expect(read('acceptor-1/ca.crt')).toBe(read('authority/ca.crt'));
+  for (const bound of [{ disks: { 1: 'a' } }, { disks: undefined, isFinished: true }]) {
+    mark(bound);
+    const refused = async (): Promise<void> =>
+      expect(await init('--cluster', 'other')).toMatchObject({
+        code: 1,
+        said: expect.stringContaining('is the record of cluster old, not of other'),
+      });
+    expect(await changedBy(refused)).toEqual([]);
+  }
+});
+
+test('without its record, it adopts the id of the settings and keeps the keys', async () => {
+  await init(...LISTS);
+  const { cluster } = record();
+  writeFileSync(join(dir, 'init.json'), '{');
+  expect(await init()).toMatchObject({ code: 1, said: expect.stringContaining('init.json is damaged') });
+  rmSync(join(dir, 'init.json'));
+  expect(await changedBy(init)).toEqual(['init.json']);
+  expect(record()).toEqual({ cluster, isAdopted: true });
+});
+
+test('the cluster.env of a cluster without TLS keeps its id and loses its secret', async () => {
+  writeFileSync(join(dir, 'cluster.env'), 'SYNOD_CLUSTER=prod\nSYNOD_SECRET=what-the-members-shared\n');
+  await init(...LISTS);
+  expect(record()).toEqual({ cluster: 'prod', isAdopted: true });
+  expect(Object.values(all()).join()).not.toContain('what-the-members-shared');
+});
+
+test.each([[[]], [['--certificates', 'own']]])(
+  'with %j, certificates of another authority stay, and members are told their trust domain',
+  async (flags) => {
+    const authority = await makeAuthority({ cluster: 'example.org' });
+    put('operator', await issue(authority, { cluster: 'example.org', name: 'operator/ann' }), authority.certificate);
+    expect((await changedBy(() => init(...LISTS, ...flags))).filter((path) => /\.(crt|key)$/.test(path))).toEqual([]);
+    expect(read('acceptor-1/member.env')).toContain('SYNOD_TLS_ID=spiffe://example.org/{role}/{id}\n');
+  },
+);
+
+test.each([
+  [[], '--acceptors is needed'],
+  [[...LISTS, '--acceptors', '1-2=a-*:1'], '--acceptors names 2; a cluster has 3 to 7'],
+  [[...LISTS, '--learners', 'dns:learners'], '--learners must be a list'],
+  [[...LISTS, '--name', 'A b'], '--name must be'],
+  [[...LISTS, '--cluster', 'a/b'], 'the id of a cluster'],
+  [[...LISTS, '--secret', 'synod-init'], 'give either --dir'],
+])('%j is refused, and nothing is written', async (args, why) => {
+  expect(await init(...args)).toMatchObject({ code: 2, said: expect.stringContaining(why) });
+  expect(all()).toEqual({});
+});
