@@ -95,7 +95,7 @@ described('pods', () => {
       ['kv', 'put', 'key', 'overwritten', ...store],
       ['log', '--log', 'synod.machine.store.1'],
       ['propose', 'of a stranger'],
-      ['leader', 'move', '2'],
+      ['leader', 'move', 'primary', '2'],
       ['store', 'create', 'other'],
     ];
     const [noCertificate, noTls] = [['-uSYNOD_TLS_CERT', '-uSYNOD_TLS_KEY'], ['-uSYNOD_TLS_CA']];
