@@ -40,7 +40,7 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly portBase?: number | 'free';
   /** Arguments added to those of a role. */
   readonly roleArguments?: Partial<Readonly<Record<Role, readonly string[]>>>;
-  /** Acceptors get no `--learners`, and so believe every learner. For tests. Default false. */
+  /** Acceptors get no `--learners`, and so count every learner. For tests. Default false. */
   readonly believesLearners?: boolean;
   /** Allow injected faults at every role (`synodctl fault`). Default false. */
   readonly faults?: boolean;

@@ -44,7 +44,7 @@ import { objectionsTo } from './unreached.ts';
 
 /** How often connections that nobody needs any more are looked for. Milliseconds. */
 const UNUSED_MS = 2_000;
-/** Other acceptors answer a call every second, but those of early versions only an introduction every 10 s. */
+/** Other acceptors answer a call every second. One that has not for so long is shown as not connected. Milliseconds. */
 const UNHEARD_MS = 15_000;
 /** How often the free space of the disk is looked at. Milliseconds. */
 const SPACE_MS = 1_000;
@@ -506,10 +506,10 @@ class AcceptorProcess implements RunningAcceptor {
       sessions: () => this.sessions.size,
       followers: () => this.followers.size,
       holders_missing: () => {
-        const confirmed = [...this.followers.status()].flatMap(({ learner, doubt }) =>
+        const counted = [...this.followers.status()].flatMap(({ learner, doubt }) =>
           doubt === undefined ? learner : [],
         );
-        return Math.max(0, this.#config['trim.holders'] - new Set(confirmed).size);
+        return Math.max(0, this.#config['trim.holders'] - new Set(counted).size);
       },
       followers_behind: () => this.followers.behind,
     });

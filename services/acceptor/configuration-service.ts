@@ -1,6 +1,5 @@
 /** The methods of ConfigurationService over an acceptor (R17). */
 import { shortened, SynodError } from '../../shared/base/errors.ts';
-import { Shares } from '../../shared/base/shares.ts';
 import type { Configurations } from '../../shared/node/configurations/configurations.ts';
 import type { Newcomer } from '../../shared/node/configurations/plan.ts';
 import { isFast } from '../../shared/paxos/ballot.ts';
@@ -34,9 +33,6 @@ import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/conf
 import type * as wire from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { served } from '../../shared/wire/raw.ts';
 
-/** Each may read megabytes of votes, also after its caller has left (R14). An heir waits for five at a time. */
-const HAND_OVERS_MAX = 64;
-
 const METHODS = served({ ...ConfigurationServiceService, get: withSharedAnswers(ConfigurationServiceService.get) });
 
 export function configurationService(own: Configurations, cluster: string, hasLearner: () => boolean): ServedService {
@@ -46,7 +42,6 @@ export function configurationService(own: Configurations, cluster: string, hasLe
   };
   const acceptor = (header: WireHeader | undefined, call: CallContext): number =>
     checkHeader(readHeader(header), expected, ['acceptor'], call).id;
-  const handOvers = new Shares(HAND_OVERS_MAX);
   let getting: Promise<wire.GetResponse> | undefined;
   return service(METHODS, {
     get: ({ header }, call) => {
@@ -74,27 +69,11 @@ export function configurationService(own: Configurations, cluster: string, hasLe
       acceptor(header, call);
       return writeListed(await own.list(listing));
     },
-    handOver: (request, call) => onHandOver(own, request, acceptor(request.header, call), handOvers),
+    handOver: async ({ header, number, logs }, call) => {
+      acceptor(header, call);
+      return writeHandedOver(await own.handOver(number, readWanted(logs)));
+    },
   });
-}
-
-async function onHandOver(
-  own: Configurations,
-  { number, logs }: wire.HandOverRequest,
-  from: number,
-  places: Shares,
-): Promise<wire.HandOverResponse> {
-  const caller = String(from);
-  if (!places.take(caller))
-    throw new SynodError(
-      'RESOURCE_EXHAUSTED',
-      `too many requests to hand over logs are in progress; the limit is ${String(places.max)}, and half of that for one acceptor. Try again later`,
-    );
-  try {
-    return writeHandedOver(await own.handOver(number, readWanted(logs)));
-  } finally {
-    places.giveBack(caller);
-  }
 }
 
 async function onGet(own: Configurations): Promise<wire.GetResponse> {

@@ -30,8 +30,7 @@ import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire
 import { DirtyLogs } from './dirty-logs.ts';
 import { Echo } from './echo.ts';
 import { inTurns, isLater, receiveFrames } from './frames.ts';
-import { Joins } from './joins.ts';
-import { claimOf, type Claim, type ListedLearners } from './listed-learners.ts';
+import type { ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
 import { withoutValues } from './without-values.ts';
@@ -39,18 +38,6 @@ import { withoutValues } from './without-values.ts';
 interface Greeted {
   readonly learner: number;
   readonly disk: string;
-}
-
-/** A stream whose reports do not count yet. */
-interface Doubted {
-  /** The latest report for each log. A learner sends one only when it changes. */
-  readonly held: Map<string, FromLearner>;
-  /** A report found no room. */
-  hasDropped: boolean;
-  /** Why, once that has lasted. */
-  reason?: string;
-  /** Cancels the next call to its address. */
-  cancel: () => void;
 }
 
 interface Follower {
@@ -66,8 +53,6 @@ interface Follower {
   membership?: Membership;
   /** Known after the hello, if the learner names one. */
   incarnation: string | undefined;
-  /** From the hello until the learner is confirmed. */
-  doubted: Doubted | undefined;
   readonly echo: Echo;
   /** Takes the messages of a frame. */
   readonly take: (messages: readonly FromLearner[]) => void;
@@ -87,7 +72,7 @@ export interface FollowerStatus extends Greeted {
   readonly queuedBytes: number;
   /** When its last frame came. */
   readonly heardAt: number;
-  /** Why it is not confirmed, once that has lasted. */
+  /** Why its disk does not count for `trim.holders`. */
   readonly doubt?: string | undefined;
 }
 
@@ -102,24 +87,15 @@ const GATHER_MS = 5;
 const COMMANDS_GATHER_MS = 1;
 /** A learner whose last frame is this recent is running: it sends a probe every second. Milliseconds. */
 const HEARD_MS = 3_000;
-/** Between calls to the address of a learner that is not confirmed. Milliseconds. */
-const CONFIRM_MS = 500;
-/** After so many calls the log hears of it. DNS needs some seconds to list a new learner. */
-const CONFIRM_TRIES = 10;
-/** R14: each stream has a queue. A learner needs one stream, and may open the next before the last is seen to have ended. */
+/** R14: each stream has a queue. A learner needs one, but those that were cut are not seen to end for a while. */
 const STREAMS_MAX = 2;
-const DOUBTED_STREAMS_MAX = 16;
-/** Reports that are kept for all learners that are not confirmed (R14). */
-const DOUBTED_REPORTS_MAX = 100_000;
 
 export class Followers {
   readonly #ports: StreamPorts;
   readonly #learners: ListedLearners;
   readonly #byToken = new Map<string, Follower>();
   readonly #diskOf = new Map<number, string>();
-  readonly #joins = new Joins();
   #next = 0;
-  #doubtedReports = 0;
   /** Durable votes that are not sent yet, and the journal position that they depend on. */
   #votes: Votes[] = [];
   #votesBytes = 0;
@@ -149,9 +125,15 @@ export class Followers {
   }
 
   *status(): IterableIterator<FollowerStatus> {
-    for (const { greeted, context, writer, doubted, heardAt } of this.#byToken.values())
+    for (const { greeted, context, writer, heardAt } of this.#byToken.values())
       if (greeted !== undefined)
-        yield { ...greeted, peer: context.peer, queuedBytes: writer.queuedBytes, heardAt, doubt: doubted?.reason };
+        yield {
+          ...greeted,
+          peer: context.peer,
+          queuedBytes: writer.queuedBytes,
+          heardAt,
+          doubt: this.#learners.doubt(greeted.learner),
+        };
   }
 
   /** Serves one stream. It may be refused only after the hello, because the learner's record of this acceptor counts before the acceptor is ready. */
@@ -175,7 +157,6 @@ export class Followers {
       writer,
       greeted: undefined,
       incarnation: undefined,
-      doubted: undefined,
       echo: new Echo(stream, this.#ports.clock),
       take: inTurns(stream, {
         onMessage: (message) => {
@@ -341,9 +322,7 @@ export class Followers {
     const roster = isBehind ? hello.roster : undefined;
     const origin = hello.header.origin ?? (roster && originOf(roster));
     return newerThan({ ...hello.header, origin }, this.#ports, 'learner', context, () => {
-      // An unconfirmed learner does not count yet. It repeats its hello.
-      if (this.#learners.doubt(claimOf(hello, context)) !== undefined) void this.#learners.ask(hello.header.id);
-      else this.#ports.onOvertaken?.(hello.header);
+      if (this.#learners.doubt(hello.header.id) === undefined) this.#ports.onOvertaken?.(hello.header);
     });
   }
 
@@ -354,21 +333,15 @@ export class Followers {
     const core = this.#ports.core();
     const own = core.welcome().acceptor;
     // Its record is about another acceptor, and says nothing against this one.
-    if (acceptor !== 0 && acceptor !== own)
+    if (acceptor !== own)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `this is acceptor ${String(own)}, and learner ${String(id)} has its address for acceptor ${String(acceptor)}. DNS may be late. If this lasts, correct --acceptors there`,
       );
     core.membership.admitLearner(String(id), remembered, hello.roster);
     const greeted = { learner: id, disk: learnerDisk };
-    const claim = claimOf(hello, follower.context);
-    const isConfirmed = this.#learners.doubt(claim) === undefined;
-    // Also for a hello that is refused below: the learner's next one then takes the place of a process that poses as it.
-    if (isConfirmed) this.#endDoubted(id);
-    else this.#admitDoubted(id);
     this.#requireOneDisk(greeted);
     this.#endOtherStarts(id, incarnation);
-    this.#joins.admit(isConfirmed ? id : undefined, core.machine.logs, this.#ports.clock.now());
     follower.greeted = greeted;
     follower.membership = core.membership;
     follower.configuration = header.configuration;
@@ -376,90 +349,28 @@ export class Followers {
     follower.values = values;
     follower.stream.write(encodeFollowWelcome(core.welcome()));
     this.#byToken.set(follower.token, follower);
-    const joined = isConfirmed ? this.#returned(greeted) : { ...greeted, isDoubted: true };
-    core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, ...joined });
+    core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, ...this.#returned(greeted) });
     this.#ports.log.info(
       { learner: id, disk: learnerDisk, values, peer: follower.context.peer },
       'a learner connected',
     );
-    if (!isConfirmed) {
-      follower.doubted = { held: new Map(), hasDropped: false, cancel: () => undefined };
-      void this.#confirm(follower, claim, 1);
-    } else this.#endOldStreams(id);
-  }
-
-  #admitDoubted(learner: number): void {
-    void this.#learners.ask(learner);
-    if ([...this.#byToken.values()].filter(({ doubted }) => doubted !== undefined).length >= DOUBTED_STREAMS_MAX)
-      throw new SynodError(
-        'RESOURCE_EXHAUSTED',
-        `learner ${String(learner)} is not confirmed at its address yet (--learners), and ${String(DOUBTED_STREAMS_MAX)} such streams are open, which is the limit`,
-      );
+    const reason = this.#learners.doubt(id);
+    if (reason !== undefined)
+      this.#ports.log.warn({ learner: id, reason }, 'the disk of a learner does not count for trim.holders');
+    this.#endOldStreams(id);
   }
 
   #endOldStreams(learner: number): void {
-    const streams = [...this.#byToken.values()].filter((each) => each.greeted?.learner === learner && !each.doubted);
+    const streams = [...this.#byToken.values()].filter((each) => each.greeted?.learner === learner);
     for (const old of streams.slice(0, -STREAMS_MAX))
       this.#fail(old, new SynodError('ABORTED', `learner ${String(learner)} has opened newer streams`));
   }
 
-  /** Calls the learner's address until it confirms the stream. Until then the learner is served, and only trimming waits. */
-  async #confirm(follower: Follower, claim: Claim, tries: number): Promise<void> {
-    const { log, clock } = this.#ports;
-    const { learner } = claim;
-    await this.#learners.ask(learner);
-    const { doubted } = follower;
-    if (doubted === undefined) return;
-    const reason = this.#learners.doubt(claim);
-    if (reason !== undefined) {
-      if (tries >= CONFIRM_TRIES) doubted.reason = reason;
-      if (tries === CONFIRM_TRIES)
-        log.warn({ learner, reason }, 'a learner is not confirmed, so its disk does not count for trim.holders');
-      doubted.cancel = clock.after(CONFIRM_MS, () => void this.#confirm(follower, claim, tries + 1));
-      return;
-    }
-    if (tries > CONFIRM_TRIES) log.info({ learner }, 'a learner is confirmed, and its disk counts');
-    // On a new stream it reports all logs again, and is confirmed from the start.
-    if (doubted.hasDropped) {
-      this.#fail(follower, new SynodError('ABORTED', `learner ${String(learner)} is confirmed: connect again`));
-      return;
-    }
-    this.#endDoubt(follower);
-    this.#endOldStreams(learner);
-    this.#post(follower, { kind: 'learner-confirmed', ...this.#returned(claim) });
-    for (const message of doubted.held.values()) this.#onMessage(follower, claim, message);
-  }
-
-  #keep(doubted: Doubted, report: FromLearner & { kind: 'held' }): void {
-    if (doubted.held.has(report.log)) doubted.held.set(report.log, report);
-    else if (this.#doubtedReports >= DOUBTED_REPORTS_MAX) doubted.hasDropped = true;
-    else {
-      doubted.held.set(report.log, report);
-      this.#doubtedReports++;
-    }
-  }
-
-  #endDoubt(follower: Follower): void {
-    follower.doubted?.cancel();
-    this.#doubtedReports -= follower.doubted?.held.size ?? 0;
-    follower.doubted = undefined;
-  }
-
-  /** The learner at the listed address has come, so streams that only claim its number make way. */
-  #endDoubted(learner: number): void {
-    for (const other of this.#byToken.values())
-      if (other.greeted?.learner === learner && other.doubted !== undefined)
-        this.#fail(
-          other,
-          new SynodError('ABORTED', `learner ${String(learner)} has connected from the address that --learners gives`),
-        );
-  }
-
-  /** A learner has one disk, the latest that it was confirmed with: it must not count for several. */
+  /** A learner has one disk, the latest that it came with: it must not count for several. */
   #returned({ learner, disk }: Greeted): Returned {
     const before = this.#diskOf.get(learner);
     this.#diskOf.set(learner, disk);
-    return { learner, disk, before };
+    return { disk, before };
   }
 
   #requireOneDisk({ learner, disk }: Greeted): void {
@@ -502,10 +413,7 @@ export class Followers {
         return this.#post(follower, { kind: 'learner', from, disk, message });
       case 'held':
       case 'ended':
-        if (follower.doubted === undefined)
-          return this.#post(follower, { kind: 'learner', from, learner, disk, message });
-        // A learner repeats that a log was ended until it is answered.
-        if (message.kind === 'held') this.#keep(follower.doubted, message);
+        if (this.#learners.doubt(learner) === undefined) this.#post(follower, { kind: 'learner', from, disk, message });
         return;
       default:
         return assertNever(message);
@@ -526,7 +434,6 @@ export class Followers {
     if (follower.closed) return;
     follower.closed = true;
     follower.echo.stop();
-    this.#endDoubt(follower);
     this.#byToken.delete(follower.token);
     if (follower.greeted !== undefined)
       this.#ports.log.info({ learner: follower.greeted.learner }, 'a learner is gone');

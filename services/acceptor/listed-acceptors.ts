@@ -1,7 +1,6 @@
 /**
- * Which introductions this acceptor believes. A record of a start bars every earlier one for ever (R5), and with the secret, or a certificate
- * for the whole role, a caller chooses its number. So the acceptor calls the address that `--acceptors` gives for that number, and believes
- * what it hears there.
+ * Which starts of other acceptors are stored. A record of a start bars every earlier one for ever (R5), so a second process that is started
+ * by mistake on a copy of an acceptor's folder would bar the real one. So a start counts only if it answers at the address in `--acceptors`.
  */
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Named } from '../../shared/node/configurations/peer.ts';
@@ -41,16 +40,8 @@ export class ListedAcceptors {
     this.#host = host;
   }
 
-  /**
-   * The introduction as `peer` gives it for this configuration; undefined unless the same start of the same disk answers there. Never
-   * rejects. `isRemembered`: this start is on record here already.
-   */
-  async confirm(
-    told: Introduction,
-    peer: Member,
-    configuration: Named,
-    isRemembered: boolean,
-  ): Promise<Introduction | undefined> {
+  /** Whether the same start of the same disk answers at the address of `peer`, in this configuration. Never rejects. */
+  async confirm(told: Introduction, peer: Member, configuration: Named): Promise<boolean> {
     const all = this.#listed.get(peer) ?? new Map<string, Listed>();
     const listed = all.get(configuration.id) ?? { doubted: 0 };
     this.#listed.set(peer, all.set(configuration.id, listed));
@@ -59,22 +50,19 @@ export class ListedAcceptors {
     const { said, trouble } = listed;
     if (said?.disk === told.disk && sameStart(said, told)) {
       listed.doubted = 0;
-      // Anybody can repeat disk and start, so the rest is taken from the address. But a new start names the position at which it began, and
-      // what its journal has gained since must not hide an older disk.
-      const { position, seal } = !isRemembered && told.position < said.position ? told : said;
-      return { ...said, position, seal };
+      return true;
     }
     // An empty disk becomes a spare at once (R17), and its start would not be stored anyway.
-    if (told.roster.kind === 'none') return undefined;
+    if (told.roster.kind === 'none') return false;
     // It may have left this configuration meanwhile, and then tells of its start in the newest one.
-    if (trouble === undefined && listed.isAhead === true && said?.disk === told.disk) return undefined;
+    if (trouble === undefined && listed.isAhead === true && said?.disk === told.disk) return false;
     const isOther = isInTime && trouble === undefined;
     if (++listed.doubted === DOUBTED_MAX || (isOther && listed.doubted === 1))
       this.#host.log.warn(
         { acceptor: peer.id, address: peer.address, start: told.start, error: trouble },
         `a start of acceptor ${String(peer.id)} is not stored, because ${isOther ? 'another process' : 'nobody'} answers at its address (--acceptors)`,
       );
-    return undefined;
+    return false;
   }
 
   async #call(peer: Member, listed: Listed, configuration: Named): Promise<void> {

@@ -19,12 +19,10 @@ const UNUSED_MS = 120_000;
 const IN_VAIN_MS = 7_000;
 /** A failure is forgotten after so long without a call. Milliseconds. */
 const FAILED_MS = 2_000;
-/** Any acceptor can name ever new addresses (R14). Beyond so many, the idle connection that was used least recently is closed; beyond twice as many, a busy one too. */
-export const PEERS_MAX = 256;
 
 export class Peers {
   readonly #host: MemberPorts;
-  /** By id and address, in the order of their last use. */
+  /** By id and address. */
   readonly #members = new Map<string, { readonly member: Member; usedAt: number }>();
   #isClosed = false;
 
@@ -42,14 +40,7 @@ export class Peers {
     // grpc-js would fail the next call with the old error before it looks the name up again.
     if (now - known.usedAt >= FAILED_MS && known.member.connection.hasFailed) known.member.connection.renew();
     known.usedAt = now;
-    this.#members.delete(key);
     this.#members.set(key, known);
-    for (const [oldest, { member }] of this.#members) {
-      if (this.#members.size <= PEERS_MAX) break;
-      if (oldest === key || (member.connection.unaryCalls > 0 && this.#members.size <= 2 * PEERS_MAX)) continue;
-      member.close();
-      this.#members.delete(oldest);
-    }
     if (this.#isClosed) known.member.close();
     return known.member;
   }
@@ -96,7 +87,7 @@ export class Peers {
   closeUnused(): void {
     const now = this.#host.clock.now();
     for (const [key, { member, usedAt }] of this.#members) {
-      // One that does not stand is dialled again every second, and any acceptor can name addresses (R14).
+      // One that does not stand is dialled again every second.
       const isInVain = !member.connection.isUp && member.connection.unaryCalls === 0;
       if (now - usedAt < (isInVain ? IN_VAIN_MS : UNUSED_MS)) continue;
       member.close();

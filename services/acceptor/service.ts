@@ -5,7 +5,6 @@ import type { CallAnswer } from '../../shared/node/acceptor/calls.ts';
 import type { Core } from '../../shared/node/acceptor/core.ts';
 import type { Configurations } from '../../shared/node/configurations/configurations.ts';
 import type { Named } from '../../shared/node/configurations/peer.ts';
-import type { Introduction } from '../../shared/paxos/membership/introduction.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { Accept, Prepare } from '../../shared/paxos/messages.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
@@ -177,7 +176,7 @@ async function onIntroduce(
   const named = namedBy(header);
   const { id } = checkHeader(header, named.number > 1 ? { ...self, hasChanged: true } : self, ['acceptor'], call);
   const introduction = readIntroduction(request.introduction);
-  const { core, places } = await own.awaitPart(named);
+  const { places } = await own.awaitPart(named);
   const place = places.find(({ acceptor }) => acceptor === id);
   // Each acceptor speaks for itself alone, and others count for nothing.
   if (introduction.acceptor !== id || place === undefined)
@@ -185,18 +184,11 @@ async function onIntroduce(
       'FAILED_PRECONDITION',
       `acceptor ${String(id)} introduces acceptor ${String(introduction.acceptor)}, and the acceptors are ${places.map(({ acceptor }) => acceptor).join(', ')}`,
     );
-  const confirm = async (): Promise<Introduction | undefined> =>
-    id === own.acceptor
-      ? undefined
-      : listed.confirm(
-          introduction,
-          peers.member(id, own.addressOf(place)),
-          named,
-          core.membership.remembers(introduction),
-        );
-  // A certificate with a number proves who speaks.
-  const confirmed = call.caller?.id === undefined ? await confirm() : introduction;
-  return writeIntroduceResponse(await own.introduce(named, confirmed ?? introduction, confirmed === undefined));
+  const isConfirmed =
+    // A certificate with a number proves who speaks.
+    call.caller?.id !== undefined ||
+    (id !== own.acceptor && (await listed.confirm(introduction, peers.member(id, own.addressOf(place)), named)));
+  return writeIntroduceResponse(await own.introduce(named, introduction, !isConfirmed));
 }
 
 function namedBy({ configuration: id, configurationNumber: number = 1 }: Header): Named {

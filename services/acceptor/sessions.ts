@@ -39,7 +39,7 @@ export interface StreamPorts {
   readonly isAttested?: () => boolean;
   /** `Configuration.origin`; undefined before the roster is complete. */
   readonly origin?: () => string | undefined;
-  /** The hello of a confirmed learner names a later one. */
+  /** The hello of a listed learner names a later one. */
   readonly onOvertaken?: (hello: Header) => void;
   /** Whether this start of a proposer answers at its listed address. Asked only if another start runs. Default: it is not known. */
   readonly isAtAddress?: (owner: Owner) => boolean;

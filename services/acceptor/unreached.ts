@@ -160,7 +160,7 @@ async function heardBy({ role, connection, header, timeoutMs }: Asking): Promise
   return said.status.links.filter((link) => link.role === ON_WIRE.acceptor && isHeard(said, link)).map(({ id }) => id);
 }
 
-/** Empty if the member reaches that acceptor. Undefined if it does not say, as one of an earlier version. */
+/** Empty if the member reaches that acceptor. Undefined if it does not answer. */
 function troubleWith(asking: Asking, acceptor: ConfigurationMember): Promise<string | undefined> {
   const { role, connection, header, timeoutMs, onSilence } = asking;
   const { reach } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;

@@ -5,8 +5,6 @@ import type { Acceptors } from '../../shared/node/learner/acceptors.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { FOREIGN_LEARNER } from '../../shared/paxos/membership/refusals.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { newId } from '../../shared/platform/clock.ts';
-import { hashOfKey } from '../../shared/platform/follow-key.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
@@ -35,8 +33,6 @@ export interface AcceptorStreamsPorts {
 export interface AcceptorStream {
   readonly member: Member;
   readonly stream: MemberStream<FromLearner, Buffer, Buffer, FollowFrame>;
-  /** Of the key in its hello. */
-  readonly keyHash: Buffer;
 }
 
 const QUEUE_BYTES = 32 * 1024 * 1024;
@@ -168,10 +164,9 @@ export class AcceptorStreams {
   #link(id: number, address: string, position: number, header: Header): AcceptorStream {
     const { learnerDisk, acceptors, onVotes, onWelcomed } = this.#ports;
     const member = new Member('acceptor', id, address, this.#host, FOR_VALUES);
-    const key = newId();
     const stream: AcceptorStream['stream'] = member.stream({
       method: raw(AcceptorServiceService.follow),
-      hello: () => encodeFollowHello({ header, learnerDisk, key, ...acceptors().hello(position) }),
+      hello: () => encodeFollowHello({ header, learnerDisk, ...acceptors().hello(position) }),
       frame: (messages) => {
         const frame = encodeFromLearner(messages);
         return messages.includes(PROBE) ? Buffer.concat([frame, member.pulse()]) : frame;
@@ -202,6 +197,6 @@ export class AcceptorStreams {
         if (configuration !== undefined) this.#onClosed(position, configuration);
       },
     });
-    return { member, stream, keyHash: hashOfKey(key, id) };
+    return { member, stream };
   }
 }

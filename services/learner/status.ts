@@ -103,7 +103,6 @@ export class StatusPages {
       lacksProposer: this.#options.lacksProposer(),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
-      keyHashes: this.#options.acceptors.links.map(({ keyHash }) => keyHash),
     };
   }
 

@@ -6,7 +6,7 @@
  * (`LargeAccepts`).
  */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
 import { originOf } from '../../shared/paxos/membership/configuration.ts';
@@ -181,7 +181,7 @@ export class AcceptorLinks {
     );
     const counts = answers
       .filter((answer) => answer.status === 'fulfilled')
-      .map(({ value }) => ({ logs: value.total, max: value.totalMax === 0 ? LIMITS.logsMax : value.totalMax }));
+      .map(({ value }) => ({ logs: value.total, max: value.totalMax }));
     return counts.sort((a, b) => a.logs / a.max - b.logs / b.max)[counts.length >> 1];
   }
 

@@ -8,7 +8,6 @@ import { SynodError, messageOf, shortened } from '../../shared/base/errors.ts';
 import { Turns } from '../../shared/base/shares.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
-import { ANY_TABLE } from '../../shared/paxos/proposer/endings.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { CallTuning } from '../../shared/platform/grpc/connection.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
@@ -143,7 +142,7 @@ export class LearnerLinks {
     // No learner has the table. The machine asks again, and gets it once a learner continues the log.
     if (this.#stopped.has(log) || this.#wasRefused(log)) return;
     const running = this.#loads.get(log);
-    if (running !== undefined && (running.slot === slot || slot === ANY_TABLE)) return;
+    if (running?.slot === slot) return;
     // A new leader of very many logs needs a table for each, and asks for them again and again.
     if (running === undefined && !this.#hasPlace(log)) {
       this.#laterLoads.set(log, slot);

@@ -34,16 +34,14 @@ interface Peer {
 const HEARD_MS = 1_000;
 /** Longer than an attempt to connect that hangs (2.5 s) and the pause before the next one. Milliseconds. */
 const UNCALLABLE_MS = 4_000;
-/** Streams of one peer: its two, and two whose end has not arrived here yet (R14). */
-const INBOUND_MAX = 4;
 
 export class PeerLinks {
   readonly #ports: LinkPorts;
   readonly #isFixed: boolean;
   readonly #expected: Expected;
   readonly #peers = new Map<number, Peer>();
-  /** The streams that each peer has open here, the oldest first, as functions that end them. */
-  readonly #inbound = new Map<number, Set<(error: unknown) => void>>();
+  /** The streams that each peer has open here. */
+  readonly #inbound = new Map<number, Set<StreamContext>>();
   /** The newest start of each peer that opened a stream here, and the time of its last message. */
   readonly #starts = new Map<number, { readonly incarnation: string; heardAt: number }>();
 
@@ -107,12 +105,8 @@ export class PeerLinks {
     let isGone = false;
     const welcome = encodePeerHello(this.#ports.header);
     const gone = (): void => {
-      if (from !== undefined) this.#inbound.get(from)?.delete(fail);
+      if (from !== undefined) this.#inbound.get(from)?.delete(context);
       isGone = true;
-    };
-    const fail = (error: unknown): void => {
-      gone();
-      context.fail(error);
     };
     stream.on('data', (frame: Buffer) => {
       if (isGone) return;
@@ -120,7 +114,7 @@ export class PeerLinks {
         const { hello, messages } = decodePeerFrame(frame);
         if (from === undefined) {
           from = this.#greet(hello, context);
-          this.#admit(from, fail);
+          this.#inbound.set(from, (this.#inbound.get(from) ?? new Set<StreamContext>()).add(context));
           stream.write(welcome);
         }
         // Either side may hear its first acceptor after the stream was opened.
@@ -129,7 +123,8 @@ export class PeerLinks {
         this.#heard(from, sender?.incarnation);
         for (const message of messages) this.#receive(from, message);
       } catch (error) {
-        fail(error);
+        gone();
+        context.fail(error);
       }
     });
     stream.on('end', () => {
@@ -261,16 +256,6 @@ export class PeerLinks {
       uncallableSince: undefined,
     };
     return peer;
-  }
-
-  /** The oldest stream makes room: if the new one were refused, streams that were cut off could keep a sound peer out. */
-  #admit(peer: number, fail: (error: unknown) => void): void {
-    const streams = this.#inbound.get(peer) ?? new Set<typeof fail>();
-    this.#inbound.set(peer, streams.add(fail));
-    if (streams.size <= INBOUND_MAX) return;
-    const [failOldest] = streams;
-    const text = `proposer ${String(peer)} has opened ${String(INBOUND_MAX)} newer streams here (the limit): use those`;
-    failOldest?.(new SynodError('ABORTED', text));
   }
 }
 

@@ -266,7 +266,7 @@ class ProposerProcess implements RunningProposer {
       self,
       quorum,
       proposers: links.peers.known,
-      machine: { ...machineOptions(config), acceptorAt: (position) => links.acceptors.ids[position] ?? 0 },
+      machine: machineOptions(config),
       openMs: config['call.deadline'],
       queueBytes: config['stream.queue.bytes'],
       busyLogsMax: config['proposals.logs.max'],
@@ -341,7 +341,7 @@ class ProposerProcess implements RunningProposer {
     if (!hasBothQuorums(quorum, connected))
       return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
     if (machine.failedProbes < FAILED_PROBES_MAX) return true;
-    return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})${machine.probeHint}`;
+    return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})`;
   }
 
   /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */

@@ -20,19 +20,9 @@ export const LIMITS = {
   inFlightMax: 10_000,
   /** An Accept ends at most this many slots above the watermark, because every slot below a vote must be filled eventually. */
   slotsAheadMax: 65_536,
-  /** The gap below a false watermark is filled up to this size. No-ops for a larger one would fill the disks that all logs share. */
-  gapSlotsMax: 2 ** 22,
-  /** An Accept that skips slots ends at most this far above what learners have. Well below `gapSlotsMax`, so that its gap is filled. */
-  skipSlotsMax: 2 ** 20,
-  /** A log gets no new slots while its votes reach this far above what learners have. With one more Accept and the slots that a learner asks for, it is still below `gapSlotsMax`. */
-  backlogSlotsMax: 4_000_000,
   /** A fast Accept is at most this many slots above the greatest vote and watermark: there is no leader that would fill the gap. */
   fastSlotsAheadMax: 1_024,
-  /**
-   * A ballot's round is at most this far above what an acceptor promised in the log, and never above `roundMax`, so that no one can use
-   * up the numbers; acceptors also pace such steps. Earlier versions accepted 2^48 at once; a log where that happened still has rounds left.
-   */
-  roundsAheadMax: 2 ** 20,
+  /** The rounds of a log end here, so that the numbers after them are exact, too. */
   roundMax: 2 ** 52,
   /** Slots of a log are below this number, so that the numbers after them are exact, too. */
   slotsMax: 2 ** 52,

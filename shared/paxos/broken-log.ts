@@ -1,3 +1,6 @@
+import { formatBallot } from './ballot.ts';
+import type { Rejected } from './messages.ts';
+
 /**
  * Thrown if the replies of acceptors about a log, or a value in it, break the rules: this proposer cannot continue the log. Other logs
  * are not affected, so `Proposer.step` ends the work on this log, and the process continues. A mistake of this process itself is an
@@ -10,6 +13,16 @@ export class BrokenLog extends Error {
 /** Abandons the log unless the condition holds. `rule`: the rule that another member broke, for example `R8`. */
 export function checkLog(condition: boolean, rule: string, message: () => string): asserts condition {
   if (!condition) throw new BrokenLog(`${rule}: ${message()}`);
+}
+
+/** Abandons the log if an acceptor has another value at this proposer's classic ballot. */
+export function checkNoConflict({ reason, ballot, first }: Rejected): void {
+  checkLog(
+    reason !== 'conflict',
+    'R2',
+    () =>
+      `an acceptor has a vote for another value at this proposer's ballot ${formatBallot(ballot)}, from slot ${String(first)} on`,
+  );
 }
 
 /** Acceptors refuse any ballot with this round. */

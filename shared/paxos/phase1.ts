@@ -4,7 +4,6 @@
  */
 import { assert } from '../base/assert.ts';
 import { compareBytes, type Batch } from '../base/batch.ts';
-import { LIMITS } from '../base/limits.ts';
 import { RangeMap } from '../base/range-map.ts';
 import { compareBallots, formatBallot, isFast, isInherited, type Ballot } from './ballot.ts';
 import { checkLog } from './broken-log.ts';
@@ -94,7 +93,6 @@ export class Phase1 {
 
   /** Handles a page from the acceptor at this position in the configuration. */
   onPromised(acceptor: number, page: Promised, keep: Keep = (votes) => votes): Heard {
-    if (!isPlausible(page)) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
     // A repeated page, or one for another question at this ballot, is not the next one.
@@ -108,8 +106,6 @@ export class Phase1 {
       votes: [],
       batches: new Map(),
     };
-    // R14: no acceptor has more votes above its watermark, and nobody asks for so many below it.
-    if (report.votes.length + page.votes.length > LIMITS.slotsAheadMax) return { kind: 'ignored' };
     for (const { ballot } of page.votes) if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
     const votes = keep(page.votes);
     if (votes === undefined) return { kind: 'ignored' };
@@ -170,14 +166,6 @@ export class Phase1 {
   }
 
   /**
-   * True when every acceptor has reported all requested slots. Only then is a slot below a watermark taken for free (R10): if a disk
-   * went back unnoticed, a quorum may lack the vote for a chosen value.
-   */
-  get hasAll(): boolean {
-    return bitCount(this.#complete) === this.#quorum.size;
-  }
-
-  /**
    * The value of every slot in [from, to), by R8: that of the highest ballot with a vote; without votes, the slot is free. At a fast
    * ballot, it is the value that may be chosen there, otherwise any value with a vote. Every promise that counts must begin at `from` or
    * below.
@@ -216,11 +204,6 @@ export class Phase1 {
   }
 }
 
-/** False if a page has more votes, or higher ones above its watermark, than a sound acceptor's. A leader would fill every slot up to the highest, all at once. */
-export function isPlausible({ highest, watermark, floor, votes }: Promised): boolean {
-  return highest < Math.max(watermark, floor) + LIMITS.slotsAheadMax && votes.length <= LIMITS.slotsAheadMax;
-}
-
 /** The value with most votes first; with equal votes, the one with the lower bytes. */
 function byVotes(a: Voted, b: Voted): number {
   return bitCount(b.voters) - bitCount(a.voters) || compareBytes(a.batch.bytes, b.batch.bytes);
@@ -246,7 +229,7 @@ function merge(found: RangeMap<Best>, acceptor: number, first: number, vote: Vot
 
 function withVote(old: Best, { batch, voters }: Voted, from: number, to: number): Best {
   const same = old.values.find((voted) => voted.batch.equals(batch));
-  // A classic ballot has one value per slot. Here its owner sent two, or a member lies: no choice is safe. Acceptors may have
+  // A classic ballot has one value per slot. Here its owner sent two: no choice is safe. Acceptors may have
   // inherited different values, but only where none was chosen, so that any will do (R17).
   checkLog(
     same !== undefined || isFast(old.ballot) || isInherited(old.ballot),

@@ -150,7 +150,7 @@ function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
   return isWhole ? verdict : although(verdict, CAVEATS.learner);
 }
 
-/** No other check notices a learner that DNS no longer lists. One that is not confirmed does not count either. */
+/** No other check notices a learner that DNS no longer lists. One that an acceptor does not list does not count either. */
 function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.code !== 'OK' || isLearnerSilent(members)) return verdict;
   const { ids, quorum } = votersOf(members);

@@ -2,7 +2,6 @@
  * Correct requests of any type, as a member or a client would send them. Fields are found by reflection, and filled by what their names
  * mean; a field that is new gets some value of its type.
  */
-import { LIMITS } from '../../shared/base/limits.ts';
 import { idOf, successorOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { encodeConfiguration } from '../../shared/wire/codec/configuration.ts';
@@ -21,8 +20,8 @@ export interface Identity {
   readonly id: number;
   readonly incarnation: Buffer;
   readonly disk: Buffer;
-  /** The role that it calls. */
-  readonly towards: Role;
+  /** The member that it calls. */
+  readonly towards: Pick<KnownMember, 'role' | 'id'>;
 }
 
 /** What is attacked has such a name. False votes may rightly harm the logs that they are for, so they are never for others. */
@@ -47,7 +46,7 @@ export function identityFor(prng: Prng, method: Method, target: KnownMember, kno
   const made = {
     role,
     id,
-    towards: target.role,
+    towards: target,
     incarnation: Buffer.alloc(8, 1 + prng.below(4)),
     disk: Buffer.alloc(16, 1 + prng.below(4)),
   };
@@ -71,7 +70,7 @@ export class Builder {
     this.#known = known;
     this.#me = me;
     this.#logs = logs;
-    this.#round = 1 + prng.below(prng.chance(0.9) ? 50 : LIMITS.roundsAheadMax);
+    this.#round = 1 + prng.below(prng.chance(0.9) ? 50 : 2 ** 20);
   }
 
   /** `isFirst`: of a stream. Its later messages say no more who sends them. */
@@ -115,7 +114,7 @@ export class Builder {
       case 'synod.v1.Header':
         return tree(type, {
           cluster: text(cluster),
-          ...(towards === 'acceptor'
+          ...(towards.role === 'acceptor'
             ? { configuration: bytes(this.#bytes('configuration')), configurationNumber: number(this.#present.number) }
             : { configuration: bytes(configuration) }),
           role: number(writeRole(role)),
@@ -300,6 +299,7 @@ export class Builder {
       case 'acknowledged':
         return 0;
       case 'acceptor':
+        if (type === 'synod.v1.FollowHello') return this.#me.towards.id;
         return type === 'synod.v1.Newcomer' ? 1 + prng.below(5) : 0;
       case 'number':
         return this.#present.number;

@@ -230,7 +230,7 @@ export function follow(connection: Connection, change: Partial<FollowHello> = {}
       learnerDisk: LEARNER_DISK,
       values: true,
       remembered: undefined,
-      acceptor: 0,
+      acceptor: 1,
       ...change,
     }),
   );

@@ -114,7 +114,6 @@ test('a listed learner that names a later configuration makes an acceptor pause,
   const stranger = follow(to(acceptor), { header: proposer({ ...ahead, id: 9 }) });
   await until(() => stranger.errors.length > 0);
   expect(configurations.silentBecause).toBeUndefined();
-  // A learner tries again, and is confirmed in between.
   while (configurations.silentBecause === undefined) {
     const listed = follow(to(acceptor), { header: proposer({ ...ahead, id: 1 }) });
     await until(() => listed.errors.length > 0 || configurations.silentBecause !== undefined);

@@ -159,20 +159,6 @@ describe('peers', () => {
     expect(errors[0]?.message).toContain(text);
   });
 
-  test('a fifth stream of one peer ends its oldest', async () => {
-    const proposer = await cluster.startProposer(1);
-    const ended: number[] = [];
-    for (let i = 0; i < 5; i++) {
-      expect(ended).toEqual([]);
-      const stream = cluster.client(1).bidi(raw(PeerServiceService.heartbeats));
-      stream.on('error', () => ended.push(i));
-      stream.write(hello(proposer.host.header, { id: 2 }));
-      await new Promise((resolve) => stream.on('data', resolve));
-    }
-    await until(() => ended.length > 0);
-    expect(ended).toEqual([0]);
-  });
-
   test('one that is gone refuses connections, which is silence at once', async () => {
     // Silence alone would take a minute.
     const patient = { 'peer.silence.min': '60000ms', 'peer.silence.max': '60000ms' };

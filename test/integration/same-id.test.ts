@@ -163,10 +163,6 @@ test('a process that began while the one at its address was away ends when that 
   ]);
 });
 
-test('a learner of an earlier version, which names no incarnation, is another start', async () => {
-  expect(await refusalsAfter(said({ incarnation: undefined }))).toHaveLength(1);
-});
-
 test.each([
   ['nobody answers', [undefined]],
   ['another id answers', [said({ ...OTHER, id: 3 })]],

@@ -20,9 +20,7 @@ const IGNORED = new Set([
   ...['$out', 'out', '$now', 'now', 'random', '$isScheduled', '$events'],
   ...['$heard', '$heartbeatAt', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
-  ...['$voteMemory', 'promiseRoom', 'openSlotBytes', '$measuredBytes', 'ledAnswers', 'progressCount'],
-  // What is kept only for messages to people.
-  'loneWords',
+  ...['$voteMemory', 'promiseRoom', '$measuredBytes'],
   // What a proposal carries for people.
   ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', 'watched', '$preparedAt'],
   ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', '$trimmedBelow'],

@@ -13,7 +13,6 @@ export const SOMETIMES: readonly string[] = [
   'rejected led',
   'rejected ballot',
   'rejected floor',
-  'rejected round',
   'multi prepare rejected',
   'multi prepare timeout',
   'multi accept rejected',
@@ -126,7 +125,6 @@ export const IN_CHANGES: readonly string[] = [
 /** What only a longer run can be expected to meet. */
 export const SELDOM: readonly string[] = [
   'no-op',
-  'false watermark',
   'ballot spent',
   'a value chosen twice, one effect on the state machine',
   'yesterday’s disk that nobody remembers',

@@ -2,9 +2,7 @@
 import type { Prng } from '../support/prng.ts';
 import { assertNever } from '../../shared/base/assert.ts';
 import { Batch } from '../../shared/base/batch.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
-import { encodeEntry } from '../../shared/machine/entry.ts';
-import { ballotIn, CLASSIC, type Owner } from '../../shared/paxos/ballot.ts';
+import { ballotIn, CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Accept } from '../../shared/paxos/messages.ts';
 import { SimAcceptor } from './acceptor.ts';
 import { Operator } from './changes/operator.ts';
@@ -97,10 +95,6 @@ export class Faults {
         return this.#move(part.log, part.to);
       case 'bad-entry':
         return this.#badEntry(part);
-      case 'false-tell':
-        return this.#falseTell(part);
-      case 'false-accept':
-        return this.#falseAccept(part);
       case 'drain':
         return this.#drain(part.proposer, part.ms);
       case 'weather':
@@ -131,36 +125,8 @@ export class Faults {
         return this.#wipe(part.learner);
       case 'rot':
         return world.learners.find(({ id }) => id === part.learner)?.rot();
-      case 'stranger':
-        return this.#strange(part.log, part.acceptors, part.steps);
       default:
         return this.#toAcceptor(part);
-    }
-  }
-
-  #strange(log: string, acceptors: readonly number[], steps: number): void {
-    const world = this.#world;
-    const owner: Owner = { proposer: 99, incarnation: 'f'.repeat(16) };
-    const silly = 2 ** 48;
-    for (const round of [...Array.from({ length: steps }, (_, step) => (step + 1) * LIMITS.roundsAheadMax), silly]) {
-      if (round !== silly) world.oracle.asked(log, round);
-      for (const id of acceptors)
-        world.acceptors[id - 1]?.post({
-          kind: 'proposer',
-          from: 'stranger',
-          owner,
-          message: {
-            kind: 'prepare',
-            log,
-            ballot: ballotIn(round, owner, CLASSIC),
-            from: 0,
-            to: undefined,
-            purpose: 'decree',
-            fromWatermark: false,
-            override: true,
-            ask: false,
-          },
-        } as const);
     }
   }
 
@@ -173,27 +139,6 @@ export class Faults {
     oracle.proposes(bytes);
     oracle.accepts(message, owner);
     acceptors[acceptor - 1]?.post({ kind: 'proposer', from: 'a stranger', owner, message });
-  }
-
-  #falseTell({ log, acceptors }: Part & { kind: 'false-tell' }): void {
-    const owner = { proposer: 9, incarnation: 'bad0bad0bad0bad0' };
-    const message = { kind: 'tell', log, watermark: 1e9 } as const;
-    for (const id of acceptors)
-      this.#world.acceptors[id - 1]?.post({ kind: 'proposer', from: 'a liar', owner, message });
-  }
-
-  /** Each acceptor gets a value of its own, at a ballot of its own below those of all proposers: only the watermark is a lie. */
-  #falseAccept({ acceptor, log, slot, watermark }: Part & { kind: 'false-accept' }): void {
-    const { oracle, acceptors } = this.#world;
-    const owner = { proposer: 1, incarnation: String(acceptor).padStart(16, '0') };
-    const bytes = encodeEntry({ kind: 'open-session', client: String(acceptor).padStart(32, '0') });
-    const ballot = ballotIn(1, owner, CLASSIC);
-    const message: Accept = { kind: 'accept', log, ballot, first: slot, batch: Batch.of([bytes]), watermark };
-    if (watermark > 0) this.#world.count('false watermark');
-    oracle.proposes(bytes);
-    oracle.asked(log, ballot.round);
-    oracle.accepts(message, owner);
-    acceptors[acceptor - 1]?.post({ kind: 'proposer', from: 'a liar', owner, message });
   }
 
   // ── processes ────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -23,7 +23,7 @@ import type { Outgoing } from '../../shared/node/acceptor/node.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import { CounterModel } from './counters.ts';
 import type { DiskView } from './disk-view.ts';
-import { COUNTERS, FAR_SLOT } from './plan.ts';
+import { COUNTERS } from './plan.ts';
 import type { QuorumSets } from './quorums.ts';
 
 export class Violation extends Error {
@@ -369,8 +369,6 @@ export class Oracle {
     const record = this.#slot(log, slot);
     const vote = record.ballots.get(key);
     if (vote === undefined) throw new Violation(`a vote in slot ${slot} of ${name} for a value that nobody sent`);
-    if (slot >= FAR_SLOT)
-      throw new Violation(`R10: a vote in slot ${slot} of ${name}, above a gap that nobody can fill`);
     const bit = 1 << (acceptor % SEATS);
     if ((vote.voters & bit) !== 0) return;
     for (const other of record.ballots.values())

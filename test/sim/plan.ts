@@ -36,8 +36,8 @@ export interface Setup {
   readonly faultsMs: number;
   /** When faults stop, acceptors beyond bare quorums stay down. */
   readonly barely: boolean;
-  /** A faulty proposer sends false watermarks. Leaders keep only the last values that they finished, and many of those get lost. */
-  readonly isMisled?: boolean;
+  /** Most Accepts that finish slots below a watermark are lost, so that leaders are asked for the same slots again. */
+  readonly losesFinishing?: boolean;
   /** Undefined: nobody uses the store. */
   readonly store: StoreSetup | undefined;
   /** Undefined: the first configuration stays. */
@@ -55,20 +55,8 @@ export type Doing =
   | { readonly kind: 'read'; readonly log: string; readonly learner: number }
   | { readonly kind: 'move'; readonly log: string; readonly to: number }
   | { readonly kind: 'drain'; readonly proposer: number; readonly ms: number }
-  /** Somebody who is no member asks these acceptors to promise rounds far above those of the log: so many on the way up, then a silly one. */
-  | { readonly kind: 'stranger'; readonly log: string; readonly acceptors: readonly number[]; readonly steps: number }
-  /** Somebody who is no proposer has an acceptor vote for bytes that cannot be applied. */
+  /** An acceptor votes for bytes that cannot be applied: a broken invariant, which must stop only that log. */
   | { readonly kind: 'bad-entry'; readonly acceptor: number; readonly log: string; readonly entry: string }
-  /** A faulty proposer tells these acceptors that all slots of the log are chosen. */
-  | { readonly kind: 'false-tell'; readonly log: string; readonly acceptors: readonly number[] }
-  /** One acceptor gets an Accept at one of the lowest ballots, which says that all slots below `watermark` are chosen. */
-  | {
-      readonly kind: 'false-accept';
-      readonly acceptor: number;
-      readonly log: string;
-      readonly slot: number;
-      readonly watermark: number;
-    }
   // the network
   | {
       readonly kind: 'weather';
@@ -128,8 +116,6 @@ export const FAST_CLIENTS = 3;
  * choice. Among those are the pinned seeds.
  */
 const QUORUM_STREAM = 40 << 16;
-/** The same for strangers. */
-const STRANGER_STREAM = 8 << 16;
 
 /** So are shortages of files: most seeds have none, and the pinned ones are among those. */
 const SHORTAGE_STREAM = 47 << 16;
@@ -152,11 +138,8 @@ const STORE_STREAM = 0x0e7cd736;
 /** What clients do with logs and decrees. */
 const ORDINARY: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propose', 'fast-decree', 'read']);
 const COUNTERS_STREAM = 0x0c0047e5;
-/** Most seeds, the pinned ones among them, have no false watermarks. */
-const MISLED_STREAM = 0x0fa15e00;
+const FINISHING_STREAM = 0x0fa15e00;
 const CHANGES_STREAM = 0x0c4a49e5;
-/** No log gets so far. */
-export const FAR_SLOT = 1e9;
 /** The log with the state machine of named counters. */
 export const COUNTERS = 'counters';
 
@@ -172,11 +155,9 @@ export function drawPlan(seed: number): Plan {
 function drawPlain(seed: number): Plan {
   const prng = new Prng(seed);
   const store = new Prng(seed ^ STORE_STREAM);
-  const misled = new Prng(seed ^ MISLED_STREAM);
   const setup = {
     ...drawSetup(prng),
-    // A gap is filled only while all acceptors run (R10).
-    ...(misled.chance(0.15) ? { isMisled: true as const, barely: false } : {}),
+    losesFinishing: new Prng(seed ^ FINISHING_STREAM).chance(0.15),
     ...drawQuorums(new Prng(seed ^ QUORUM_STREAM)),
     store: store.chance(0.25) ? drawStoreSetup(store) : undefined,
   };
@@ -197,13 +178,11 @@ function drawPlain(seed: number): Plan {
   drawFastLogs(new Prng(seed ^ 0x0fa57001), setup, parts);
   drawShortages(new Prng(seed ^ SHORTAGE_STREAM), setup, parts);
   drawTwins(new Prng(seed ^ 0x0fa57003), setup, parts);
-  drawStrangers(new Prng(seed ^ STRANGER_STREAM), setup, parts);
   drawBadEntries(new Prng(seed ^ BAD_ENTRY_STREAM), setup, parts);
   drawCounters(new Prng(seed ^ COUNTERS_STREAM), setup, parts);
   drawRetention(new Prng(seed ^ RETENTION_STREAM), setup, parts);
   drawRot(new Prng(seed ^ ROT_STREAM), setup, parts);
   drawEnd(new Prng(seed ^ END_STREAM), setup, parts);
-  if (setup.isMisled === true) drawFalseWatermarks(misled, setup, parts);
   if (setup.store === undefined) return { seed, setup, parts: inTime(parts) };
   // Less of the rest, so that such a run takes no longer than others.
   const fewer = parts.filter(({ kind }) => !ORDINARY.has(kind) || store.chance(0.3));
@@ -330,21 +309,6 @@ function drawTwins(prng: Prng, setup: Setup, parts: Part[]): void {
   }
 }
 
-function drawStrangers(prng: Prng, setup: Setup, parts: Part[]): void {
-  if (!prng.chance(0.25)) return;
-  for (let i = 1 + prng.below(3); i > 0; i--) {
-    const isEverywhere = prng.chance(0.4);
-    const acceptors = Array.from({ length: setup.acceptors }, (_, at) => at + 1);
-    parts.push({
-      at: prng.next() * setup.faultsMs,
-      kind: 'stranger',
-      steps: prng.pick([0, 1, 4]),
-      log: prng.pick(['a', 'b', 'f', `decree-${prng.below(DECREES) + 1}`]),
-      acceptors: acceptors.filter(() => isEverywhere || prng.chance(0.4)),
-    });
-  }
-}
-
 /** An entry of kind 99, bytes that are none, and somebody who makes a proposer lead such a log. */
 function drawBadEntries(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.25)) return;
@@ -355,34 +319,6 @@ function drawBadEntries(prng: Prng, setup: Setup, parts: Part[]): void {
     parts.push({ at, kind: 'bad-entry', acceptor: 1 + prng.below(setup.acceptors), log, entry });
     if (prng.chance(0.6))
       parts.push({ at: at + prng.next() * 500, kind: 'move', log, to: 1 + prng.below(setup.proposers) });
-  }
-}
-
-/** False watermarks in logs that are in use; and new logs that begin with a gap, in which single acceptors have different votes. */
-function drawFalseWatermarks(prng: Prng, setup: Setup, parts: Part[]): void {
-  if (parts.some(({ kind }) => kind === 'yesterday')) return;
-  const all = Array.from({ length: setup.acceptors }, (_, at) => at + 1);
-  for (let i = prng.pick([0, 10, 40]); i > 0; i--) {
-    const acceptors = all.filter(() => prng.chance(0.5));
-    parts.push({ at: prng.next() * setup.faultsMs, kind: 'false-tell', log: prng.pick(['a', 'b', 'f']), acceptors });
-  }
-  // Without phase 1, a value is harmless only if no lower ballot can have chosen another.
-  const sets = new QuorumSets(setup.acceptors, setup.quorums);
-  const weak = all.filter((id) => !sets.isPhase2(1 << (id - 1)));
-  for (let n = weak.length === 0 ? 0 : 2 + prng.below(4); n > 0; n--) {
-    const [at, log] = [prng.next() * setup.faultsMs * 0.4, `gap-${String(n)}`];
-    const watermark = prng.pick([2, 5, 30]);
-    for (const acceptor of weak)
-      for (let i = prng.below(4); i > 0; i--)
-        parts.push({ at, kind: 'false-accept', acceptor, log, slot: prng.below(watermark), watermark: 0 });
-    // Now and then one that no acceptor may believe.
-    for (const slot of prng.chance(0.3) ? [watermark, FAR_SLOT] : [watermark])
-      parts.push({ at, kind: 'false-accept', acceptor: prng.pick(weak), log, slot, watermark: slot });
-    for (let i = prng.below(4); i > 0; i--) {
-      const [client, payload] = [prng.below(setup.clients), hex(prng, 8)];
-      parts.push({ at: at + prng.next() * prng.pick([20, 500]), kind: 'propose', client, log, payload });
-    }
-    parts.push({ at: at + prng.next() * 100, kind: 'move', log, to: 1 + prng.below(setup.proposers) });
   }
 }
 

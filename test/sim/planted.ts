@@ -135,8 +135,6 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'a proposer takes an answer to its earlier start for its own',
     find: 'if (message.incarnation !== this.#ctx.self.incarnation) return undefined;',
     replace: '',
-    // Each start begins with a random id, which would hide it.
-    also: { find: '1 + Math.floor(ctx.random * 2 ** 47)', replace: '1' },
     isSeldom: true,
   },
   {
@@ -284,31 +282,15 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replace: 'const mine = this.#digestAt(log, slot - (slot % this.#ports.store.checkpointSlots));',
   },
   {
-    name: 'the gap below a false watermark is not filled by a leader',
-    find: 'if (free.length > 0 && !this.#phase1.hasAll) return WAITS;',
-    replace: 'if (free.length > 0) return WAITS;',
-  },
-  {
-    name: 'the gap below a false watermark gets a second value from a leader that no longer has its first',
-    find: 'if (unkept.some((gap) => finished.slots.within(gap.from, gap.to).length > 0))',
-    replace: 'if (false)',
-    isSeldom: true,
-  },
-  {
-    name: 'the gap below a false watermark may have any size',
-    find: ' || skipsTooFar(log, first, end)',
-    replace: '',
-  },
-  {
     name: 'a leader begins below what its promises report',
     find: 'const start = phase1.watermark;',
     replace: 'const start = Math.max(0, phase1.watermark - 1);',
   },
   {
     name: 'a leader uses its ballot again after it stepped down',
-    find: 'const ballot = freshBallot(this.#ctx, this.log, this.#heardRounds);\n    const override',
+    find: 'const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);\n    const override',
     replace:
-      'const ballot = (this.ballotOnce ??= freshBallot(this.#ctx, this.log, this.#heardRounds));\n    const override',
+      'const ballot = (this.ballotOnce ??= freshBallot(this.#ctx, this.log, this.#heardRound));\n    const override',
   },
   {
     name: 'a round heard in one log raises all others',

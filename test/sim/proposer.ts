@@ -47,13 +47,12 @@ export class SimProposer extends SimNode {
     this.#later = undefined;
     this.#links = { number: 1, acceptors: world.membersOf(undefined) };
     const now = (): number => this.now();
-    const forgetful = world.setup.isMisled === true ? { finishedBytesMax: 0 } : {};
     const node = new ProposerNode(
       {
         self: this.#owner,
         quorum: world.quorum,
         proposers: world.proposers.map((p) => p.id),
-        machine: { batchValuesMax: 8, batchBytesMax: 4_096, probeMs: world.setup.probeMs, ...forgetful },
+        machine: { batchValuesMax: 8, batchBytesMax: 4_096, probeMs: world.setup.probeMs },
         openMs: 1_000,
         history: { proposalsMax: 20, bytesMax: 10_000, wallNow: now, steadyNow: now },
       },
@@ -233,9 +232,13 @@ export class SimProposer extends SimNode {
     world.watch?.toAcceptor(this.name, to, message);
     if (message.kind === 'accept') world.oracle.accepts(message, owner, number);
     if (message.kind === 'prepare') world.oracle.prepares(message, number);
-    // What is sent below a watermark is often lost to all, so that leaders are asked for the same slots again.
     const isBelow = message.kind === 'accept' && message.first < message.watermark;
-    if (world.setup.isMisled === true && isBelow && world.schedule.now < world.setup.faultsMs && this.prng.chance(0.8))
+    if (
+      world.setup.losesFinishing === true &&
+      isBelow &&
+      world.schedule.now < world.setup.faultsMs &&
+      this.prng.chance(0.8)
+    )
       return;
     for (const [position, acceptor] of acceptors.entries()) {
       if (to !== undefined && position !== to) continue;

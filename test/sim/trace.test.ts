@@ -9,11 +9,9 @@ import { simulate, type SimResult } from './world.ts';
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const ALL = 1_000_000;
 
-/** A whole run, without what strangers do: they are no members and have no trace, so what they send would be missing. */
+/** A whole run, without bad entries: no member sends them, so they would be missing from the trace. */
 function run(seed: number, watch?: TraceWatch): Promise<SimResult> {
-  const keep = drawPlan(seed).parts.flatMap(({ kind }, at) =>
-    kind === 'stranger' || kind === 'bad-entry' ? [] : [at],
-  );
+  const keep = drawPlan(seed).parts.flatMap(({ kind }, at) => (kind === 'bad-entry' ? [] : [at]));
   return simulate(seed, watch === undefined ? { keep } : { keep, watch });
 }
 

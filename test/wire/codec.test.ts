@@ -411,16 +411,6 @@ describe('refused at the door, with outcome none', () => {
     expect(() => read(2 ** 53 - 1)).toThrow('a position is below');
   });
 
-  test.each([2 ** 53, 2 ** 63])('but a round of %d is read as too high, and the rest of its frame is kept', (round) => {
-    const withRound = (to: number): ToAcceptor[] =>
-      toAcceptor.map((m) => ('ballot' in m && m.ballot.round > 0 ? { ...m, ballot: { ...m.ballot, round: to } } : m));
-    const read = (messages: ToAcceptor[]): unknown =>
-      acceptor.decodeSessionRequest(Uint8Array.from(acceptor.encodeToAcceptor(messages))).messages;
-    expect(read(withRound(round))).toEqual(read(withRound(top)));
-    // Control: other numbers are not made smaller.
-    expect(() => read([...withRound(round), { kind: 'tell', log, watermark: round }])).toThrow('Value is larger');
-  });
-
   const accept: ToAcceptor = { kind: 'accept', log, ballot, first: 0, batch, watermark: 0 };
   const prepare: ToAcceptor = { ...(toAcceptor[0] as ToAcceptor & { kind: 'prepare' }) };
   const frame = (m: ToAcceptor) => (): unknown => acceptor.decodeSessionRequest(acceptor.encodeToAcceptor([m]));

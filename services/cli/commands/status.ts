@@ -336,7 +336,7 @@ function notesOf(said: Said, all: boolean): string[] {
       const doubts = said.status.links.flatMap(({ id, doubt }) =>
         doubt === undefined
           ? []
-          : `learner ${String(id)} is NOT CONFIRMED, so its disk does not count: ${showLine(doubt)}`,
+          : `learner ${String(id)} is NOT LISTED, so its disk does not count: ${showLine(doubt)}`,
       );
       return [silentBecause, showLine(unbelieved), full, ...doubts, kept, ...unheard];
     }

@@ -89,11 +89,6 @@ export class Membership {
     return this.#keeper.present;
   }
 
-  /** Whether this start of another acceptor is on record here. */
-  remembers(told: Introduction): boolean {
-    return this.#keeper.remembers(told);
-  }
-
   /** What others should remember if this start reports `position`. */
   recordAt(position: number): Remembered {
     return this.#keeper.recordAt(position);
@@ -317,7 +312,7 @@ export class Membership {
         return log.error(
           { start: note.record.start, position: note.record.position },
           `${note.who} claims that this disk was once further than it is, but this disk has not sealed that record, so it is ignored. ` +
-            'That member is faulty, or of a version that keeps no seals. If this disk was restored from a copy, stop this acceptor and replace its disk',
+            'Version 0.1.0 stored records without seals. If this disk was restored from a copy, stop this acceptor and replace its disk',
         );
       default:
         assertNever(note);

@@ -1,7 +1,7 @@
 /**
  * A Prepare of a few bytes is answered by a page of up to thousands of votes. Pages wait for the sync, and are encoded after their turn,
- * where `TurnTime` does not see the cost. So only a limited amount waits for each proposer (R14). Its further Prepares are lost, and a
- * sound proposer sends them again.
+ * where `TurnTime` does not see the cost. So only a limited amount waits for each proposer (R14). Its further Prepares are lost, and it
+ * sends them again.
  */
 import { Fifo } from '../../base/fifo.ts';
 import type { Promised } from '../../paxos/messages.ts';

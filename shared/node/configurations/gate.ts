@@ -1,7 +1,6 @@
 /** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
 import { allLogsMax } from '../../base/limits.ts';
 import type { AcceptorEvent } from '../../paxos/acceptor/acceptor.ts';
-import { keyOf } from '../../paxos/acceptor/holders.ts';
 import type { Returned } from '../../paxos/acceptor/types.ts';
 import { CALL } from '../acceptor/calls.ts';
 import type { Core, Gate } from '../acceptor/core.ts';
@@ -24,10 +23,10 @@ export class InheritanceGate implements Gate {
   #tipsBytes = 0;
   /** Logs in which there is nothing to inherit. They get no record, or every read of an unknown name would make a log. */
   readonly #empty = new Set<string>();
-  /** What learners hold, by log and `keyOf`. They say it once, and it is no reason to hurry. */
+  /** What learners hold, by log and learner disk. They say it once, and it is no reason to hurry. */
   readonly #reports = new Map<string, Map<string, AcceptorEvent>>();
-  /** The latest stream of each learner. */
-  readonly #learners = new Map<number | string, string>();
+  /** The latest stream of each learner disk. */
+  readonly #learners = new Map<string, string>();
 
   /** `onWanted`: a request waits for a log for which none did. */
   constructor(core: Pick<Core, 'machine' | 'post'>, onWanted: () => void) {
@@ -54,12 +53,10 @@ export class InheritanceGate implements Gate {
   }
 
   passes(event: AcceptorEvent): boolean {
-    if (event.kind === 'learner-joined') this.#learners.set(event.learner ?? event.disk, event.from);
-    if (event.kind === 'learner-confirmed' || (event.kind === 'learner-joined' && event.isDoubted !== true))
-      this.#dropReports(event);
+    if (event.kind === 'learner-joined') this.#onJoined(event);
     const log = logOf(event);
     if (log === undefined || (!this.#waiting.has(log) && this.isWhole(log))) return true;
-    if (event.kind === 'learner' && event.message.kind === 'held') this.#report(log, keyOf(event), event);
+    if (event.kind === 'learner' && event.message.kind === 'held') this.#report(log, event.disk, event);
     else this.#hold(log, event);
     return false;
   }
@@ -107,9 +104,10 @@ export class InheritanceGate implements Gate {
   }
 
   /** It tells anew what it holds, which may be less than before. */
-  #dropReports({ learner, disk, before = disk }: Returned): void {
-    const keys = [disk, before].map((each) => keyOf({ learner, disk: each }));
-    for (const reports of this.#reports.values()) for (const key of keys) reports.delete(key);
+  #onJoined({ from, disk, before = disk }: Returned & { readonly from: string }): void {
+    this.#learners.delete(before);
+    this.#learners.set(disk, from);
+    for (const reports of this.#reports.values()) for (const each of [disk, before]) reports.delete(each);
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * The acceptor: promises and votes, for every log. It does not know which protocol a proposer uses.
  *
- * Votes at or above the watermark of a log are kept in memory, unless there are too many (`Logs.onVote`). Older votes are
- * in the journal. Events that need them request a `load`, and are handled again when the votes are `loaded`.
+ * Votes at or above the watermark of a log are kept in memory. Older votes are in the journal. Events that need them
+ * request a `load`, and are handled again when the votes are `loaded`.
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import type { Batch } from '../../base/batch.ts';
@@ -19,14 +19,11 @@ import {
 import {
   acceptedAt,
   ALONE_BYTES,
-  climb,
   headOf,
   higherOf,
   isCrowded,
   isLedByOther,
-  isOverdrawn,
   identityAt,
-  isFarAbove,
   keepersAmong,
   keptBy,
   mayGrow,
@@ -41,7 +38,6 @@ import {
   reliefBytes,
   restoreHead,
   setFloor,
-  skipsTooFar,
   watermarkAfter,
   type Kept,
   type LogRecord,
@@ -63,7 +59,7 @@ import {
 } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, AcceptorRecord, Any, Fetch, Prepare, RejectReason, TipQuestion, VoteRange } from '../messages.ts';
-import { addForgotten, dropDisk, dropHolder, keyOf, whyNeeded } from './holders.ts';
+import { dropDisk, whyNeeded } from './holders.ts';
 import type { Weight } from './vote-index.ts';
 import type { Machine, Moment, NoteEffect } from '../step.ts';
 
@@ -125,12 +121,10 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       case 'learner':
         return this.#onLearner(event, loaded);
       case 'learner-joined':
-        if (event.isDoubted !== true) this.#countAnew(event);
+        this.#countAnew(event);
         for (const log of this.#logs.values())
           this.#out.push({ kind: 'reply-learner', to: event.from, message: headOf(log) });
         return;
-      case 'learner-confirmed':
-        return this.#countAnew(event);
       case 'question':
         return this.#onQuestion(event.from, event.message);
       case 'forget':
@@ -220,7 +214,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       const leaderHeard = this.#leaderHeard(log, event.owner);
       if (leaderHeard && !(prepare.override && this.#now - log.overrideAt >= this.#options.overrideMs))
         return refuse('led', log);
-      if (isFarAbove(log, ballot, this.#now)) return refuse('round', log);
+      if (ballot.round > LIMITS.roundMax) return refuse('round', log);
       if (!this.#takesFor(log, 0)) return refuse('space', log);
       if (prepare.ask) {
         this.#out.push({
@@ -231,7 +225,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         return;
       }
       if (leaderHeard) log.overrideAt = this.#now;
-      climb(log, ballot, this.#now);
       this.#logs.set(log.name, log);
       this.#promise(log, ballot, prepare);
     }
@@ -289,11 +282,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (first < log.floor) return refuse('floor', log);
     // R2: a vote must be at or above the promise of the log …
     if (compareBallots(ballot, log.promised) < 0) return refuse('ballot', log);
-    if (isFarAbove(log, ballot, this.#now)) return refuse('round', log);
+    if (ballot.round > LIMITS.roundMax) return refuse('round', log);
     // Every slot below a vote must get a value eventually. A single Accept far above the others would force proposers to fill all slots
     // up to it.
     const most = Math.min(LIMITS.slotsMax, Math.max(accept.watermark, log.watermark) + LIMITS.slotsAheadMax);
-    if (end > most || accept.watermark > LIMITS.slotsMax || skipsTooFar(log, first, end)) return refuse('ahead', log);
+    if (end > most || accept.watermark > LIMITS.slotsMax) return refuse('ahead', log);
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
     // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
@@ -321,8 +314,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     // R14: a short Accept can span hundreds of megabytes, so no votes are kept. If one of them changes, the check begins again.
     if (votes.end < end)
       return this.#oldVotes.load(this.#out, event, log, { ...loaded, from: votes.end, to: end, again });
-    if (again < batch.count && !this.#takesFor(log, batch.bytes.length, first)) return refuse('space', log);
-    climb(log, ballot, this.#now);
+    if (again < batch.count && !this.#takesFor(log, batch.bytes.length)) return refuse('space', log);
     this.#logs.set(log.name, log);
     if (again < batch.count) this.#vote(log, accept, event.from);
     // A duplicate gets the same reply, once everything that the first reply depends on is durable (R3, in the shell).
@@ -368,15 +360,14 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const end = first + batch.count;
     log.index.add(position, first, end, batch.bytes.length, this.#written);
     this.#written += batch.bytes.length;
-    if (first < log.kept) log.oldVotesVersion++;
-    const from = Math.max(first, log.kept);
+    if (first < log.watermark) log.oldVotesVersion++;
+    const from = Math.max(first, log.watermark);
     // The last vote of an idle log may stay for good, and its frame has the values of other logs, too.
     if (from < end) log.votes.set(from, end, { ballot, batch: batch.slice(from - first, batch.count).kept() });
     log.highest = Math.max(log.highest, end - 1);
     log.voted = maxBallot(log.voted, ballot);
     // R17: it votes in a partial log only if nothing was chosen there before. What comes late must not take the place of the vote.
     if (isPartial(log) && !isInherited(ballot)) log.state = 'open';
-    this.#logs.onVote();
   }
 
   #onResign(name: string, ballot: Ballot): void {
@@ -427,8 +418,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   #raiseWatermark(log: LogRecord, told: number): void {
     log.watermark = watermarkAfter(log, told, 0);
     // Chosen values are read from the journal by the few members that still need them.
-    log.kept = Math.max(log.kept, log.watermark);
-    log.votes.dropBelow(log.kept);
+    log.votes.dropBelow(log.watermark);
   }
 
   #onLoaded(id: number, votes: readonly VoteRange[] | undefined): void {
@@ -446,7 +436,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       case 'held': {
         const log = this.#logs.get(message.log);
         if (log === undefined || this.#forgotten.has(event.disk)) return;
-        log.holders.set(keyOf(event), { ...message, disk: event.disk });
+        log.holders.set(event.disk, message);
         this.#dirty.add(log.name);
         return;
       }
@@ -644,10 +634,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const votes = this.#oldVotes.oldest(this.#out, event, log, loaded);
     log.rewriting = votes === undefined;
     if (votes === undefined) return;
-    const allFit = this.#takes(
-      votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0),
-    );
-    for (const { from, to, value } of votes.ranges) {
+    const allFit = this.#takes(votes.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0));
+    for (const { from, to, value } of votes) {
       if (!allFit && !this.#takes(value.batch.bytes.length + RELIEF_BYTES)) return;
       // The same vote, not a new one: the state of the log does not change, and nothing is sent.
       const position = this.#persist({
@@ -662,8 +650,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       this.#written += value.batch.bytes.length;
     }
     // Only a load leads to the next one. The rest waits until the journal asks again, as it does if that is nearly full.
-    const goesOn =
-      loaded?.below !== undefined && (votes.isCut ? this.#hasRoom : (log.index.oldest ?? 0) >= loaded.below);
+    const goesOn = loaded?.below !== undefined && (log.index.oldest ?? 0) >= loaded.below;
     if (goesOn && (log.index.oldest ?? Infinity) < event.below) this.#onRewrite(event, undefined);
   }
 
@@ -683,7 +670,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #forget(disk: string): void {
-    addForgotten(this.#forgotten, disk);
+    this.#forgotten.add(disk);
     this.#ended.forget(disk);
     dropDisk(this.#logs.values(), disk);
   }
@@ -692,11 +679,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
    * A learner is here, so its disk counts again, and the one before does not. It tells anew what it holds, which may be less than before:
    * an older copy of a folder.
    */
-  #countAnew({ learner, disk, before = disk }: Returned): void {
+  #countAnew({ disk, before = disk }: Returned): void {
     this.#forgotten.delete(disk);
     for (const each of new Set([disk, before])) {
       this.#ended.forget(each);
-      dropHolder(this.#logs.values(), { learner, disk: each });
+      dropDisk(this.#logs.values(), each);
     }
   }
 
@@ -760,13 +747,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     return bytes + RECORD_BYTES + FLOORS_BYTES <= this.#left;
   }
 
-  /** The same for a proposer's request. `slot`: that of a vote. */
-  #takesFor(log: LogRecord, bytes: number, slot?: number): boolean {
-    if (isRelief(log, this.#options)) return this.#takes(bytes);
-    return (
-      this.#takes(bytes + reliefBytes(this.#options)) &&
-      (slot === undefined || !isOverdrawn(log, slot, this.#kept, this.#options))
-    );
+  /** The same for a proposer's request. */
+  #takesFor(log: LogRecord, bytes: number): boolean {
+    return this.#takes(bytes + (isRelief(log, this.#options) ? 0 : reliefBytes(this.#options)));
   }
 
   #persist(record: AcceptorRecord): number {

@@ -2,17 +2,12 @@
 import { tombstoneOf, tombstonePages } from '../../base/tombstone.ts';
 import type { AcceptorRecord } from '../messages.ts';
 
-/** Logs that one disk was the first to call ended, and too few others have yet. Each disk has its own room, so that none can take that of the others. */
-const SAID_MAX = 10_000;
-
 export class Tombstones {
   /** How many learner disks must say so (`trim.holders`). */
   readonly #holders: number;
   readonly #tombstones = new Set<string>();
   /** The disks that say that a log was ended, by log, until there are enough of them; with the stream of each. */
   readonly #said = new Map<string, Map<string, string>>();
-  /** Which of these logs each disk named first. To join others takes no room, or disks that are full could wait for one another. */
-  readonly #first = new Map<string, Set<string>>();
 
   constructor(holders: number) {
     this.#holders = holders;
@@ -28,12 +23,6 @@ export class Tombstones {
 
   /** A learner disk says that the log was ended. Returns the streams of all that said so, none while there are too few. */
   say(log: string, disk: string, stream: string): readonly string[] {
-    if (!this.#said.has(log)) {
-      const first = this.#first.get(disk) ?? new Set<string>();
-      // Learners say it again, so what has no room is only late.
-      if (first.size >= SAID_MAX) return [];
-      this.#first.set(disk, first.add(log));
-    }
     const disks = this.#said.get(log) ?? new Map<string, string>();
     this.#said.set(log, disks.set(disk, stream));
     return disks.size < this.#holders ? [] : [...new Set(disks.values())];
@@ -41,14 +30,12 @@ export class Tombstones {
 
   /** What the disk has said no longer counts. */
   forget(disk: string): void {
-    this.#first.delete(disk);
     for (const [log, disks] of this.#said) if (disks.delete(disk) && disks.size === 0) this.#said.delete(log);
   }
 
   add(log: string): void {
     this.#tombstones.add(tombstoneOf(log));
     this.#said.delete(log);
-    for (const first of this.#first.values()) first.delete(log);
   }
 
   restore(tombstones: readonly string[]): void {

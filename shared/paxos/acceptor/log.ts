@@ -16,7 +16,7 @@ import {
 } from '../ballot.ts';
 import { identityOfOne } from '../identity.ts';
 import type { Accept, Accepted, AcceptorRecord, Held, LogState, RejectReason, ToLearner } from '../messages.ts';
-import type { AcceptorLogStatus, AcceptorOptions, Holder } from './types.ts';
+import type { AcceptorLogStatus, AcceptorOptions } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
 /** Maximum size of a journal record beyond its values. */
@@ -24,8 +24,6 @@ export const RECORD_BYTES = 1024;
 /** A log that is held back takes new slots up to `PART_BYTES`. If there are many, they share `PARTS_BYTES`. */
 const PART_BYTES = 4 * 1024 * 1024;
 const PARTS_BYTES = 16 * 1024 * 1024;
-/** A log that keeps no more than this may finish the slots that it has begun, as long as the journal has space. */
-const OVERDRAWN_BYTES = 2 * PART_BYTES;
 /** What is left free for the log that ends other logs. */
 export const RELIEF_BYTES = 256 * 1024;
 /** The fraction of the journal that this log may keep whatever the others do. */
@@ -40,16 +38,8 @@ const PART_MIN = 1 / 1024;
 /** These least parts add up. Once all logs keep `KEPT_EARNED` of the journal, each must earn its part, which shrinks to nothing at `KEPT_LAST`. */
 const KEPT_EARNED = 19 / 32;
 const KEPT_LAST = 11 / 16;
-/** Up to here, a large log still gets the votes that learners wait for. */
-const KEPT_AWAITED = 13 / 16;
 /** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
 const UNEARNED_BYTES = 16 * 1024;
-
-/** The round of a log rises by `LIMITS.roundsAheadMax` at most once in so many milliseconds, after `STEPS_AT_ONCE` such steps. */
-const STEP_MS = 1_000;
-const STEPS_AT_ONCE = 4;
-/** A rise of so few rounds is not counted: competing proposers cause such rises. */
-const FREE_ROUNDS = 16;
 
 /** Of all logs: the sum of `bytesKept`, and the number that are held back. */
 export interface Kept {
@@ -70,9 +60,8 @@ export interface LogRecord {
   openFrom: number | undefined;
   /** The stream of the proposer that opened the log. It is told what others propose. */
   opener: string | undefined;
-  /** Votes for slots at or above `kept`. Older votes are in the journal. */
+  /** Votes for slots at or above the watermark. Older votes are in the journal. */
   readonly votes: RangeMap<Vote>;
-  kept: number;
   readonly index: VoteIndex;
   highest: number;
   /** The greatest ballot of any vote in this log. */
@@ -82,16 +71,14 @@ export interface LogRecord {
   /** The most that one rise of the floor took off `bytesKept`, as far as this start knows. */
   trimmedMost: number;
   overrideAt: number;
-  /** When the round would have reached its present value, had it risen no faster than one step in `STEP_MS`. */
-  climbedAt: number;
-  /** Incremented when a vote below `kept` changes, so that a load that ran in the meantime is repeated. */
+  /** Incremented when a vote below the watermark changes, so that a load that ran in the meantime is repeated. */
   oldVotesVersion: number;
   /** Its old votes are being read, to be written again. */
   rewriting: boolean;
   /** Learners have asked for slots below this one. */
   asked: number;
-  /** By `keyOf`. */
-  readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'> & Pick<Holder, 'disk'>>;
+  /** By learner disk. */
+  readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'>>;
 }
 
 export function newVotes(): RangeMap<Vote> {
@@ -108,7 +95,6 @@ export function newLog(name: string): LogRecord {
     openFrom: undefined,
     opener: undefined,
     votes: newVotes(),
-    kept: 0,
     index: new VoteIndex(),
     highest: -1,
     voted: BALLOT_ZERO,
@@ -116,7 +102,6 @@ export function newLog(name: string): LogRecord {
     floor: 0,
     trimmedMost: 0,
     overrideAt: -Infinity,
-    climbedAt: -Infinity,
     oldVotesVersion: 0,
     rewriting: false,
     asked: 0,
@@ -168,8 +153,7 @@ export function setFloor(log: LogRecord, floor: number): void {
   // At a start, those votes may be gone already, and the head of the oldest segment counts only those below its watermark.
   log.highest = Math.max(log.highest, log.floor - 1);
   log.watermark = Math.max(log.watermark, log.floor);
-  log.kept = Math.max(log.kept, log.watermark);
-  log.votes.dropBelow(log.kept);
+  log.votes.dropBelow(log.watermark);
   const before = bytesKept(log);
   log.index.dropBelow(log.floor);
   log.trimmedMost = Math.max(log.trimmedMost, before - bytesKept(log));
@@ -212,7 +196,6 @@ export function isCrowded(all: Kept, { journalBytes }: AcceptorOptions): boolean
  * A log that is known to be held back gets little from the start. `more`: bytes of the values that ask for a vote.
  */
 function hasUsedItsPart(log: LogRecord, all: Kept, { holders, journalBytes }: AcceptorOptions, more = 0): boolean {
-  if (isFarAhead(log)) return true;
   if (isHeldBack(log, holders) && bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / all.heldBack)) return true;
   if (all.bytes > journalBytes * KEPT_EARNED) {
     // Nobody knows whether learners will hold the next values. The best guess is that they go on as they did.
@@ -234,8 +217,8 @@ function isBegun(log: LogRecord, slot: number): boolean {
 }
 
 /**
- * Whether this is the log that ends other logs, and keeps little enough to be exempt from the parts. Without that bound,
- * a faulty proposer could fill the journal with it.
+ * Whether this is the log that ends other logs, and keeps little enough to be exempt from the parts. Without that bound, its
+ * commands could fill the journal while too few learners hold them.
  */
 export function isRelief(log: LogRecord, { relief, journalBytes }: AcceptorOptions): boolean {
   return log.name === relief && bytesKept(log) <= journalBytes * RELIEF_PART;
@@ -249,25 +232,8 @@ export function mayGrow(
   all: Kept,
   options: AcceptorOptions,
 ): boolean {
-  if (isFarAhead(log)) return false;
   if (isRelief(log, options)) return true;
   return hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, all, options, batch.bytes.length));
-}
-
-/**
- * Whether the log keeps too much even for a vote in a slot that is begun. One vote far ahead begins all slots below it, so a faulty proposer
- * could fill the journal with them. A batch that begins where learners wait is refused last, because it lets the floor rise.
- */
-export function isOverdrawn(log: LogRecord, slot: number, all: Kept, { journalBytes }: AcceptorOptions): boolean {
-  if (!isBegun(log, slot)) return false;
-  const bytes = bytesKept(log);
-  if (bytes <= OVERDRAWN_BYTES) return false;
-  const going = [...log.holders.values()].filter(({ isStopped }) => isStopped !== true);
-  const isAwaited = slot <= Math.max(log.floor, ...going.map(({ held }) => held));
-  // A learner that has nothing of the log makes no report until it has learned the slot at the floor.
-  if (going.length === 0 && log.holders.size > 0) return !isAwaited || all.bytes > journalBytes * KEPT_MAX;
-  if (isAwaited) return all.bytes > journalBytes * KEPT_AWAITED;
-  return bytes > journalBytes * KEPT_MAX || all.bytes > journalBytes * KEPT_LAST;
 }
 
 /** The last bytes of a journal, which proposers may use only for the log that ends other logs. */
@@ -306,55 +272,6 @@ export function isLedByOther(log: LogRecord, asker: Owner): boolean {
   return log.state === 'led' && !ownedBy(log.promised, asker) && compareBallots(log.voted, log.promised) <= 0;
 }
 
-/** What paces the rounds of a log, or those of the decree on a successor. */
-export type Pace = Pick<LogRecord, 'promised' | 'voted' | 'climbedAt'>;
-
-/**
- * Whether a round is too far above everything promised or voted here to be taken now. It is refused, and nothing changes. A proposer
- * that must get there asks for intermediate rounds (`bringUp`). These steps are paced: otherwise a faulty proposer could take one acceptor
- * further in seconds than a correct one takes the others in hours.
- */
-export function isFarAbove(log: Pace, ballot: Ballot, now: number): boolean {
-  const steps = stepsTo(log, ballot);
-  if (ballot.round > LIMITS.roundMax || steps > 1) return true;
-  return steps > 0 && log.climbedAt + steps * STEP_MS > now + STEPS_AT_ONCE * STEP_MS;
-}
-
-/** Counts the rise to this ballot. Call it before the promise or the vote. */
-export function climb(log: Pace, ballot: Ballot, now: number): void {
-  const steps = stepsTo(log, ballot);
-  if (steps > 0) log.climbedAt = Math.max(log.climbedAt, now) + steps * STEP_MS;
-}
-
-function stepsTo({ promised, voted }: Pace, { round }: Ballot): number {
-  const rise = round - Math.max(promised.round, voted.round);
-  return rise > FREE_ROUNDS ? rise / LIMITS.roundsAheadMax : 0;
-}
-
-/**
- * Whether a vote for [first, end) could leave a gap that is too large to fill (R10). The watermark of the Accept proves nothing, and
- * neither does an earlier vote: a faulty proposer would climb in steps. Learners know how far the log really reaches. They tell an acceptor
- * that was away what they hold, and ask it for the slots that wait for its vote.
- */
-export function skipsTooFar(log: LogRecord, first: number, end: number): boolean {
-  return first > log.highest + 1 && end > reachedBy(log) + LIMITS.skipSlotsMax;
-}
-
-/**
- * Whether further votes could leave a gap that is too large to fill, even if they skip nothing (R10). Learners may be waiting
- * at a gap, which this acceptor need not have itself.
- */
-function isFarAhead(log: LogRecord): boolean {
-  return log.highest + 1 >= reachedBy(log) + LIMITS.backlogSlotsMax;
-}
-
-/** How far learners have come, as far as is known here. */
-function reachedBy(log: LogRecord): number {
-  let reached = Math.max(log.floor, log.asked);
-  for (const { held } of log.holders.values()) reached = Math.max(reached, held);
-  return reached;
-}
-
 /** Whether the log is open for fast voting at the promised ballot from this slot on. */
 export function open(log: LogRecord, from: number): void {
   log.state = 'open';
@@ -391,8 +308,8 @@ export function acceptedAt(log: LogRecord, ballot: Ballot, first: number, batch:
 }
 
 /**
- * The watermark once a proposer has told one. What it says of slots that were never voted for here is hearsay, so it counts up to the last
- * vote, or to `voted`, the end of what is being voted for. A lower watermark is always safe: leaders propose again what they find.
+ * The watermark once a proposer has told one. It counts up to the last vote here, or to `voted`, the end of what is being voted for: a log
+ * that is partly inherited must not seem to reach further than it does. A lower watermark is always safe: leaders propose again what they find.
  */
 export function watermarkAfter(log: LogRecord, told: number, voted: number): number {
   return Math.max(log.watermark, Math.min(told, Math.max(log.highest + 1, voted)));
@@ -414,10 +331,8 @@ export function* statusOf(
     watermark: log.watermark,
     floor: log.floor,
     inMemory: log.votes.size,
-    holders: [...log.holders.values()].map(({ disk, held, agreed }) => ({ disk, held, agreed })),
+    holders: [...log.holders].map(([disk, { held, agreed }]) => ({ disk, held, agreed })),
     ...(isHeldBack(log, options.holders) ? { isHeldBack: true } : {}),
-    ...(isFarAhead(log) || (!isRelief(log, options) && hasUsedItsPart(log, all, options))
-      ? { hasUsedItsPart: true }
-      : {}),
+    ...(!isRelief(log, options) && hasUsedItsPart(log, all, options) ? { hasUsedItsPart: true } : {}),
   };
 }

@@ -14,7 +14,7 @@ const MOVED_BYTES = 32 * 1024 * 1024;
 /** What a record takes beside its values, among many that are written together. */
 const PACKED_BYTES = 128;
 
-/** The votes of a log whose pieces begin below a position. Not a range of slots: a proposer can spread those of one piece among all others. */
+/** The votes of a log whose pieces begin below a position. Not a range of slots: those of one piece may be spread among all others. */
 export interface Move {
   readonly log: LogRecord;
   readonly below: number;

@@ -1,4 +1,4 @@
-/** Votes below a log's `kept`, usually its watermark, are only in the journal. An event that needs them waits here until they are read. */
+/** Votes below a log's watermark are only in the journal. An event that needs them waits here until they are read. */
 import type { Range, RangeMap } from '../../base/range-map.ts';
 import type { VoteRange } from '../messages.ts';
 import { newVotes, PAGE_VOTES_MAX, type LogRecord, type Vote } from './log.ts';
@@ -9,8 +9,6 @@ import type { Piece, Weight } from './vote-index.ts';
 export interface Loaded {
   /** For an Accept: so many of its slots below `from` have its vote already. None of these slots stands in its way. */
   readonly again?: number | undefined;
-  /** How often the reading has begun again for this event. */
-  readonly restarts?: number | undefined;
   /** For a rewrite: the pieces that begin below this position were read. */
   readonly below?: number | undefined;
   readonly from: number;
@@ -24,13 +22,8 @@ const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
 /** What a vote that was read takes of the memory beside its values. */
 const VOTE_BYTES = 256;
 
-/** A rewrite writes at most one range for each record of its pieces at once, but may always write this many. */
-const RANGES_MIN = 1_024;
-
 /** What the requests that wait for old votes may hold, and what each takes beside its values. Further ones are lost, and sent again (R14). */
 const WAITING_BYTES = { all: 64 * 1024 * 1024, proposer: 16 * 1024 * 1024, each: 1024 };
-/** After so many, a load does not begin again: a proposer that keeps voting in old slots would keep all requests for that log waiting. */
-const RESTARTS_MAX = 8;
 
 /** Work that waits for old votes. */
 interface PendingLoad extends Omit<Loaded, 'votes'> {
@@ -58,11 +51,11 @@ export class OldVotes {
     to: number,
     loaded: Loaded | undefined,
   ): { ranges: readonly { from: number; to: number; value: Vote }[]; end: number } | undefined {
-    const [old, most] = [Math.min(to, log.kept), PAGE_VOTES_MAX + 1];
+    const [old, most] = [Math.min(to, log.watermark), PAGE_VOTES_MAX + 1];
     if (from >= old) return { ranges: from < to ? log.votes.within(from, to, most) : [], end: to };
     if (loaded === UNREAD) return { ranges: [], end: from };
     if (loaded === undefined || from < loaded.from || from >= loaded.to) {
-      this.load(out, event, log, { from, to, restarts: loaded?.restarts });
+      this.load(out, event, log, { from, to });
       return undefined;
     }
     // The loaded votes end where the load was asked to end, even if the watermark and the floor have moved since. Slots above are neither
@@ -77,43 +70,38 @@ export class OldVotes {
     out: AcceptorEffect[],
     event: AcceptorEvent,
     log: LogRecord,
-    { from, to, again, restarts }: Omit<Loaded, 'votes' | 'below'>,
+    { from, to, again }: Omit<Loaded, 'votes' | 'below'>,
   ): void {
     const own = event.kind === 'proposer' ? (this.#waiting.get(event.owner.proposer) ?? 0) : undefined;
     if (own !== undefined && (own >= WAITING_BYTES.proposer || this.#waitingBytes >= WAITING_BYTES.all)) return;
-    const end = log.index.loadEnd(from, Math.min(to, log.kept), event.kind === 'hand-over');
-    const load = { log: log.name, from, to: end, again, restarts, version: log.oldVotesVersion, event };
+    const end = log.index.loadEnd(from, Math.min(to, log.watermark), event.kind === 'hand-over');
+    const load = { log: log.name, from, to: end, again, version: log.oldVotesVersion, event };
     this.#ask(out, load, log.index.find(from, end));
   }
 
   /**
    * The votes that the oldest pieces of a rewrite are still needed for. Returns undefined if they must first be read, as `votesFor` does.
-   * The pieces must be closed. `isCut`: later votes have split their records into more ranges than are written at once.
+   * The pieces must be closed.
    */
   oldest(
     out: AcceptorEffect[],
     event: AcceptorEvent & { kind: 'rewrite' },
     log: LogRecord,
     loaded: Loaded | undefined,
-  ): { ranges: readonly Range<Vote>[]; isCut: boolean } | undefined {
-    if (loaded === undefined && log.floor < log.kept) {
+  ): readonly Range<Vote>[] | undefined {
+    if (loaded === undefined && log.floor < log.watermark) {
       const pieces = log.index.oldestLoad(event.below);
       const slots = { from: log.floor, to: log.highest + 1, below: (pieces.at(-1)?.first ?? -1) + 1 };
       this.#ask(out, { log: log.name, ...slots, version: log.oldVotesVersion, event }, pieces);
       return undefined;
     }
     const [votes, below] = [loaded?.votes ?? log.votes, loaded?.below ?? event.below];
-    const most = Math.max(
-      RANGES_MIN,
-      log.index.below(below).reduce((sum, { records }) => sum + records, 0),
-    );
     const ranges: Range<Vote>[] = [];
     for (const vote of votes) {
       // R10: a slot that has a later vote, also one given during the load, is in another piece by now.
       for (const { from, to } of log.index.runsBelow(below, vote.from, vote.to)) ranges.push(...votes.within(from, to));
-      if (ranges.length > most) return { ranges: ranges.slice(0, most), isCut: true };
     }
-    return { ranges, isCut: false };
+    return ranges;
   }
 
   #ask(out: AcceptorEffect[], load: PendingLoad, pieces: readonly (Piece & Weight)[]): void {
@@ -146,28 +134,22 @@ export class OldVotes {
     const load = this.#loads.get(id);
     if (load === undefined) return undefined;
     this.#loads.delete(id);
-    const { event, from, to, below, again, restarts = 0 } = load;
+    const { event, from, to, below, again } = load;
     this.#count(event, -1);
     const version = logs.get(load.log)?.oldVotesVersion;
     // R10: the log was ended, or its old votes have left their place, and the read may have found nothing there.
     const isGone = version === undefined || load.position < trimmedBelow;
-    // In the end, a report has the votes of the time when its read began, like one that was slow on its way. A vote needs the latest (R2).
-    const isRecentEnough = version === load.version || (restarts >= RESTARTS_MAX && !isAccept(event));
-    // A rewrite skips votes that have changed instead: if it began again, a proposer could keep it from ever ending.
-    const isStale = (isGone || !isRecentEnough) && event.kind !== 'rewrite';
+    // A rewrite skips votes that have changed instead.
+    const isStale = (isGone || version !== load.version) && event.kind !== 'rewrite';
     // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
-    if (votes === undefined || (isStale && restarts >= RESTARTS_MAX))
+    if (votes === undefined)
       return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
-    if (isStale) return { event, loaded: { from: 0, to: 0, votes: newVotes(), restarts: restarts + 1 } };
+    if (isStale) return { event, loaded: { from: 0, to: 0, votes: newVotes() } };
     const found = newVotes();
     for (const vote of votes)
       found.set(vote.first, vote.first + vote.batch.count, { ballot: vote.ballot, batch: vote.batch });
-    return { event, loaded: { from, to, below, again, restarts, votes: found } };
+    return { event, loaded: { from, to, below, again, votes: found } };
   }
-}
-
-function isAccept(event: AcceptorEvent): boolean {
-  return event.kind === 'proposer' && event.message.kind === 'accept';
 }
 
 /** The values of an Accept are a view of its frame, which can be far larger than they are. */

@@ -46,13 +46,9 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
   journalBytes: Infinity,
 };
 
-/** The disk of a learner. Any learner can name any disk, so reports count apart for each learner that names it. */
-export interface Holder {
+/** A learner that has connected. */
+export interface Returned {
   readonly disk: string;
-  readonly learner?: number | undefined;
-}
-
-export interface Returned extends Holder {
   /** Another disk that the same learner had. */
   readonly before?: string | undefined;
 }
@@ -61,11 +57,8 @@ export interface Returned extends Holder {
 export type AcceptorEvent =
   | { readonly kind: 'proposer'; readonly from: string; readonly owner: Owner; readonly message: ToAcceptor }
   | { readonly kind: 'proposer-gone'; readonly owner: Owner }
-  | ({ readonly kind: 'learner'; readonly from: string; readonly message: LearnerToAcceptor } & Holder)
-  /** `isDoubted`: it may not be the learner that it says it is. It gets the heads of all logs, and nothing else changes. */
-  | ({ readonly kind: 'learner-joined'; readonly from: string; readonly isDoubted?: boolean } & Returned)
-  /** A learner that was doubted is who it says. */
-  | ({ readonly kind: 'learner-confirmed' } & Returned)
+  | { readonly kind: 'learner'; readonly from: string; readonly disk: string; readonly message: LearnerToAcceptor }
+  | ({ readonly kind: 'learner-joined'; readonly from: string } & Returned)
   | { readonly kind: 'question'; readonly from: string; readonly message: TipQuestion }
   | { readonly kind: 'forget'; readonly from: string; readonly disk: string; readonly force: boolean }
   /** Without votes: the load has waited too long, and nothing was read (R14). */

@@ -8,7 +8,6 @@
  */
 import { Batch } from '../../base/batch.ts';
 import { BALLOT_ZERO, type Ballot } from '../ballot.ts';
-import { checkLog } from '../broken-log.ts';
 import { identityOf } from '../identity.ts';
 import type { Accepted, Promised, Rejected } from '../messages.ts';
 import type { FastOutcome } from '../notes.ts';
@@ -47,7 +46,7 @@ export class FastDecree implements Attempt {
     this.since = ctx.now;
     this.#entry = entry;
     this.#identity = identityOf(entry);
-    this.#votes = new FastVotes(ctx.quorum, 'chosen');
+    this.#votes = new FastVotes(ctx.quorum);
     this.#votes.expect(this.#identity, entry);
     // Nothing is sent at ballot zero where the connected acceptors are no fast quorum.
     this.#isOut = this.#isOpen;
@@ -96,12 +95,6 @@ export class FastDecree implements Attempt {
   }
 
   #vote(acceptor: number, identity: string, value: Uint8Array | undefined): void {
-    const others = this.#votes.voters & ~this.#votes.votersOf(identity);
-    checkLog(
-      (others & (1 << acceptor)) === 0,
-      'R2',
-      () => `${this.log}: acceptor ${String(acceptor)} has two votes at ballot zero`,
-    );
     if (this.#votes.add(acceptor, identity, value))
       note(this.#ctx, { kind: 'accept-rtt', acceptor, ms: this.#ctx.now - this.since });
     this.#count();

@@ -156,7 +156,7 @@ export class FastLog {
       ballot,
       identity,
       since: ctx.now,
-      votes: new FastVotes(ctx.quorum, 'chosen'),
+      votes: new FastVotes(ctx.quorum),
       out: 0,
       promised: BALLOT_ZERO,
       open: undefined,

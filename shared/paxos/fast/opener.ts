@@ -14,12 +14,8 @@ import { slotsUsedUp } from '../broken-log.ts';
 import { identityOf } from '../identity.ts';
 import type { Accepted, Opened, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
-import { VOTE_BYTES } from '../proposer/promise-room.ts';
 import { note, sendTo, type Context } from '../proposer/types.ts';
 import { FastVotes, noteVotes } from './votes.ts';
-
-/** Memory for the votes of one acceptor in undecided slots, over all logs. Further votes are as if lost (R14). */
-const OPEN_SLOT_BYTES_MAX = 64 * 1024 * 1024;
 
 /** A slot in which an acceptor voted at f. */
 interface OpenSlot {
@@ -164,7 +160,7 @@ export class Opener {
     const { now, quorum } = this.#ctx;
     const slot: OpenSlot = {
       since: now,
-      votes: new FastVotes(quorum, 'all'),
+      votes: new FastVotes(quorum),
       sent: undefined,
       voters: 0,
       sentAt: now,
@@ -180,22 +176,11 @@ export class Opener {
   }
 
   #vote(first: number, acceptor: number, identity: string, value: Uint8Array | undefined): void {
-    // No acceptor votes so far ahead, and the slot would be kept for as long as the log is open.
-    if (first >= this.#watermark + LIMITS.slotsAheadMax) return;
-    if ((this.#ctx.openSlotBytes.get(acceptor) ?? 0) >= OPEN_SLOT_BYTES_MAX) return;
     const slot = this.#slot(first);
     if (slot.isChosen) return;
-    this.#charge(1 << acceptor, value);
     slot.votes.add(acceptor, identity, value);
     if (slot.votes.chosen !== undefined) return this.#chosen(first, slot);
     if (!slot.votes.isOpen(this.#ctx.down)) this.#recover(first, slot);
-  }
-
-  #charge(voters: number, value: Uint8Array | undefined): void {
-    const { openSlotBytes, quorum } = this.#ctx;
-    const bytes = VOTE_BYTES + (value?.length ?? 0);
-    for (let acceptor = 0; acceptor < quorum.size; acceptor++)
-      if ((voters & (1 << acceptor)) !== 0) openSlotBytes.set(acceptor, (openSlotBytes.get(acceptor) ?? 0) + bytes);
   }
 
   /** Counts the votes at f of a phase-1 quorum as promises of c, for this slot alone, and asks for votes at c. */
@@ -248,7 +233,7 @@ export class Opener {
     sendTo(this.#ctx, to, { kind: 'accept', log: this.log, ballot, first, batch, watermark: this.#watermark });
   }
 
-  /** Acceptors join the votes for consecutive slots. The sender chooses how many it claims, so this walks through the known ones. */
+  /** Acceptors join the votes for consecutive slots. */
   #onRecovered(acceptor: number, message: Accepted): void {
     for (const [first, slot] of this.#slots) {
       if (first < message.first || first >= message.first + message.count || slot.sent === undefined) continue;
@@ -319,7 +304,6 @@ export class Opener {
   #tickSlot(first: number, slot: OpenSlot): void {
     const { now, options, quorum } = this.#ctx;
     if (slot.isChosen) return;
-    for (const [, { voters, value }] of slot.votes.voted) this.#charge(voters, value);
     // No fast quorum in time: the votes that came decide, if a phase-1 quorum gave them.
     if (slot.sent === undefined && now - slot.since >= options.fastMs) return this.#recover(first, slot);
     if (slot.sent === undefined || now - slot.sentAt < options.resendMs) return;

@@ -3,6 +3,7 @@
  * proposer that opened the log all count with it.
  */
 import type { Ballot } from '../ballot.ts';
+import { checkLog } from '../broken-log.ts';
 import type { QuorumOutcome } from '../notes.ts';
 import { note, type Context } from '../proposer/types.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
@@ -18,11 +19,8 @@ export class FastVotes {
   readonly #quorum: QuorumSystem;
   /** By identity. */
   readonly #values = new Map<string, VotedValue>();
-  readonly #keeps: 'all' | 'chosen';
 
-  /** `keeps`: which of the values that come with votes are kept. One faulty acceptor can send a large one for every proposal (R14). */
-  constructor(quorum: QuorumSystem, keeps: 'all' | 'chosen') {
-    this.#keeps = keeps;
+  constructor(quorum: QuorumSystem) {
     this.#quorum = quorum;
   }
 
@@ -36,10 +34,9 @@ export class FastVotes {
 
   /** Counts a vote. True when it is new. */
   add(acceptor: number, identity: string, value: Uint8Array | undefined): boolean {
-    // R2, R14: an acceptor has one vote at a ballot. A faulty one must not add a value with each message.
-    if ((this.voters & ~this.votersOf(identity) & (1 << acceptor)) !== 0) return false;
-    const isKept = this.#keeps === 'all' || this.#quorum.isFast(this.votersOf(identity) | (1 << acceptor));
-    const voted = this.expect(identity, isKept ? value : undefined);
+    const others = this.voters & ~this.votersOf(identity);
+    checkLog((others & (1 << acceptor)) === 0, 'R2', () => 'an acceptor voted for two values at one fast ballot');
+    const voted = this.expect(identity, value);
     const before = voted.voters;
     voted.voters |= 1 << acceptor;
     return voted.voters !== before;

@@ -170,12 +170,6 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return this.#introduction(this.#position);
   }
 
-  /** Whether this start of another acceptor is on record here. Only after `started`. */
-  remembers(told: Introduction): boolean {
-    const record = this.#state().remembered.get(told.acceptor);
-    return record !== undefined && sameStart(record, told);
-  }
-
   /** What others should remember if this start reports `position`. Only after `started`. */
   recordAt(position: number): Remembered {
     const record = { ...this.#self(), position };

@@ -3,12 +3,11 @@
  * without effect, whether a phase-1 quorum would promise, and prepares only then: a campaign without a chance deposes nobody.
  */
 import { Patience } from './patience.ts';
-import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import { checkLog, roundsUsedUp } from '../broken-log.ts';
 import type { Prepare, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
-import type { HeardRounds } from './rounds.ts';
+import type { HeardRound } from './rounds.ts';
 import { isReachable, note, sendTo, type Context } from './types.ts';
 
 export type CampaignResult =
@@ -28,7 +27,7 @@ export class Campaign {
   readonly ignoresGrace: boolean;
   readonly #ctx: Context;
   readonly #log: string;
-  readonly #heardRounds: HeardRounds;
+  readonly #heardRound: HeardRound;
   /** Undefined while it asks whether a quorum would promise. */
   #phase1: Phase1 | undefined;
   #since: number;
@@ -38,12 +37,12 @@ export class Campaign {
   #full = 0;
   #result: CampaignResult | undefined;
 
-  constructor(ctx: Context, log: string, ballot: Ballot, ignoresGrace: boolean, heardRounds: HeardRounds) {
+  constructor(ctx: Context, log: string, ballot: Ballot, ignoresGrace: boolean, heardRound: HeardRound) {
     this.ballot = ballot;
     this.ignoresGrace = ignoresGrace;
     this.#ctx = ctx;
     this.#log = log;
-    this.#heardRounds = heardRounds;
+    this.#heardRound = heardRound;
     this.#since = ctx.now;
     this.#ask(undefined);
   }
@@ -95,7 +94,7 @@ export class Campaign {
       const from = { from: heard.from, fromWatermark: false };
       sendTo(this.#ctx, acceptor, leadPrepare(this.#log, this.ballot, from));
     } else if (heard.kind === 'higher') {
-      this.#heardRounds.hear(acceptor, heard.ballot);
+      this.#heardRound.hear(heard.ballot);
       this.#onRefused(acceptor, undefined);
     } else if (heard.kind === 'counted' && this.#phase1.reached) {
       this.#result = { kind: 'elected', phase1: this.#phase1 };
@@ -104,7 +103,7 @@ export class Campaign {
   }
 
   onRejected(acceptor: number, { reason }: Rejected): void {
-    checkLog(reason !== 'round' || this.ballot.round <= LIMITS.roundMax, 'R1', roundsUsedUp);
+    checkLog(reason !== 'round', 'R1', roundsUsedUp);
     if (reason === 'space') this.#full |= 1 << acceptor;
     this.#onRefused(acceptor, reason);
   }

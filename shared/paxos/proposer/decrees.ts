@@ -138,7 +138,7 @@ export class Decrees {
             this.#ctx,
             proposal,
             'FAILED_PRECONDITION',
-            `log "${log}" is led by proposer ${String(result.leader)} under Multi-Paxos; a decree needs a log of its own${this.#ctx.loneWords.hint(log)}`,
+            `log "${log}" is led by proposer ${String(result.leader)} under Multi-Paxos; a decree needs a log of its own`,
             result.leader,
           );
         return;
@@ -183,7 +183,7 @@ export class Decrees {
           this.#ctx,
           proposal,
           'UNAVAILABLE',
-          `slot 0 of log "${log}" is chosen, and no learner could be reached that has its value; try again, and see synodctl status if this lasts${this.#ctx.loneWords.hint(log)}`,
+          `slot 0 of log "${log}" is chosen, and no learner could be reached that has its value; try again, and see synodctl status if this lasts`,
         );
     }
   }

@@ -2,7 +2,6 @@
  * Which proposers are alive, and which logs they lead, as far as heartbeats tell. Safety does not depend on it: a wrong guess costs a
  * message.
  */
-import { allLogsMax } from '../../base/limits.ts';
 import { formatBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
 import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';
@@ -19,12 +18,7 @@ interface Peer {
   ledDigest: number;
   /** When it was last asked for all that it leads. It is not asked again before the answer can have come. */
   askedAt: number;
-  /** How often it was told all that this proposer leads, and since when. */
-  ledAnswers: { readonly since: number; count: number };
 }
-
-/** How often in one timeout a peer gets the whole list. A sound one asks once, and again if it restarts (R14). */
-const LED_ANSWERS_MAX = 4;
 
 export class Election {
   readonly #ctx: Context;
@@ -53,7 +47,6 @@ export class Election {
       led: new Map(),
       ledDigest: 0,
       askedAt: -Infinity,
-      ledAnswers: { since: -Infinity, count: 0 },
     });
   }
 
@@ -147,11 +140,7 @@ export class Election {
 
   /** Answers a peer that asks for all logs that this proposer leads. */
   onLedQuestion(from: number): void {
-    const peer = this.#peers.get(from);
-    if (peer === undefined) return;
-    const { now, options } = this.#ctx;
-    if (now - peer.ledAnswers.since >= options.timeoutMs) peer.ledAnswers = { since: now, count: 0 };
-    if (++peer.ledAnswers.count > LED_ANSWERS_MAX) return;
+    if (!this.#peers.has(from)) return;
     this.#state(
       from,
       true,
@@ -187,8 +176,6 @@ export class Election {
     for (const log of message.removed) forget(peer, log);
     for (const { log, ballot } of message.added) {
       forget(peer, log);
-      // R14: no cluster has more logs.
-      if (peer.led.size >= allLogsMax()) continue;
       peer.led.set(log, ballot);
       peer.ledDigest ^= ledHash(log, ballot);
     }

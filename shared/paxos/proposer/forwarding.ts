@@ -10,24 +10,19 @@ export interface Outgoing {
   readonly wasSent: boolean;
   readonly peer: number;
   readonly at: number;
-  progressCount: number;
 }
-
-/** How many reports of progress are passed on for one sending. They wait in memory for a client that does not read (R14). */
-const PROGRESS_MAX = 256;
 
 /**
  * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would keep its copy until
  * the client's deadline, which may be days away.
  */
-export const KEPT_TIMEOUTS = 10;
+const KEPT_TIMEOUTS = 10;
 
 export class Forwarding {
   readonly #ctx: Context;
   /** By the number that each sending has for the peer. */
   readonly #outgoing = new BusyMap<Outgoing>();
-  /** Others do not know where the numbers begin, so nobody can answer in the place of a peer. */
-  #nextId: number | undefined;
+  #nextId = 1;
 
   constructor(ctx: Context) {
     this.#ctx = ctx;
@@ -35,8 +30,7 @@ export class Forwarding {
 
   forward(proposal: Proposal, to: number): void {
     const ctx = this.#ctx;
-    const id = this.#nextId ?? 1 + Math.floor(ctx.random * 2 ** 47);
-    this.#nextId = id + 1;
+    const id = this.#nextId++;
     const message: Forward = {
       kind: 'forward',
       id,
@@ -50,7 +44,7 @@ export class Forwarding {
       timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
     };
-    this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now, progressCount: 0 });
+    this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });
     // R15: until the peer answers, it may have proposed it.
     proposal.sent = true;
     proposal.rounds++;
@@ -59,21 +53,19 @@ export class Forwarding {
     tell(ctx, proposal, { kind: 'forwarded', to });
   }
 
-  onProgress(from: number, { id, incarnation, progress }: ForwardedProgress): void {
+  onProgress({ id, incarnation, progress }: ForwardedProgress): void {
     if (incarnation !== this.#ctx.self.incarnation) return;
     const outgoing = this.#outgoing.get(id);
-    if (outgoing?.peer === from && ++outgoing.progressCount <= PROGRESS_MAX)
-      tell(this.#ctx, outgoing.proposal, progress);
+    if (outgoing !== undefined) tell(this.#ctx, outgoing.proposal, progress);
   }
 
   /** The sending that a peer answers; undefined when the answer has come too late. */
-  take(from: number, message: Forwarded): Outgoing | undefined {
+  take(message: Forwarded): Outgoing | undefined {
     // An answer to an earlier start of this proposer: its ids may be the same, its proposals are not.
     if (message.incarnation !== this.#ctx.self.incarnation) return undefined;
     // Nothing is found for a sending that was taken back: a later sending of the proposal has, or gets, the answer that counts (R12).
     const outgoing = this.#outgoing.get(message.id);
-    // Only the proposer that has it can say what became of it.
-    if (outgoing?.peer !== from) return undefined;
+    if (outgoing === undefined) return undefined;
     this.#outgoing.delete(message.id);
     return outgoing.proposal.done ? undefined : outgoing;
   }

@@ -12,13 +12,13 @@ import { Campaign, leadPrepare } from './campaign.ts';
 import { Candidacy } from './candidacy.ts';
 import { Watched } from './progress.ts';
 import { NO_NEW_LOG, refuse } from './proposals.ts';
-import { HeardRounds } from './rounds.ts';
+import { HeardRound } from './rounds.ts';
 import { Leadership } from './leadership.ts';
 import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './types.ts';
 
 const REFUSALS = {
   logs: NO_NEW_LOG,
-  own: `the cluster has ${String(LIMITS.ownLogsMax)} logs whose names begin with "${RESERVED_LOG_PREFIX}" (the limit) and takes no new one; synodctl logs --all lists them. Once all learners are updated, synodctl log end --empty ends those whose names Synod could not have made`,
+  own: `the cluster has ${String(LIMITS.ownLogsMax)} logs whose names begin with "${RESERVED_LOG_PREFIX}" (the limit) and takes no new one; synodctl logs --all lists them. synodctl log end --empty ends those whose names Synod could not have made`,
   space:
     'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk), or this log has used its part of them: learners hold too little of it, or it is stopped there (synodctl status says which)',
 };
@@ -31,7 +31,7 @@ export class Leader {
   #campaign: Campaign | undefined;
   #leadership: Leadership | undefined;
   readonly #queue = new Fifo<Proposal>();
-  readonly #heardRounds: HeardRounds;
+  readonly #heardRound = new HeardRound();
   readonly #watched: Watched;
   /** Asks whether another proposer could be elected, before this one resigns. */
   #poll: { readonly ballot: Ballot; readonly since: number; willing: number } | undefined;
@@ -43,7 +43,6 @@ export class Leader {
     this.log = log;
     this.candidacy = new Candidacy(ctx);
     this.#watched = new Watched(ctx);
-    this.#heardRounds = new HeardRounds(ctx.quorum);
   }
 
   get state(): 'idle' | 'asking' | 'preparing' | 'leading' {
@@ -133,18 +132,18 @@ export class Leader {
 
   /** Another proposer led at this ballot: a campaign begins above it. */
   learn(ballot: Ballot): void {
-    this.#heardRounds.learn(ballot.round);
+    this.#heardRound.hear(ballot);
   }
 
   // ── campaigns ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   campaign(why: string): void {
     if (this.state !== 'idle') return;
-    const ballot = freshBallot(this.#ctx, this.log, this.#heardRounds);
+    const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
     const override = this.candidacy.begin();
     this.#expectsRetries = false;
     note(this.#ctx, { kind: 'campaign', log: this.log, ballot, override, why });
-    this.#campaign = new Campaign(this.#ctx, this.log, ballot, override, this.#heardRounds);
+    this.#campaign = new Campaign(this.#ctx, this.log, ballot, override, this.#heardRound);
   }
 
   /** Looks whether the campaign is over, after something happened to it. */
@@ -211,7 +210,7 @@ export class Leader {
   /** False when the answer is not for this leader: another attempt in the log asked at that ballot (R2). */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     // Whichever attempt was refused: the next campaign begins above what the acceptor promised.
-    if (message.kind === 'rejected') this.#heardRounds.hearRefusal(acceptor, message);
+    if (message.kind === 'rejected') this.#heardRound.hear(message.promised);
     if (this.#poll !== undefined && sameBallot(this.#poll.ballot, message.ballot)) {
       if (message.kind === 'would-promise') this.#onWilling(this.#poll, acceptor);
       return true;
@@ -308,7 +307,7 @@ export class Leader {
    */
   askToResign(): void {
     if (this.#leadership === undefined || this.#poll !== undefined) return;
-    const ballot = freshBallot(this.#ctx, this.log, this.#heardRounds);
+    const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
     this.#poll = { ballot, since: this.#ctx.now, willing: 0 };
     sendTo(this.#ctx, undefined, leadPrepare(this.log, ballot, { ask: true, override: true }));
   }

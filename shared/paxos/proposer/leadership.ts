@@ -7,16 +7,16 @@ import { assert, assertNever } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import type { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { RangeMap } from '../../base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
-import { checkLog, slotsUsedUp } from '../broken-log.ts';
+import { checkLog, checkNoConflict, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
 import { Claims } from './claims.ts';
 import { countVote, feed, LeaderFlights, portionsOf, type Flight, type LeaderFlight, transferMs } from './flights.ts';
 import { FullAcceptors } from './full-acceptors.ts';
-import { Finished, LeaderFinishing } from './leader-finishing.ts';
-import { Objections } from './objections.ts';
+import { LeaderFinishing } from './leader-finishing.ts';
 import type { Watched } from './progress.ts';
 import { answer, dropDone, judged, markRetry } from './proposals.ts';
 import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './types.ts';
@@ -52,12 +52,13 @@ export class Leadership {
   #recovered: Flight[] = [];
   /** Acceptors that refused this ballot for a higher one. */
   #rejected = 0;
-  #objections: Objections | undefined;
+  /** Acceptors that have trimmed slots that are in flight. */
+  #trimmed = 0;
   readonly #full = new FullAcceptors();
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
-  /** What it sent below `#start` to finish those slots (R2). */
-  readonly #finished = new Finished();
+  /** The slots below `#start` that it has sent to finish them (R2). */
+  readonly #finished = new RangeMap<true>(() => true);
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
@@ -68,6 +69,11 @@ export class Leadership {
     const start = phase1.watermark;
     const next = Math.max(phase1.highest + 1, start);
     checkLog(next < LIMITS.slotsMax, 'R10', () => slotsUsedUp(next));
+    checkLog(
+      next - start <= LIMITS.slotsAheadMax,
+      'R10',
+      () => `a vote in slot ${String(next - 1)} is too far above the watermark`,
+    );
     const found = phase1.choose(start, next);
     this.ballot = phase1.ballot;
     this.since = ctx.now;
@@ -283,11 +289,11 @@ export class Leadership {
 
   /**
    * An acceptor that phase 1 did not hear may have votes of an earlier leader above all slots of this one. Reads wait for these slots
-   * (R13), and no proposal may come. Phase 1 found them free, so they get no-ops, unless so many would fill the disks.
+   * (R13), and no proposal may come. Phase 1 found them free, so they get no-ops.
    */
   #fillUpTo(end: number): void {
     const count = Math.min(end - this.next, this.#wantedBelow - this.next, this.#ctx.options.batchValuesMax);
-    if (count <= 0 || end - this.next > LIMITS.gapSlotsMax || this.#isResigning || !this.#flights.hasRoom) return;
+    if (count <= 0 || this.#isResigning || !this.#flights.hasRoom) return;
     const { noOp } = this.#ctx;
     note(this.#ctx, { kind: 'no-op', log: this.#log, first: this.next, count });
     const flight = this.#send(Batch.of(new Array<Uint8Array>(count).fill(noOp)), undefined);
@@ -357,26 +363,28 @@ export class Leadership {
 
   onRejected(acceptor: number, message: Rejected): void {
     this.#claims?.onAnswer(acceptor);
-    const objections = (this.#objections ??= new Objections());
-    objections.checkConflict(this.#ctx, acceptor, message);
+    checkNoConflict(message);
     if (message.reason === 'space' || message.reason === 'logs')
       this.#full.add(acceptor, message.reason, this.#ctx.now);
-    const isPassed = message.reason === 'floor' && message.floor > this.watermark;
-    if (isPassed && objections.isTrimmed(this.#ctx, acceptor, this.#rejected))
-      this.#lostBecause = 'acceptors have trimmed beyond its watermark';
+    if (message.reason === 'floor' && message.floor > this.watermark) {
+      // Learners can be ahead of a leader whose answers were lost. The other acceptors may still give it a quorum.
+      this.#trimmed |= 1 << acceptor;
+      if (!isReachable(this.#ctx.quorum, 2, this.#trimmed | this.#rejected | this.#ctx.down))
+        this.#lostBecause = 'acceptors have trimmed beyond its watermark';
+    }
     if (message.reason !== 'ballot' || compareBallots(message.promised, this.ballot) <= 0) return;
     // One refusal does not depose a leader that still has its quorum.
     this.#rejected |= 1 << acceptor;
     const promised = formatBallot(message.promised);
     if (this.#finishing !== undefined && this.#finishing.to > this.next)
       this.#lostBecause = `others have slots that it never sent, and ${promised} is promised`;
-    else if (!isReachable(this.#ctx.quorum, 2, this.#rejected | objections.trimmed))
+    else if (!isReachable(this.#ctx.quorum, 2, this.#rejected | this.#trimmed))
       this.#lostBecause = `a quorum promised ${promised}`;
   }
 
   /**
    * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors. Only their
-   * refusals depose it: the claim may be false, or from another configuration.
+   * refusals depose it: the claim may be outdated, or from another configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
     if (this.#finishing !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
@@ -463,7 +471,7 @@ export class Leadership {
 
   /**
    * A learner cannot count the votes of [from, to). What is in flight is sent again anyway. Slots below the watermark are asked for
-   * at this ballot, and get the value that phase 1 finds there, or a no-op (R10). Slots that this leader never sent are those of an
+   * at this ballot, and get the value that phase 1 finds there (R10). Slots that this leader never sent are those of an
    * earlier proposer (`#fillUpTo`) or of a later one: acceptors that promised it a higher ballot say so, and that deposes this leader.
    * Without that question a leader at rest would never hear that it was deposed, and the proposer that deposed it may be gone.
    */

@@ -40,7 +40,7 @@ export class Patience {
   /** The acceptors that get the Prepare again, each with the slot where its answers end. They count as asked now. */
   askAgain(which: 'due' | 'all'): { acceptor: number; from: number }[] {
     const { now, options } = this.#ctx;
-    // One acceptor can keep the phase from ending, so the waits for the others must not grow without an end.
+    // The pages of one acceptor can keep the phase going for long, so the waits for the others must not grow without an end.
     const longestMs = Math.max(options.resendMs, 2 * options.timeoutMs);
     return this.#asked.flatMap((asked, acceptor) => {
       const from = this.#phase1.nextFrom(acceptor);

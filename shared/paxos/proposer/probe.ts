@@ -27,11 +27,6 @@ export class Probe {
     this.#log = probeLog(ctx.self.proposer, 0);
   }
 
-  /** Its log, if the last round was not answered by a quorum. */
-  get failingLogs(): string[] {
-    return this.failures === 0 ? [] : [this.#log];
-  }
-
   /** Whether a round is under way in the log. */
   has(log: string): boolean {
     return log === this.#log && this.#round !== undefined;
@@ -55,7 +50,6 @@ export class Probe {
     this.failures = 0;
     if (round.result.kind !== 'chosen') return;
     this.#next = round.result.from + round.result.batch.count;
-    this.#ctx.loneWords.onChosen(this.#log);
     this.#note('chosen', round);
   }
 

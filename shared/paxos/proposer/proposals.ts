@@ -78,10 +78,7 @@ export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
   if (proposal.done) return;
   forget(ctx, proposal);
   const said = withPath(ctx, proposal, given);
-  if (said.kind === 'chosen') {
-    ctx.stopped.delete(proposal.log);
-    ctx.loneWords.onChosen(proposal.log);
-  }
+  if (said.kind === 'chosen') ctx.stopped.delete(proposal.log);
   if (proposal.via === undefined) ctx.out.push({ kind: 'answer', token: proposal.token, answer: said });
   else {
     const { peer, id, incarnation } = proposal.via;

@@ -8,13 +8,11 @@ import { BrokenLog } from '../broken-log.ts';
 import { FastLogs } from '../fast/logs.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Finish, Forward, PeerMessage, Refused } from '../peers.ts';
-import { areWitnesses, type QuorumSystem } from '../quorum/quorum.ts';
+import type { QuorumSystem } from '../quorum/quorum.ts';
 import type { Machine, Moment } from '../step.ts';
 import { Decrees } from './decrees.ts';
 import { Election } from './election.ts';
-import { ANY_TABLE, Endings } from './endings.ts';
 import { Finishing } from './finishing.ts';
-import { KEPT_TIMEOUTS } from './forwarding.ts';
 import type { Leader } from './leader.ts';
 import { Leaders } from './leaders.ts';
 import { Moves } from './moves.ts';
@@ -22,7 +20,6 @@ import { Probe } from './probe.ts';
 import { admit, noteSpace, refuse, spaceHint } from './proposals.ts';
 import { Routing, SHUTTING_DOWN } from './routing.ts';
 import {
-  bringUp,
   createContext,
   note,
   noteStopped,
@@ -45,13 +42,11 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   readonly #decrees: Decrees;
   readonly #finishing: Finishing;
   readonly #probe: Probe;
-  readonly #endings = new Endings();
   /** The options without what `load` adds. */
   readonly #options: ProposerOptions;
   #internalToken = -1;
   #tickAt: number | undefined;
   #wasPaused = false;
-  #askedAboutEndsAt = -Infinity;
 
   constructor(
     self: Owner,
@@ -76,11 +71,6 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   /** Probes in a row that no quorum answered in time. */
   get failedProbes(): number {
     return this.#probe.failures;
-  }
-
-  /** The end of a message about those probes. */
-  get probeHint(): string {
-    return this.#probe.failingLogs.map((log) => this.#ctx.loneWords.hint(log)).join('');
   }
 
   step(event: ProposerEvent, moment: Moment): ProposerEffect[] {
@@ -183,9 +173,6 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const ctx = this.#ctx;
     ctx.quorum = quorum;
     ctx.down = 0;
-    ctx.usedRounds.beginConfiguration();
-    this.#endings.clear();
-    ctx.loneWords.clear();
     ctx.out.push({ kind: 'configured' });
     for (const part of [this.#leaders, this.#decrees, this.#fast, this.#finishing, this.#probe]) part.clear();
     const elsewhere = this.#routing.forwarding.proposals();
@@ -214,14 +201,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   #onForward(from: number, message: Forward): void {
     const { log, id, incarnation } = message;
-    // A faulty peer must not take the room here for longer than a sound one would ask for.
-    const timeoutMs = Math.min(message.timeoutMs, KEPT_TIMEOUTS * this.#ctx.options.timeoutMs);
-    const proposal = admit(
-      this.#ctx,
-      this.#internalToken--,
-      { ...message, timeoutMs },
-      { peer: from, id, incarnation },
-    );
+    const proposal = admit(this.#ctx, this.#internalToken--, message, { peer: from, id, incarnation });
     if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
     const full = this.#fullWith(proposal);
     if (full !== undefined) return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', `the leader holds ${full}`);
@@ -244,11 +224,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   // ── acceptors and peers ──────────────────────────────────────────────────────────────────────────────────────────────
 
   #onAcceptor(from: number, message: FromAcceptor): void {
-    if (message.kind === 'rejected' && message.reason === 'ended') return this.#onSaidEnded(from, message.log);
+    if (message.kind === 'rejected' && message.reason === 'ended') return this.#onEnded(message.log);
     noteSpace(this.#ctx, message);
-    this.#ctx.loneWords.hear(from, message);
     this.#fast.onAcceptor(from, message);
-    if (message.kind === 'rejected' && message.reason === 'round') bringUp(this.#ctx, from, message);
     // The attempt that asked at this ballot gets the answer.
     const leader = this.#leaders.find(message.log);
     if (leader?.onAcceptor(from, message) === true) return this.#routing.review(leader);
@@ -269,9 +247,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       case 'forward':
         return this.#onForward(from, message);
       case 'forwarded':
-        return this.#routing.onForwarded(from, message);
+        return this.#routing.onForwarded(message);
       case 'progress':
-        return this.#routing.forwarding.onProgress(from, message);
+        return this.#routing.forwarding.onProgress(message);
       case 'finish':
         return this.#onFinish(message);
       default:
@@ -318,12 +296,10 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     // First, so that a leader that did not answer in time is noticed also where its proposals expire now.
     this.#routing.onTick();
     this.#expire();
-    this.#askAboutEnds();
     this.#leaders.onTick((leader) => {
       this.#routing.review(leader);
     });
     this.#decrees.onTick();
-    this.#ctx.openSlotBytes.clear();
     this.#fast.onTick();
     this.#finishing.onTick();
     this.#probe.onTick();
@@ -350,12 +326,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
       const late = `not chosen within ${String(Math.round(ctx.now - proposal.since))} ms`;
-      refuse(
-        ctx,
-        proposal,
-        'DEADLINE_EXCEEDED',
-        `${late}: ${this.#whyLate(proposal)}${ctx.loneWords.hint(proposal.log)}${spaceHint(ctx, proposal)}`,
-      );
+      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`);
     }
     this.#decrees.expire();
   }
@@ -364,25 +335,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     return this.#decrees.whyLate(proposal.log) ?? this.#routing.whyLate(proposal);
   }
 
-  /** Until it is confirmed, such an answer is like none: the other acceptors go on with the log. */
-  #onSaidEnded(acceptor: number, log: string): void {
-    if (areWitnesses(this.#ctx.quorum, this.#endings.say(acceptor, log))) this.#onEnded(log);
-  }
-
-  /**
-   * The other acceptors may be down, or were away and never hear of the end. So if proposals wait, or probes fail, a learner is asked: it
-   * names the end instead of a session table.
-   */
-  #askAboutEnds(): void {
-    const { now, options, pending, out } = this.#ctx;
-    if (this.#endings.isEmpty || now - this.#askedAboutEndsAt < options.resendMs) return;
-    this.#askedAboutEndsAt = now;
-    const logs = new Set(this.#probe.failingLogs);
-    for (const { log, since } of pending.values()) if (now - since >= options.resendMs) logs.add(log);
-    for (const log of logs) if (this.#endings.of(log) !== 0) out.push({ kind: 'load-sessions', log, slot: ANY_TABLE });
-  }
-
-  /** The log was ended, as two acceptors say, or a learner. */
+  /** The log was ended, as an acceptor or a learner says. */
   #onEnded(log: string): void {
     // A log is ended on purpose, so alerts must not count this as a lost leadership.
     this.#drop(log, 'it was ended', 'resigned');

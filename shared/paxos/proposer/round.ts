@@ -8,14 +8,13 @@ import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Attempt, AttemptResult } from './attempt.ts';
 import { compareBallots, type Ballot } from '../ballot.ts';
-import { checkLog, roundsUsedUp, slotsUsedUp } from '../broken-log.ts';
+import { BrokenLog, checkLog, checkNoConflict, roundsUsedUp, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Protocol } from '../notes.ts';
 import { Phase1 } from '../phase1.ts';
-import { Objections } from './objections.ts';
 import { countVote, flightEnd, newFlights, transferMs, type Flight } from './flights.ts';
 import { backoffMs, freshBallot, isReachable, note, sendTo, type Context } from './types.ts';
-import { HeardRounds } from './rounds.ts';
+import { HeardRound } from './rounds.ts';
 
 /** What a round is for. */
 export type Task =
@@ -55,12 +54,11 @@ export class Round implements Attempt {
   readonly #ctx: Context;
   readonly #protocol: Protocol;
   #phase: Phase;
-  readonly #heardRounds: HeardRounds;
+  readonly #heardRound = new HeardRound();
   /** The slots of this round: fixed for a decree, cut short where large values are finished, moved up to the log's end by the probe. */
   #from: number;
   #to: number;
   #tries = 0;
-  readonly #objections = new Objections();
   #watermark = 0;
   readonly since: number;
   /** Set once, when the round is over. */
@@ -71,7 +69,6 @@ export class Round implements Attempt {
   constructor(ctx: Context, log: string, task: Task, from: number) {
     this.#ctx = ctx;
     this.log = log;
-    this.#heardRounds = new HeardRounds(ctx.quorum);
     this.task = task;
     this.#protocol = task.kind === 'decree' ? 'basic' : task.kind;
     this.#from = task.kind === 'finish' ? task.from : from;
@@ -93,7 +90,7 @@ export class Round implements Attempt {
 
   #prepare(): void {
     const ctx = this.#ctx;
-    const ballot = freshBallot(ctx, this.log, this.#heardRounds);
+    const ballot = freshBallot(ctx, this.log, this.#heardRound);
     this.#tries++;
     const phase1 = new Phase1(ballot, ctx.quorum, this.#from, false, this.#to);
     const patience = new Patience(ctx, phase1);
@@ -127,7 +124,7 @@ export class Round implements Attempt {
       if (heard.from < this.#to) return sendTo(this.#ctx, acceptor, this.#message(phase.ballot, heard.from));
     }
     if (heard.kind === 'higher') {
-      this.#heardRounds.hear(acceptor, heard.ballot);
+      this.#heardRound.hear(heard.ballot);
       phase.no |= 1 << acceptor;
       if (this.#awaitsAll || !this.#isReachable(phase.no)) this.#backOff('rejected');
       return;
@@ -162,13 +159,11 @@ export class Round implements Attempt {
       this.#from = phase1.floor;
     }
     const all = phase1.choose(this.#from, this.#to);
-    const gap = all.find((found) => found.batch === undefined && found.from < phase1.watermark);
-    if (gap !== undefined) {
-      // No vote below the watermark: a higher ballot chose the slot after some of these promises, or a disk went back, or the
-      // watermark is false. It is free only if no acceptor has a vote (R10). Where one will not say, the next ballot asks again.
-      const isTooFar = phase1.watermark - gap.from > LIMITS.gapSlotsMax;
-      if (isTooFar || ((refused | ctx.down) & ~phase1.promised) !== 0) return this.#backOff('rejected');
-      if (!phase1.hasAll) return;
+    if (all.some((found) => found.batch === undefined && found.from < phase1.watermark)) {
+      // R10: the slot is chosen, so it gets no new value. A higher ballot chose it after some of these promises, or a disk went back.
+      // The other acceptors may have the vote. Where one will not say, the next ballot asks again.
+      if (((refused | ctx.down) & ~phase1.promised) !== 0) this.#backOff('rejected');
+      return;
     }
     const batches: Batch[] = [];
     for (const found of all) {
@@ -263,7 +258,7 @@ export class Round implements Attempt {
   onRejected(acceptor: number, message: Rejected): void {
     const phase = this.#phase;
     if (phase.kind === 'waiting') return;
-    this.#heardRounds.hearRefusal(acceptor, message);
+    this.#heardRound.hear(message.promised);
     this.#watermark = Math.max(this.#watermark, message.watermark, message.floor);
     switch (message.reason) {
       case 'led':
@@ -272,17 +267,14 @@ export class Round implements Attempt {
         if (this.task.kind === 'probe') return this.#moveTo(Math.max(message.watermark, message.floor, this.#from + 1));
         return this.#end({ kind: 'trimmed', floor: message.floor });
       case 'conflict':
-        return this.#objections.checkConflict(this.#ctx, acceptor, message);
+        return checkNoConflict(message);
       case 'logs':
       case 'space':
         phase.full |= 1 << acceptor;
         if (!this.#isReachable(phase.full)) this.#end({ kind: 'refused', reason: message.reason });
         return;
       case 'round':
-        checkLog(phase.ballot.round <= LIMITS.roundMax, 'R1', roundsUsedUp);
-        phase.no |= 1 << acceptor;
-        if (this.#awaitsAll || !this.#isReachable(phase.no | phase.full)) this.#backOff('rejected');
-        return;
+        throw new BrokenLog(`R1: ${roundsUsedUp()}`);
       case 'busy':
       case 'ahead':
       case 'not-open':

@@ -2,7 +2,6 @@
  * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides by what
  * heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
  */
-import { allLogsMax } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedChange, LedLog, TakeOver } from '../peers.ts';
 import type { Election } from './election.ts';
@@ -18,8 +17,6 @@ export const SHUTTING_DOWN = 'this proposer is shutting down';
 export const TAKE_OVERS_MAX = 256;
 /** For so many timeouts a proposer tries to take a log over. */
 const EAGER_TIMEOUTS = 4;
-/** No cluster has more logs (R14). One that finds no place to wait gets its leader with its next proposal. */
-const ORPHANS_MAX = allLogsMax();
 
 /** A log whose leader is gone, or has handed it over. */
 interface Orphan {
@@ -156,8 +153,8 @@ export class Routing {
   }
 
   /** A peer answers a proposal that it was given. */
-  onForwarded(from: number, message: Forwarded): void {
-    const outgoing = this.forwarding.take(from, message);
+  onForwarded(message: Forwarded): void {
+    const outgoing = this.forwarding.take(message);
     if (outgoing === undefined) return;
     const { proposal } = outgoing;
     const given = message.answer;
@@ -215,7 +212,6 @@ export class Routing {
 
   #leaveTo(peer: number, led: LedLog): void {
     const logs = this.#leftTo.get(peer)?.logs ?? new Map<string, LedLog>();
-    if (logs.size >= ORPHANS_MAX) return;
     const { now, options } = this.#ctx;
     this.#leftTo.set(peer, { until: now + 2 * options.silenceMsMax, logs: logs.set(led.log, led) });
   }
@@ -226,7 +222,7 @@ export class Routing {
 
   #succeedInTurn(log: string, orphan: Orphan): void {
     if (this.#takeOvers.size < TAKE_OVERS_MAX) this.#succeed(log, orphan);
-    else if (this.#orphans.size < ORPHANS_MAX) this.#orphans.set(log, orphan);
+    else this.#orphans.set(log, orphan);
   }
 
   #succeed(log: string, { peer, ballot, isHandedOver }: Orphan): void {

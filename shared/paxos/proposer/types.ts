@@ -1,15 +1,13 @@
 /** What the parts of a proposer share: its options, events and effects, and the context of the present step. */
 import { BusyMap } from '../../base/busy-map.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { ballotIn, CLASSIC, ownedBy, type Ballot, type Owner } from '../ballot.ts';
-import type { FromAcceptor, Rejected, ToAcceptor } from '../messages.ts';
+import { ballotIn, CLASSIC, type Ballot, type Owner } from '../ballot.ts';
+import type { FromAcceptor, ToAcceptor } from '../messages.ts';
 import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import { CallerShares, Expired } from './caller-shares.ts';
-import { LoneWords } from './lone-words.ts';
 import { PromiseRoom } from './promise-room.ts';
-import { Rounds, type HeardRounds } from './rounds.ts';
+import { Rounds, type HeardRound } from './rounds.ts';
 import type { NoteEffect } from '../step.ts';
 
 export interface ProposerOptions {
@@ -42,16 +40,12 @@ export interface ProposerOptions {
   readonly hasReserve: (log: string) => boolean;
   /** Memory for the session tables of all logs; fast voting gets half at most. What is above it is loaded again when it is needed. */
   readonly tableBytesMax: number;
-  /** Once its leaders together keep more than this of the values that they finished, the next values replace these. */
-  readonly finishedBytesMax: number;
   /** Memory for the promises of one acceptor, over all logs. A promise that is larger by itself never counts. */
   readonly promisedBytesMax: number;
   /** Random, growing wait between tries of a round. Milliseconds. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   readonly probeMs: number;
-  /** For people: the id of the acceptor at this position of the present configuration. */
-  readonly acceptorAt: (position: number) => number;
 }
 
 export const PROPOSER_DEFAULTS: ProposerOptions = {
@@ -69,12 +63,10 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
   batchValuesMax: 1_000,
   batchBytesMax: 1024 * 1024,
   hasReserve: () => false,
-  acceptorAt: (position) => position + 1,
   inFlightMax: 10_000,
   inFlightBytesMax: 256 * 1024 * 1024,
   tableBytesMax: 256 * 1024 * 1024,
   promisedBytesMax: 512 * 1024 * 1024,
-  finishedBytesMax: 16 * 1024 * 1024,
   backoffMsMin: 10,
   backoffMsMax: 1_000,
   probeMs: 10_000,
@@ -264,12 +256,7 @@ export interface Context {
   watched: number;
   /** Logs that could not go on here when they were last tried, and why. */
   readonly stopped: Map<string, string>;
-  /** The values that leaders keep of what they finished, and their memory. */
-  readonly finished: { readonly values: Set<{ clear(): void }>; bytes: number };
   readonly promiseRoom: PromiseRoom;
-  readonly loneWords: LoneWords;
-  /** By acceptor, the memory of its votes in the undecided slots of all openers. Counted anew at each tick. */
-  readonly openSlotBytes: Map<number, number>;
   /** The memory of the expired proposals that leaders keep while they wait for space. Counted anew at each tick. */
   stuckBytes: number;
   /** When an acceptor last refused something for lack of space. For people: it decides nothing. */
@@ -301,42 +288,17 @@ export function createContext(
     expired: new Expired(),
     watched: 0,
     stopped: new Map(),
-    finished: { values: new Set(), bytes: 0 },
     promiseRoom: new PromiseRoom(options.promisedBytesMax ?? PROPOSER_DEFAULTS.promisedBytesMax, (n) => {
       out.push({ kind: 'note', note: n });
     }),
-    loneWords: new LoneWords(options.acceptorAt ?? PROPOSER_DEFAULTS.acceptorAt),
-    openSlotBytes: new Map(),
     stuckBytes: 0,
     out,
   };
 }
 
-/** A ballot that this proposer never used in the log in this configuration, above what a quorum is known to have promised. */
-export function freshBallot(ctx: Context, log: string, heard: HeardRounds): Ballot {
-  const round = ctx.usedRounds.next(log, heard.above(ctx.usedRounds.last(log)));
-  return ballotIn(round, ctx.self, CLASSIC);
-}
-
-/**
- * An acceptor that missed very many rounds of a log refuses the present one as too far ahead. It is asked to promise a round on the
- * way there, and again each time that it refuses. No value is ever sent at these ballots: they are below one that was used (R2).
- */
-export function bringUp(ctx: Context, acceptor: number, { log, ballot, promised, highest }: Rejected): void {
-  const round = promised.round + LIMITS.roundsAheadMax;
-  if (round >= ballot.round || ballot.round > LIMITS.roundMax || !ownedBy(ballot, ctx.self)) return;
-  sendTo(ctx, acceptor, {
-    kind: 'prepare',
-    log,
-    ballot: ballotIn(round, ctx.self, CLASSIC),
-    from: highest + 1,
-    to: undefined,
-    purpose: 'finish',
-    fromWatermark: false,
-    // It refused for the round alone, so no leader's grace is in the way.
-    override: true,
-    ask: false,
-  });
+/** A ballot that this proposer never used in the log, above every one that it has heard of. */
+export function freshBallot(ctx: Context, log: string, heard: HeardRound): Ballot {
+  return ballotIn(ctx.usedRounds.next(log, heard.greatest), ctx.self, CLASSIC);
 }
 
 export function sendTo(ctx: Context, to: number | undefined, message: ToAcceptor): void {

@@ -346,11 +346,6 @@ function refuseMisses(ids: readonly number[], family: Family, tables: Tables): v
   );
 }
 
-/** Whether these acceptors are believed that a log was ended, or is broken. One may be faulty: it counts alone only if it decides alone anyway. */
-export function areWitnesses(system: QuorumSystem, members: number): boolean {
-  return bitCount(members) > 1 || (system.isPhase1(members) && system.isPhase2(members));
-}
-
 /** How many acceptors may fail while a phase still has a quorum. */
 export interface Survives {
   /** Regardless of which ones fail. */

@@ -4,7 +4,6 @@
  * A frame is encoded once for all receivers. Two concatenated frames are one valid frame, because all fields are repeated messages, so
  * frames that wait for a slow stream are joined without being encoded again.
  */
-import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { assertNever } from '../../base/assert.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { formatBallot, isFast, type Ballot } from '../../paxos/ballot.ts';
@@ -89,40 +88,12 @@ function encodeOne(m: ToAcceptor): Buffer {
 export function decodeSessionRequest(
   bytes: Uint8Array,
 ): { hello: Header | undefined; messages: ToAcceptor[] } & Pulsed {
-  const frame = parse('synod.v1.SessionRequest', readRequest, bytes);
+  const frame = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), bytes);
   return {
     hello: frame.hello === undefined ? undefined : readHeader(frame.hello),
     messages: frame.messages.map(readToAcceptor),
     ...readPulse(frame),
   };
-}
-
-/**
- * The generated decoder throws at a number of 2^53 or more, which would end a stream that carries all logs. So such a round is read as
- * 2^53 − 1, and the acceptor rejects it like any other that is too high.
- */
-function readRequest(input: Uint8Array | BinaryReader): SessionRequest {
-  const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-  try {
-    return SessionRequest.decode(reader);
-  } catch {
-    reader.pos = 0;
-    return SessionRequest.decode(withRoundsLimited(reader));
-  }
-}
-
-/** The tag of `Ballot.round`. No other long number in a SessionRequest has it. */
-const ROUND_TAG = 8;
-
-function withRoundsLimited(reader: BinaryReader): BinaryReader {
-  const [readShort, readLong] = [reader.uint32.bind(reader), reader.uint64.bind(reader)];
-  let tag = 0;
-  reader.uint32 = () => (tag = readShort());
-  reader.uint64 = () => {
-    const value = readLong();
-    return tag === ROUND_TAG && Number(value) > Number.MAX_SAFE_INTEGER ? BigInt(Number.MAX_SAFE_INTEGER) : value;
-  };
-  return reader;
 }
 
 /** The first frame of the reply to a session: the acceptor and its disk. */
@@ -434,7 +405,6 @@ function writeRejected(m: Rejected): wire.Rejected {
     log: m.log,
     ballot: writeBallot(m.ballot),
     first: m.first,
-    // Proposers of earlier versions do not know that logs end.
     reason: REASONS.indexOf(m.reason === 'ended' ? 'floor' : m.reason) as wire.Rejected['reason'],
     promised: writeBallot(m.promised),
     state: LOG_STATES.indexOf(m.state) as wire.Rejected['state'],

@@ -44,8 +44,7 @@ export function writeRole(role: Role | undefined): WireHeader['role'] {
 }
 
 /**
- * The header for promises, votes and reads in a configuration (R17). Undefined: the first one, whose id the header has already. It always
- * has the number: by that, acceptors know who can follow a change.
+ * The header for promises, votes and reads in a configuration (R17). Undefined: the first one, whose id the header has already.
  */
 export function headerIn(
   header: Header,
@@ -157,7 +156,7 @@ export function checkHeader(
   return header;
 }
 
-/** The words by which a caller knows the refusal of `checkOrigin`, also from earlier versions. */
+/** The words by which a caller knows the refusal of `checkOrigin`. */
 export const OTHER_ORIGIN = 'belongs to another cluster with the same id';
 
 /** R5: the id of a cluster may have been copied, but not the disks that it began with. */

@@ -19,7 +19,7 @@ import { bytesOf, hexOf, ID_BYTES, member, need, parse, readPosition, refuse, wh
 export interface Welcome extends Remembered {
   readonly acceptor: number;
   readonly disk: string;
-  /** Undefined where an earlier version does not say. */
+  /** Undefined while the roster is not complete. */
   readonly roster?: Disks | undefined;
 }
 

@@ -23,6 +23,7 @@ import {
   hexOf,
   ID_BYTES,
   logName,
+  member,
   NOTHING,
   notBelow,
   parse,
@@ -64,12 +65,10 @@ export interface FollowHello {
   readonly values: boolean;
   /** The record about this acceptor on the learner's disk, undefined if there is none. */
   readonly remembered: Remembered | undefined;
-  /** The acceptor that it is meant for; 0 where an earlier version does not say. */
+  /** The acceptor that it is meant for. */
   readonly acceptor: number;
   /** The roster that the learner's disk has learned from, if any. */
   readonly roster?: Disks | undefined;
-  /** 32 hex digits that only this acceptor is told; undefined from an earlier version. */
-  readonly key?: string | undefined;
 }
 
 export type FromLearner = LearnerToAcceptor | TipQuestion;
@@ -99,7 +98,6 @@ export function encodeFollowHello(hello: FollowHello): Buffer {
     remembered: remembered === undefined ? undefined : writeRemembered(remembered),
     acceptor,
     roster: writeDisks(hello.roster),
-    key: hello.key === undefined ? NOTHING : bytesOf(hello.key, ID_BYTES, 'key'),
   };
   return asBuffer(FollowRequest.encode({ hello: wireHello, messages: [] }).finish());
 }
@@ -181,9 +179,8 @@ function readHello(hello: wire.FollowHello): FollowHello {
     learnerDisk: hexOf(hello.learnerDisk, ID_BYTES, 'hello.learner_disk'),
     values: hello.values,
     remembered: hello.remembered === undefined ? undefined : readRemembered(hello.remembered, 'hello.remembered'),
-    acceptor: hello.acceptor,
+    acceptor: member(hello.acceptor, 'hello.acceptor'),
     roster: readDisks(hello.roster, 'hello.roster'),
-    key: hello.key.length === 0 ? undefined : hexOf(hello.key, ID_BYTES, 'hello.key'),
   };
 }
 

@@ -44,7 +44,7 @@ export type ChangeDoing =
       readonly ms: number;
     };
 
-/** What such a seed keeps of the plan that it would have otherwise. Lies and damaged disks are left to the other seeds. */
+/** What such a seed keeps of the plan that it would have otherwise. Damaged disks are left to the other seeds. */
 const THINNED: ReadonlySet<string> = new Set(['propose', 'decree', 'fast-propose', 'fast-decree', 'twin-propose']);
 const KEPT: ReadonlySet<string> = new Set([
   ...['read', 'move', 'drain', 'weather', 'wipe-learner', 'rot', 'no-files', 'store', 'store-watch'],
@@ -68,7 +68,7 @@ export function withChanges(
   const faultsMs = STRETCH * plain.setup.faultsMs;
   const replaceAfterMs = prng.chance(0.4) ? undefined : prng.pick([0, 500]);
   const changes = { spares: acceptors - plain.setup.acceptors, replaceAfterMs };
-  const setup: Setup = { ...plain.setup, faultsMs, barely: false, isMisled: false, changes };
+  const setup: Setup = { ...plain.setup, faultsMs, barely: false, losesFinishing: false, changes };
   const isCommand = (part: Part): boolean => 'log' in part && part.log.startsWith('synod.');
   const parts = plain.parts
     .filter((part) => KEPT.has(part.kind) || (THINNED.has(part.kind) && (isCommand(part) || prng.chance(0.6))))

@@ -5,7 +5,6 @@
 import { EventEmitter } from 'node:events';
 import { describe, expect, test } from '@jest/globals';
 import { receiveFrames } from '../../../services/acceptor/frames.ts';
-import { Joins } from '../../../services/acceptor/joins.ts';
 import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -262,22 +261,4 @@ test('a learner tells a new stream of very many logs a part at a time, each with
   logs.at(-1)!.held = 7;
   for (let tick = 0; tick < 3; tick++) reports.tick();
   expect(told.map(({ log, held }) => ({ log, held }))).toEqual(logs);
-});
-
-test('the hellos of a learner get about 100,000 heads a second, and other learners have their own share (R14)', () => {
-  const joins = new Joins();
-  const greet = (learner: number | undefined, now: number) => () => joins.admit(learner, 5_000, now);
-  for (let i = 0; i < 20; i++) greet(1, 0)();
-  expect(greet(1, 0)).toThrow('learner 1 has connected too often for 5000 logs');
-  for (const again of [greet(2, 0), greet(undefined, 0), greet(1, 50)]) expect(again).not.toThrow();
-});
-
-test('hellos under ever-changing ids do not each get a share (R14)', () => {
-  const joins = new Joins();
-  const greet = (from: number, apartMs: number) => () => {
-    for (let learner = 1; learner <= 1_000; learner++) joins.admit(learner, 5_000, from + learner * apartMs);
-  };
-  expect(greet(0, 0)).toThrow('learners have connected too often');
-  // The control: the same hellos at the pace of one share.
-  expect(greet(1_000, 50)).not.toThrow();
 });

@@ -30,6 +30,6 @@ test.each([
   const introduction = writeIntroduction({ ...TOLD, disk: diskOf(disk), roster: { kind: 'none' }, start: 1 });
   const status = { introduction, process: { configuration: { number } } };
   const peer = { id: 2, connection: { unary: () => Promise.resolve(status) } } as unknown as Member;
-  expect(await listed.confirm(TOLD, peer, { id: 'ab'.repeat(8), number: 2 }, false)).toBeUndefined();
+  expect(await listed.confirm(TOLD, peer, { id: 'ab'.repeat(8), number: 2 })).toBe(false);
   expect(warned.filter((text) => text.includes('another process'))).toHaveLength(warnings);
 });

@@ -154,47 +154,13 @@ describe('R2: votes', () => {
     expect(a.effects.some((e) => e.kind === 'publish')).toBe(false);
   });
 
-  test('a round more than 2^20 above what the log promised or voted is refused and changes nothing', () => {
+  test('a round above 2^52 is refused and changes nothing', () => {
     const a = new AcceptorRig();
-    const far = 2 ** 20;
-    for (const round of [far + 1, 2 ** 48, LIMITS.roundMax, LIMITS.roundMax + 1]) {
-      expect(refusal(a.answer(prepare(classic(round)))).reason).toBe('round');
-      expect(refusal(a.answer(prepare(classic(round), { ask: true }))).reason).toBe('round');
-      expect(refusal(a.answer(accept(classic(round), 0, 'x'))).reason).toBe('round');
-    }
+    const ballot = classic(LIMITS.roundMax + 1);
+    for (const request of [prepare(ballot), prepare(ballot, { ask: true }), accept(ballot, 0, 'x')])
+      expect(refusal(a.answer(request)).reason).toBe('round');
     expect(a.records).toEqual([]);
-    expect(a.answer(prepare(classic(far))).kind).toBe('promised');
-    expect(a.answer(accept(classic(2 * far), 0, 'x')).kind).toBe('accepted');
-    expect(refusal(a.answer(prepare(classic(3 * far + 1)))).reason).toBe('round');
-    expect(a.answer(prepare(classic(3 * far))).kind).toBe('promised');
-  });
-
-  test.each([
-    ['Prepares', (round: number) => prepare(classic(round))],
-    ['Accepts', (round: number) => accept(classic(round), 0, 'x')],
-  ])('%s raise the round of a log by four such steps at once, and then by one a second', (_, request) => {
-    const a = new AcceptorRig();
-    let round = 0;
-    const stepsTaken = (): number => {
-      let steps = 0;
-      for (; steps < 100 && a.answer(request(round + 2 ** 20)).kind !== 'rejected'; steps++) round += 2 ** 20;
-      return steps;
-    };
-    expect(stepsTaken()).toBe(4);
-    expect(a.answer(request(++round)).kind).not.toBe('rejected');
-    expect(a.answer(prepare(classic(2 ** 20), { log: 'other' })).kind).toBe('promised');
-    a.now += 1_000;
-    expect(stepsTaken()).toBe(1);
-    a.now += 60_000;
-    expect(stepsTaken()).toBe(4);
-  });
-
-  test('a log in which an earlier version promised round 2^48 has rounds left, up to 2^52', () => {
-    const a = new AcceptorRig();
-    a.machine.restore({ kind: 'promise', log: LOG, ballot: classic(2 ** 48, 9), lead: false }, 0);
-    a.machine.restore({ kind: 'promise', log: 'full', ballot: classic(LIMITS.roundMax, 1), lead: false }, 1);
-    expect(a.answer(prepare(classic(2 ** 48 + 1))).kind).toBe('promised');
-    expect(refusal(a.answer(prepare(classic(LIMITS.roundMax + 1), { log: 'full' }))).reason).toBe('round');
+    expect(a.answer(prepare(classic(LIMITS.roundMax))).kind).toBe('promised');
   });
 });
 
@@ -518,28 +484,6 @@ describe('R10: floors', () => {
     once.step({ kind: 'forget', from: 'x', disk: 'disk-2', force: false });
     const refused = once.effects.find((e) => e.kind === 'reply-forget');
     expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('below its floor, slot 6');
-  });
-
-  test('nobody changes what another learner has reported: not by naming its disk, nor while it is doubted', () => {
-    const a = trimmed();
-    const holders = () => [...a.machine.status()][0]?.holders.filter(({ disk }) => disk === 'of-2');
-    const report = (learner: number, held: number) =>
-      a.step({
-        kind: 'learner',
-        from: 'x',
-        learner,
-        disk: 'of-2',
-        message: { kind: 'held', log: LOG, held, agreed: held },
-      });
-    report(2, 6);
-    a.step({ kind: 'learner-joined', from: 'x', learner: 3, disk: 'of-2' });
-    report(3, 0);
-    a.step({ kind: 'learner-joined', from: 'x', learner: 3, disk: 'of-3', before: 'of-2' });
-    a.step({ kind: 'learner-joined', from: 'x', learner: 2, disk: 'of-2', isDoubted: true });
-    expect(holders()).toEqual([{ disk: 'of-2', held: 6, agreed: 6 }]);
-    // The control: the learner itself reports anew.
-    a.step({ kind: 'learner-confirmed', learner: 2, disk: 'of-2' });
-    expect(holders()).toEqual([]);
   });
 
   test('a disk that was forgotten counts again once its learner is back', () => {

@@ -303,14 +303,6 @@ describe('who opens a log', () => {
     expect(sent()).toEqual([6, 7].map((watermark) => ({ kind: 'tell', log: LOG, watermark })));
   });
 
-  test('keeps nothing of a vote that is further ahead than any acceptor votes', () => {
-    const { opener } = opened();
-    for (const a of [0, 1, 2, 3]) opener.onOpened(a, { kind: 'opened', log: LOG, ballot: F });
-    opener.onAccepted(0, voted(F, 2 ** 40, 'x', { voted: bytes('x') }));
-    opener.onRejected(0, votedFor(F, 2 ** 41, 'x'));
-    expect(opener.isAtRest).toBe(true);
-  });
-
   test('asks an acceptor that comes back for no more than is undecided', () => {
     const { opener, sent } = opened();
     opener.onAccepted(0, voted(F, 900, 'z', { voted: bytes('z'), watermark: 900 }));

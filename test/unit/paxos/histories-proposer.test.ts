@@ -856,108 +856,7 @@ class Small {
   }
 }
 
-describe('a false watermark, from one Accept at one acceptor, does not last (R10)', () => {
-  const noOps = (count: number): string[] => new Array<string>(count).fill('no-op');
-
-  /** `a` is chosen in slot 0. Acceptor 0 is told that all below `watermark` is chosen, with a vote there. */
-  function misled(watermark: number): Small {
-    const small = new Small();
-    for (const to of [0, 1, 2]) small.give(to, accept(classic(1, 2), 0, 'a'));
-    small.give(0, accept(classic(1, 2), watermark, 'far', watermark));
-    return small;
-  }
-
-  test.each([3, 2_500])('rounds fill the gap up to slot %i where nobody leads', (watermark) => {
-    const small = misled(watermark);
-    small.run(3_000);
-    expect(small.learned).toEqual(['a', ...noOps(watermark - 1), 'far']);
-  });
-
-  test.each([3, 2_500])('a leader that began at slot %i fills the gap, and then takes values', (watermark) => {
-    const small = misled(watermark);
-    small.proposer.propose('b');
-    small.run(3_000);
-    expect(small.learned).toEqual(['a', ...noOps(watermark - 1), 'far', 'b']);
-    expect(small.answers).toMatchObject([{ kind: 'chosen', slot: watermark + 1 }]);
-  });
-
-  test.each(['nobody', 'a leader'])(
-    'a gap whose no-ops would fill the disks is left as it is, where %s leads',
-    (who) => {
-      const small = misled(1e9);
-      voteFar(small);
-      if (who === 'a leader') small.proposer.propose('b');
-      small.run(2_000);
-      expect(small.learned).toEqual(['a']);
-    },
-  );
-
-  /** Acceptor 0 votes in slot 1e9, because a learner lies as well. */
-  function voteFar(small: Small): void {
-    small.acceptors[0]?.hold(1e9, ['liar']);
-    expect(small.give(0, accept(classic(1, 2), 1e9, 'far', 1e9))?.kind).toBe('accepted');
-  }
-
-  test('a watermark whose gap would be too large to fill gets no vote, and the log goes on', () => {
-    const small = misled(1e9);
-    small.proposer.propose('b');
-    small.run(2_000);
-    expect(small.learned).toEqual(['a', 'b']);
-  });
-
-  test('a leader in place writes no no-ops towards a vote that is too far to reach', () => {
-    const small = misled(1e9);
-    voteFar(small);
-    small.reaches = (to) => to !== 0;
-    small.proposer.propose('b');
-    small.run(100);
-    small.reaches = () => true;
-    small.run(2_000);
-    expect(small.learned).toEqual(['a', 'b']);
-  });
-
-  test('a value that is chosen in the gap stays', () => {
-    const small = misled(4);
-    for (const to of [1, 2]) small.acceptors[to]?.ask(accept(classic(1, 2), 2, 'kept'));
-    small.proposer.propose('b');
-    small.run(3_000);
-    expect(small.learned).toEqual(['a', 'no-op', 'kept', 'no-op', 'far', 'b']);
-  });
-
-  test.each(['nobody', 'a leader'])('the gap is filled only once all acceptors answer, where %s leads', (who) => {
-    const small = misled(3);
-    small.reaches = (to) => to !== 2;
-    if (who === 'a leader') small.proposer.propose('b', { timeoutMs: 20_000 });
-    small.run(3_000);
-    expect(small.learned).toEqual(['a']);
-    small.reaches = () => true;
-    small.run(5_000);
-    expect(small.learned.slice(0, 4)).toEqual(['a', 'no-op', 'no-op', 'far']);
-  });
-
-  test.each([
-    ['no vote, then a vote', undefined, 'y'],
-    ['a vote, then none', 'x', undefined],
-    ['a vote, then another', 'x', 'y'],
-  ])('a leader sends one value for a slot of the gap where its quorums find %s (R2)', (_, x, y) => {
-    const small = misled(2);
-    if (x !== undefined) small.give(0, accept(classic(1, 2), 1, x));
-    if (y !== undefined) small.give(2, accept(classic(1, 3), 1, y));
-    // Acceptors 0 and 1 answer first. What the leader first sends for slot 1 is lost, and so is acceptor 0.
-    let isLost = false;
-    small.reaches = (to, message) => {
-      if (isLost) return to !== 0;
-      if (message.kind !== 'accept' || message.first !== 1) return true;
-      isLost = to === 2;
-      return false;
-    };
-    small.proposer.propose('b', { timeoutMs: 20_000 });
-    small.run(10_000);
-    expect(small.learned).toEqual(['a', x ?? y, 'far', 'b']);
-  });
-});
-
-describe('below a true watermark (R10)', () => {
+describe('below a watermark (R10)', () => {
   test.each(['nobody', 'a leader'])(
     'a rolled-back disk and an acceptor that missed the vote do not replace a chosen value, where %s leads',
     (who) => {
@@ -968,6 +867,17 @@ describe('below a true watermark (R10)', () => {
       if (who === 'a leader') small.proposer.propose('b');
       small.run(3_000);
       expect(small.learned.slice(0, 2)).toEqual(['kept', 'next']);
+    },
+  );
+
+  test.each(['nobody', 'a leader'])(
+    'a slot in which no acceptor has a vote gets no new value, where %s leads',
+    (who) => {
+      const small = new Small();
+      for (const to of [0, 1, 2]) small.give(to, accept(classic(1, 2), 1, 'next', 1));
+      if (who === 'a leader') small.proposer.propose('b');
+      small.run(3_000);
+      expect(small.learned).toEqual([]);
     },
   );
 });

@@ -523,19 +523,17 @@ describe('a leader that is refused', () => {
     expect(rig.answerTo(token)).toEqual(expect.objectContaining({ outcome: 'unknown' }));
   });
 
-  test.each(['conflict', 'floor'] as const)(
-    'by one acceptor (%s) does not outweigh the votes of a quorum',
-    (reason) => {
-      const { rig, ballot, token } = led();
-      for (let i = 0; i < 2; i++) rig.from(2, rejected(ballot, ballot, { first: 0, reason, floor: 4, watermark: 4 }));
-      for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
-      expect([rig.answerTo(token)?.kind, rig.machine.leaderOf(LOG)]).toEqual(['chosen', 1]);
-    },
-  );
-
-  test('by two acceptors at its ballot for another value ends its lead of this log, and not the proposer (R2)', () => {
+  test('by one acceptor that has trimmed the slot does not outweigh the votes of a quorum', () => {
     const { rig, ballot, token } = led();
-    for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { first: 0, reason: 'conflict' }));
+    for (let i = 0; i < 2; i++)
+      rig.from(2, rejected(ballot, ballot, { first: 0, reason: 'floor', floor: 4, watermark: 4 }));
+    for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
+    expect([rig.answerTo(token)?.kind, rig.machine.leaderOf(LOG)]).toEqual(['chosen', 1]);
+  });
+
+  test('at its ballot for another value ends its lead of this log, and not the proposer (R2)', () => {
+    const { rig, ballot, token } = led();
+    rig.from(0, rejected(ballot, ballot, { first: 0, reason: 'conflict' }));
     expect(rig.answerTo(token)).toEqual(
       expect.objectContaining({
         code: 'FAILED_PRECONDITION',
@@ -734,7 +732,7 @@ describe('R10: finishing below the watermark', () => {
 
   /** A leader that began at slot 4. `finish` has it finish slots below, where a quorum reports these votes of an earlier leader. */
   function beganAtFour(): { finish: (from: number, values: string) => string[]; isLost: () => boolean } {
-    const rig = new ProposerRig(undefined, [], { finishedBytesMax: 2 ** 20 });
+    const rig = new ProposerRig();
     rig.propose('x');
     const ballot = campaign(rig);
     for (const a of [0, 1]) rig.from(a, promised(ballot, { from: 4, watermark: 4, highest: 3 }));
@@ -749,18 +747,17 @@ describe('R10: finishing below the watermark', () => {
     return { finish, isLost: () => rig.machine.leaderOf(LOG) !== 1 };
   }
 
-  test('sends slots of an earlier leader again where no vote came for them, and keeps its ballot', () => {
+  test('sends the values of an earlier leader once, and keeps its ballot', () => {
     const { finish, isLost } = beganAtFour();
     expect(finish(0, 'a b')).toEqual(['0 a b']);
     expect(finish(3, 'd')).toEqual(['3 d']);
-    expect(finish(1, 'b c d')).toEqual(['1 b c d']);
-    expect(finish(0, 'a b')).toEqual(['0 a b']);
+    expect(finish(2, 'c')).toEqual(['2 c']);
     expect(isLost()).toBe(false);
   });
 
-  test('gives up its ballot where it finds no vote for what it sent and no longer has the value (R2)', () => {
+  test('gives up its ballot where it finds no vote for what it sent (R2)', () => {
     const { finish, isLost } = beganAtFour();
-    expect(finish(0, 'a'.repeat(1_100_000))).toHaveLength(1);
+    expect(finish(0, 'a')).toEqual(['0 a']);
     expect(finish(1, 'b')).toEqual(['1 b']);
     expect(finish(0, 'other')).toEqual([]);
     expect(isLost()).toBe(true);
@@ -976,4 +973,13 @@ describe('R12: the session table of a leader', () => {
       expect(rig.take('accept')).toEqual([]);
     }
   });
+});
+
+test('a promise with a vote further above its watermark than any acceptor votes stops the log (R10)', () => {
+  const rig = new ProposerRig();
+  const token = rig.propose('x');
+  const ballot = campaign(rig);
+  for (const a of [0, 1]) rig.from(a, promised(ballot, { highest: 2 ** 40 }));
+  expect(rig.answerTo(token)).toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'none' });
+  expect([...rig.machine.stopped.keys()]).toEqual([LOG]);
 });

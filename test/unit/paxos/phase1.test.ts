@@ -2,7 +2,6 @@
 // say anything. Method: promises by hand; then a property over every way in which up to three ballots can have gone, with the
 // plausible but wrong choices (lowest ballot, most votes) as controls that lose a chosen value.
 import { describe, expect, test } from '@jest/globals';
-import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Promised } from '../../../shared/paxos/messages.ts';
 import { Phase1, type Found } from '../../../shared/paxos/phase1.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
@@ -18,15 +17,6 @@ function phase1(from = 0, fromWatermark = false, acceptors = 3): Phase1 {
 function shown(found: readonly Found[]): string {
   return found.map((f) => `${f.from}-${f.to - 1} ${words(f.batch) ?? 'free'}`).join(' | ');
 }
-
-test('a promise with a vote further above its watermark than any acceptor votes does not count', () => {
-  const p = phase1(0, true);
-  const page = (highest: number): Promised => promised(MINE, { from: 7, watermark: 7, highest });
-  const last = 7 + LIMITS.slotsAheadMax - 1;
-  for (const highest of [last + 1, 2 ** 40]) expect(p.onPromised(0, page(highest)).kind).toBe('ignored');
-  expect([p.highest, p.watermark]).toEqual([-1, 0]);
-  expect(p.onPromised(1, page(last)).kind).toBe('counted');
-});
 
 test('a page that ends where the last one did is no reason to ask again', () => {
   const p = phase1();

@@ -104,19 +104,6 @@ describe('a log in which acceptors have two values at one classic ballot', () =>
 });
 
 describe('forwarding', () => {
-  test('believes only the proposer that has the proposal, by a number that others cannot know', () => {
-    const rig = new ProposerRig(owner(1), [2, 3]);
-    for (const peer of [2, 3]) rig.hear(peer);
-    rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot: classic(4, 2) }], removed: [] });
-    const token = rig.propose('x', { log: MINE });
-    const forward = firstForward(rig);
-    rig.peer(3, chosenBy(forward, 7));
-    rig.peer(2, chosenBy({ ...forward, id: 1 }, 7));
-    expect([forward.id > 2 ** 40, rig.answerTo(token)]).toEqual([true, undefined]);
-    rig.peer(2, chosenBy(forward, 7));
-    expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen', slot: 7 });
-  });
-
   test('goes to the proposer that says it leads, whatever hashing names', () => {
     const rig = two();
     rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot: classic(4, 2) }], removed: [] });
@@ -574,15 +561,6 @@ describe('limits', () => {
       expect(refusalOf(rig, 'ann')).toBeUndefined();
     });
 
-    test('but not for longer than ten timeouts, whatever time a peer asks for', () => {
-      const rig = new ProposerRig(owner(1), [2], { timeoutMs: 1_000 });
-      rig.peer(2, { ...FORWARD, ...FLAGS, timeoutMs: 2 ** 32 - 1 });
-      for (let ms = 100; ms < 10_000; ms += 100) rig.tick(100);
-      expect(rig.machine.pending).toBe(1);
-      rig.tick(100);
-      expect(rig.machine.pending).toBe(0);
-    });
-
     test('because a forwarded proposal names its caller', () => {
       const rig = two();
       rig.propose('a', { log: HERS, caller: 'ann' });
@@ -858,19 +836,6 @@ describe('a log that was ended', () => {
     log: MINE,
   });
 
-  test('goes on while only one acceptor says so', () => {
-    const rig = two();
-    lead(rig, new Acceptors(), MINE);
-    const token = rig.propose('x', { log: MINE });
-    const [accept] = rig.take('accept');
-    const { ballot, first } = accept!;
-    rig.out.length = 0;
-    rig.from(2, ended(ballot, first));
-    expect(rig.out).toEqual([]);
-    for (const acceptor of [0, 1]) rig.from(acceptor, { ...accepted(ballot, first, 1), log: MINE });
-    expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen' });
-  });
-
   test('is given up by its leader, not lost, so that no alert says that leaders change', () => {
     const rig = two();
     lead(rig, new Acceptors(), MINE);
@@ -878,40 +843,13 @@ describe('a log that was ended', () => {
     expect(rig.notes().findLast(({ kind }) => kind === 'leader')).toMatchObject({ change: 'resigned' });
   });
 
-  test('takes no proposal if one acceptor is down, and the others end it at different times', () => {
-    const rig = two();
-    rig.step({ kind: 'acceptor-down', acceptor: 2 });
-    const token = rig.propose('x', { log: MINE, protocol: 'basic', timeoutMs: 5_000 });
-    rig.from(0, ended(rig.take('prepare')[0]!.ballot));
-    rig.tick(300);
-    expect(rig.answerTo(token)).toBeUndefined();
-    rig.from(1, ended(rig.take('prepare').at(-1)!.ballot));
-    expect(rig.answerTo(token)).toMatchObject({ code: 'NOT_FOUND', outcome: 'none' });
-  });
-
-  test('makes the proposer ask a learner if only one acceptor says so, and a proposal waits', () => {
-    const rig = two();
-    const token = rig.propose('x', { log: MINE, protocol: 'basic' });
-    rig.from(0, ended(rig.take('prepare')[0]!.ballot));
-    rig.propose('y', { log: 'other', protocol: 'basic' });
-    rig.tick(300);
-    expect(rig.answerTo(token)).toBeUndefined();
-    expect(rig.out.filter(({ kind }) => kind === 'load-sessions')).toEqual([
-      { kind: 'load-sessions', log: MINE, slot: 1 },
-    ]);
-    rig.step({ kind: 'log-ended', log: MINE });
-    expect(rig.answerTo(token)).toMatchObject({ code: 'NOT_FOUND', outcome: 'none' });
-  });
-
-  test.each(['multi', 'basic', 'fast'] as const)('takes no %s proposal, once two acceptors say so', (protocol) => {
+  test.each(['multi', 'basic', 'fast'] as const)('takes no %s proposal, once an acceptor says so', (protocol) => {
     const rig = two();
     const token = rig.propose('x', { log: MINE, protocol });
     const [asked] = rig.out.flatMap((e) => (e.kind === 'to-acceptor' && 'ballot' in e.message ? [e.message] : []));
     const first = protocol === 'fast' ? 0 : undefined;
-    for (const acceptor of [2, 2, 0]) {
-      expect(rig.answerTo(token)).toBeUndefined();
-      rig.from(acceptor, { ...rejected(asked!.ballot, BALLOT_ZERO, { reason: 'ended', first }), log: MINE });
-    }
+    expect(rig.answerTo(token)).toBeUndefined();
+    rig.from(2, { ...rejected(asked!.ballot, BALLOT_ZERO, { reason: 'ended', first }), log: MINE });
     // A FAST value was sent, and others may have voted for it.
     const outcome = protocol === 'fast' ? 'unknown' : 'none';
     expect(rig.answerTo(token)).toMatchObject({ code: 'NOT_FOUND', outcome });

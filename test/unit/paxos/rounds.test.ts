@@ -1,14 +1,12 @@
-// Goal: a round heard in one log says nothing about another, no ballot is used twice (R2), and an honest proposer gets on whatever
+// Goal: a round heard in one log says nothing about another, no ballot is used twice (R2), and a proposer gets on whatever
 // rounds acceptors hold. Method: the counters alone; then a proposer over real acceptors that were brought to silly rounds.
 import { describe, expect, test } from '@jest/globals';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { HeardRounds, Rounds } from '../../../shared/paxos/proposer/rounds.ts';
+import { HeardRound, Rounds } from '../../../shared/paxos/proposer/rounds.ts';
 import { Acceptors, converse, ProposerRig } from './hearts.ts';
-import { classic, LOG, owner, prepare, promised, rejected, vote } from './support.ts';
+import { classic, LOG, owner, promised, rejected, vote } from './support.ts';
 
-const STEP = LIMITS.roundsAheadMax;
 const SILLY = 2 ** 47;
 
 describe('the rounds that a proposer used', () => {
@@ -35,48 +33,6 @@ describe('the rounds that a proposer used', () => {
     for (let i = 0; i < 100; i++) rounds.next(`log-${i}`, 0);
     expect(rounds.next('new', 0)).toBeLessThan(100);
     expect(rounds.next('silly-0', 0)).toBe(SILLY + 2);
-  });
-});
-
-describe('what the next ballot must be above', () => {
-  const heard = (named: Readonly<Record<number, number>>, last = 0): number => {
-    const rounds = new HeardRounds(majority(3));
-    for (const [acceptor, round] of Object.entries(named)) rounds.hear(Number(acceptor), classic(round));
-    return rounds.above(last);
-  };
-
-  test('is everything that was named, where that is near', () => {
-    expect([heard({}), heard({ 0: 7 }), heard({ 0: 7, 1: 9, 2: 3 }), heard({ 0: 7 }, 12)]).toEqual([0, 7, 9, 12]);
-  });
-
-  test('is what a quorum named, however high; what fewer named is gone after in steps', () => {
-    expect(heard({ 0: SILLY, 1: SILLY })).toBe(SILLY);
-    expect(heard({ 0: SILLY, 1: 5, 2: 5 })).toBe(STEP / 2);
-    expect(heard({ 0: SILLY, 1: STEP, 2: STEP })).toBe(STEP + STEP / 2);
-    expect(heard({ 0: SILLY })).toBe(STEP / 2);
-  });
-
-  test.each([
-    ['stays for one ballot while an acceptor that lags is nearer than the greatest round', SILLY, 0],
-    ['goes on if the greatest round is nearer (control)', 11 * STEP, STEP / 2],
-  ])('%s', (_, greatest, step) => {
-    const [rounds, last] = [new HeardRounds(majority(3)), 10 * STEP];
-    rounds.hear(0, classic(greatest));
-    rounds.hearRefusal(1, rejected(classic(last), classic(8 * STEP), { reason: 'round' }));
-    expect([rounds.above(last), rounds.above(last)]).toEqual([last + step, last + STEP / 2]);
-  });
-
-  test.each([
-    ['goes on with every ninth ballot if the acceptor that lags never rises', SILLY, 0, 8],
-    ['goes to a near round at once, whatever an acceptor says that refuses', 5_000, 7, 0],
-  ])('%s', (_, greatest, lagging, waits) => {
-    const rounds = new HeardRounds(majority(3));
-    rounds.hear(0, classic(greatest));
-    const bases = Array.from({ length: 10 }, () => {
-      rounds.hearRefusal(1, rejected(classic(1), classic(lagging), { reason: 'round' }));
-      return rounds.above(1);
-    });
-    expect(bases.findIndex((base) => base > 1)).toBe(waits);
   });
 });
 
@@ -111,7 +67,7 @@ function msUntilChosen(
   return rig.now - began;
 }
 
-describe.each(['multi', 'basic'] as const)('an honest proposer gets on (%s)', (protocol) => {
+describe.each(['multi', 'basic'] as const)('a proposer gets on (%s)', (protocol) => {
   test.each([
     ['where all acceptors promised round 2^48 to somebody', [2 ** 48, 2 ** 48, 2 ** 48]],
     ['where one acceptor promised a silly round', [SILLY, 3, 5]],
@@ -120,42 +76,11 @@ describe.each(['multi', 'basic'] as const)('an honest proposer gets on (%s)', (p
     expect(msUntilChosen(holding(rounds), protocol)).toBeLessThan(2_000);
   });
 
-  test('with an acceptor that missed millions of rounds, where the quorum needs it: that one is brought up in steps', () => {
-    const acceptors = holding([5 * STEP, 5 * STEP, 3]);
+  test('with an acceptor that missed very many rounds, where the quorum needs it', () => {
+    const acceptors = holding([SILLY, SILLY, 3]);
     expect(msUntilChosen(acceptors, protocol, (a) => a !== 1)).toBeLessThan(20_000);
-    expect([...(acceptors.all[2]?.status() ?? [])][0]?.promised.round).toBeGreaterThan(5 * STEP);
+    expect([...(acceptors.all[2]?.status() ?? [])][0]?.promised.round).toBeGreaterThan(SILLY);
   });
-
-  test.each([
-    ['soon after a faulty one has raised two acceptors for ten and five seconds', [10, 5, 0], undefined, 10_000],
-    ['later if it has raised both for ten seconds, and one of them is down', [10, 10, 0], 1, 50_000],
-  ])('%s', (_, seconds, down, msMax) => {
-    const [acceptors, rig] = [new Acceptors(), new ProposerRig()];
-    const rounds = [0, 0, 0];
-    for (let ms = 0; ms < 10_000; ms++) {
-      acceptors.now = rig.now + ms;
-      for (const [a, round] of rounds.entries()) {
-        if (ms >= seconds[a]! * 1_000) continue;
-        const reply = acceptors.give(a, owner(9), prepare(classic(round + STEP, 9), { purpose: 'decree' }));
-        if (reply?.kind === 'promised') rounds[a] = round + STEP;
-      }
-    }
-    expect(rounds[0]).toBeGreaterThan(10 * STEP);
-    rig.tick(10_000);
-    expect(msUntilChosen(acceptors, protocol, (a) => a !== down, rig)).toBeLessThan(msMax);
-  });
-});
-
-test.each([
-  ['a log with very many rounds goes on at once after a change of the acceptors (R17)', 1_000 * STEP, false],
-  ['one with few goes on above its last round (control)', 1_000, true],
-])('%s', (_, round, isAbove) => {
-  const [rig, heirs] = [new ProposerRig(), holding([1, 1, 1])];
-  msUntilChosen(holding([round, round, round]), 'basic', undefined, rig);
-  rig.out.length = 0;
-  rig.step({ kind: 'configured', quorum: majority(3) });
-  expect(msUntilChosen(heirs, 'basic', undefined, rig)).toBeLessThan(2_000);
-  expect([...heirs.all[0]!.status()][0]!.promised.round > round).toBe(isAbove);
 });
 
 describe('a proposer that met a silly round in one log', () => {
@@ -262,27 +187,8 @@ describe('a log that breaks the rules', () => {
   });
 });
 
-test('the next round fits in a message, whatever round a quorum names', () => {
-  const heard = new HeardRounds(majority(3));
-  for (const acceptor of [0, 1]) heard.hear(acceptor, classic(2 ** 53 - 1));
-  expect(Number.isSafeInteger(new Rounds().next(LOG, heard.above(0)))).toBe(true);
-});
-
-test('control: with one counter for all logs a silly round in one takes the rounds of all others', () => {
-  const shared = new Rounds();
-  const next = (above: number): number => shared.next('every log', above);
-  expect([next(SILLY), next(0)]).toEqual([SILLY + 1, SILLY + 2]);
-  expect(new Acceptors().give(0, owner(1), prepare(classic(SILLY + 2)))).toEqual(
-    expect.objectContaining({ kind: 'rejected', reason: 'round' }),
-  );
-});
-
-test.each([
-  ['a far round that only a peer has named, perhaps before a change, raises no ballot', 0, 100 * STEP, 0],
-  ['a near one does (control)', 0, 7, 7],
-  ['so does one that is near the last own round (control)', 100 * STEP, 100 * STEP + 7, 100 * STEP + 7],
-])('%s', (_, last, hint, above) => {
-  const heard = new HeardRounds(majority(3));
-  heard.learn(hint);
-  expect(heard.above(last)).toBe(above);
+test('the next round fits in a message, whatever round is named', () => {
+  const heard = new HeardRound();
+  heard.hear(classic(2 ** 53 - 1));
+  expect(Number.isSafeInteger(new Rounds().next(LOG, heard.greatest))).toBe(true);
 });

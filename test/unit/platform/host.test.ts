@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { Peers, PEERS_MAX } from '../../../services/acceptor/peers.ts';
+import { Peers } from '../../../services/acceptor/peers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { FRAME } from '../../../shared/grpc-server/frames.ts';
 import type { Asked } from '../../../shared/platform/discovery/arrival.ts';
@@ -255,18 +255,6 @@ describe('another member, as a role sees it', () => {
     clock.advance(7_000);
     peers.closeUnused();
     expect(connections.map(({ isClosed }) => isClosed)).toEqual([true, false]);
-    peers.close();
-  });
-
-  test('an acceptor that is given ever new addresses closes the idle connection that it used least recently', () => {
-    const peers = newPeers();
-    const use = (id: number) => peers.member(id, '127.0.0.1:9').connection;
-    const all = Array.from({ length: PEERS_MAX }, (_, at) => use(at + 1));
-    use(1);
-    expect(all.some(({ isClosed }) => isClosed)).toBe(false);
-    jest.spyOn(all[1]!, 'unaryCalls', 'get').mockReturnValue(1);
-    use(PEERS_MAX + 1);
-    expect(all.flatMap(({ isClosed }, at) => (isClosed ? [at + 1] : []))).toEqual([3]);
     peers.close();
   });
 

@@ -220,7 +220,7 @@ describe('a log that no learner holds', () => {
     expect(fill(new AcceptorRig(), LOG)).toBe(120);
   });
 
-  test('gets no more than 45 % even if it is the log that ends logs, so that a faulty proposer cannot fill the journal with it', () => {
+  test('gets no more than 45 % even if it is the log that ends logs, so that its commands cannot fill the journal', () => {
     const a = new AcceptorRig({ journalBytes: 10 * MIB, relief: 'retention' });
     expect([fill(a, 'retention'), fill(a, LOG)]).toEqual([46, 10]);
   });
@@ -278,76 +278,11 @@ describe('a log that no learner holds', () => {
   });
 });
 
-test('very many votes that are never chosen leave the memory, and still count (R2, R10, R14)', () => {
-  const a = new AcceptorRig();
-  const inMemory = (rig: AcceptorRig): number => [...rig.machine.status()].reduce((sum, log) => sum + log.inMemory, 0);
-  const { batch } = accept(classic(1), 0, 'x');
-  const logs = [LOG, ...Array.from({ length: 15 }, (_, i) => `log ${i}`)];
-  const counts = logs.map((log) => {
-    for (let first = 0; first < 10_000; first++)
-      a.ask({ kind: 'accept', log, ballot: classic(1), first, batch, watermark: 0 });
-    return inMemory(a);
-  });
-  expect([...counts.slice(-2), inMemory(a.restarted())]).toEqual([150_000, 0, 0]);
-  expect(a.answer(accept(classic(1), 7, 'y'))).toMatchObject({ reason: 'conflict' });
-  expect(a.promise({ ...prepare(classic(2)), to: 100 }).votes).toHaveLength(100);
-});
-
-describe('the slots below a vote far ahead', () => {
-  const batch = Batch.of([Buffer.alloc(MIB)]);
-  const takes = (a: AcceptorRig, log: string, first: number): boolean =>
-    a.answer({ kind: 'accept', log, ballot: classic(1), first, batch, watermark: 0 }).kind === 'accepted';
-
-  function begun(journalBytes: number, logs: readonly string[]): AcceptorRig {
-    const a = new AcceptorRig({ journalBytes });
-    for (const log of logs) vote(a, log, 1_000, 'x');
-    return a;
-  }
-
-  /** How many of the slots 10 to 79 get a vote. */
-  const filled = (a: AcceptorRig, log: string): number =>
-    Array.from({ length: 70 }, (_, i) => takes(a, log, 10 + i)).filter(Boolean).length;
-
-  function report(a: AcceptorRig, disk: string, held: number, isStopped: boolean): void {
-    a.step({
-      kind: 'learner',
-      from: disk,
-      disk,
-      message: { kind: 'held', log: LOG, held, agreed: 0, ...(isStopped && { isStopped }) },
-    });
-  }
-
-  test('cannot fill the journal', () => {
-    const a = begun(96 * MIB, ['a', 'b', 'c']);
-    expect(['a', 'b', 'c'].map((log) => filled(a, log))).toEqual([54, 12, 8]);
-    expect(vote(a, 'other', 0, 'x')).toBe('accepted');
-    expect(filled(begun(1024 * MIB, [LOG]), LOG)).toBe(70);
-  });
-
-  test('get little while their log is stopped at all learners, except for repeated votes and the slot at the floor', () => {
-    const a = begun(1024 * MIB, [LOG]);
-    report(a, 'd1', 5, true);
-    expect(filled(a, LOG)).toBe(8);
-    expect([10, 0, 5].map((slot) => takes(a, LOG, slot))).toEqual([true, true, false]);
-    report(a, 'd2', 5, false);
-    expect(filled(a, LOG)).toBe(70);
-  });
-
-  test('get more where learners wait, but batches that begin there cannot fill the journal either', () => {
-    const a = begun(96 * MIB, [LOG]);
-    const answers = Array.from({ length: 90 }, (_, i) => {
-      const values = [...Array.from({ length: 90 - i }, () => Buffer.from('x')), Buffer.alloc(MIB)];
-      return a.answer({ ...accept(classic(2 + i), 0, 'x'), batch: Batch.of(values) }).kind;
-    });
-    expect(answers.indexOf('rejected')).toBe(78);
-  });
-
-  test('leave the last of the journal to the log that ends logs', () => {
-    const a = new AcceptorRig({ relief: 'retention' });
-    vote(a, LOG, 1_000, 'x');
-    a.step({ kind: 'room', hasRoom: false, bytes: 200 * KIB });
-    expect([LOG, 'retention'].map((log) => vote(a, log, 0, 'x'))).toEqual(['space', 'accepted']);
-  });
+test('slots below a vote leave the last of the journal to the log that ends logs', () => {
+  const a = new AcceptorRig({ relief: 'retention' });
+  vote(a, LOG, 1_000, 'x');
+  a.step({ kind: 'room', hasRoom: false, bytes: 200 * KIB });
+  expect([LOG, 'retention'].map((log) => vote(a, log, 0, 'x'))).toEqual(['space', 'accepted']);
 });
 
 describe('logs that learners held at first, and hold no more', () => {

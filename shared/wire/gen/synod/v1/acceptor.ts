@@ -48,12 +48,7 @@ export const RejectReason = {
   REJECT_REASON_SPACE: 4,
   /** REJECT_REASON_LOGS - The limit on the number of logs is reached. */
   REJECT_REASON_LOGS: 5,
-  /**
-   * REJECT_REASON_ROUND - The round is more than 2^20 above every ballot promised or voted at in this log, or above 2^52. Or the log's round rises
-   * too fast: after four steps of 2^20, an acceptor takes one a second (rises of up to 16 do not count).
-   * Nothing changes. A proposer that needs such a round first asks this acceptor to promise rounds in between; `promised` shows
-   * its progress.
-   */
+  /** REJECT_REASON_ROUND - The round is above 2^52. */
   REJECT_REASON_ROUND: 6,
   /** REJECT_REASON_BUSY - Too many requests are waiting. */
   REJECT_REASON_BUSY: 7,
@@ -64,7 +59,7 @@ export const RejectReason = {
   REJECT_REASON_CONFLICT: 8,
   /**
    * REJECT_REASON_AHEAD - The Accept ends more than 65,536 slots above the greatest watermark that the acceptor or the Accept names, or above slot
-   * 2^52. Or it skips slots here, and ends more than 1,048,576 slots above the floor and above what learners hold or ask for.
+   * 2^52.
    */
   REJECT_REASON_AHEAD: 9,
   /** REJECT_REASON_NOT_OPEN - The fast ballot is not open at this slot. */
@@ -318,7 +313,7 @@ export interface Welcome {
   now:
     | Remembered
     | undefined;
-  /** The complete roster. Learners and proposers keep the first one that they hear (R5). Empty: from an earlier version. */
+  /** The complete roster. Learners and proposers keep the first one that they hear (R5). */
   roster: RosterMember[];
 }
 
@@ -339,16 +334,11 @@ export interface FollowHello {
     | undefined;
   /**
    * The acceptor that the learner means to reach, by its configuration: another one refuses the stream, and has nothing to do with the
-   * record. 0: from an earlier version, which does not say.
+   * record.
    */
   acceptor: number;
   /** The roster that the learner's disk has learned from. An acceptor with another one refuses the stream (R5). Empty: none yet. */
   roster: RosterMember[];
-  /**
-   * 16 random bytes that only this acceptor is told. It counts the disk for `trim.holders` once the learner at the listed address shows
-   * their hash (`key_hashes` in its status). Empty: from an earlier version.
-   */
-  key: Uint8Array;
 }
 
 export interface FollowRequest {
@@ -561,7 +551,7 @@ export interface JournalStatus {
     | undefined;
   /** Logs that have used their parts of the journal, and get no new slots: the first 100 by name. */
   refusedLogs: string[];
-  /** The setting `trim.holders`; 0 from earlier versions. */
+  /** The setting `trim.holders`. */
   holders: number;
 }
 
@@ -2091,7 +2081,6 @@ function createBaseFollowHello(): FollowHello {
     remembered: undefined,
     acceptor: 0,
     roster: [],
-    key: new Uint8Array(0),
   };
 }
 
@@ -2114,9 +2103,6 @@ export const FollowHello: MessageFns<FollowHello> = {
     }
     for (const v of message.roster) {
       RosterMember.encode(v!, writer.uint32(50).fork()).join();
-    }
-    if (message.key.length !== 0) {
-      writer.uint32(58).bytes(message.key);
     }
     return writer;
   },
@@ -2180,14 +2166,6 @@ export const FollowHello: MessageFns<FollowHello> = {
             }
 
             message.roster.push(RosterMember.decode(reader, reader.uint32()));
-            continue;
-          }
-          case 7: {
-            if (tag !== 58) {
-              break;
-            }
-
-            message.key = reader.bytes();
             continue;
           }
         }

@@ -102,7 +102,7 @@ export interface ForgetRequest {
 }
 
 export interface ForgetResponse {
-  /** False: the acceptor never counted this disk, and stores nothing. True also if it is among the last 1,000 disks that were forgotten. */
+  /** False: the acceptor never counted this disk, and stores nothing. True also if it was forgotten before. */
   known: boolean;
   /** For people: what only the forgotten disk held, one line per log. Empty if nothing is lost. */
   lost: string[];
@@ -155,7 +155,7 @@ export interface AcceptorServiceLogsResponse {
   more: boolean;
   /** The number of all its logs, whatever was asked for. */
   total: number;
-  /** The setting `logs.max`. Earlier versions send 0, and take 100,000 logs. */
+  /** The setting `logs.max`. */
   totalMax: number;
 }
 

@@ -93,11 +93,7 @@ export namespace Outcome {
  * the configuration before, and ranks below ballot zero (R17).
  */
 export interface Ballot {
-  /**
-   * Acceptors refuse a round more than 2^20 above what they promised in the log, or above 2^52 (REJECT_REASON_ROUND), so that no
-   * proposer can use up the numbers. On a session, a round of 2^53 or more is rejected in the same way, under the round 2^53 − 1. Anywhere
-   * else, such a number makes its message malformed.
-   */
+  /** Acceptors refuse a round above 2^52 (REJECT_REASON_ROUND). One of 2^53 or more makes its message malformed. */
   round: number;
   proposer: number;
   /** 8 random bytes, generated at each start of a proposer. Two starts never share a ballot, so proposers need no disk. */
@@ -229,7 +225,7 @@ export interface Link {
     | undefined;
   /** Bytes waiting to be written to it. */
   queuedBytes: number;
-  /** Of a learner at an acceptor: why it is not confirmed at its address, so that its disk does not count. Absent: it is, or has just come. */
+  /** Of a learner at an acceptor: why its disk does not count for `trim.holders`. Absent: it counts. */
   doubt?:
     | string
     | undefined;

@@ -178,11 +178,6 @@ export interface LearnerServiceStatusResponse {
   /** The stores that it knows of; none if it does not serve clients of etcd. */
   stores: StoreAddress[];
   /**
-   * For each `FollowHello.key` that this start sends to acceptor N, the SHA-256 of the text "KEY for acceptor N", with the key in
-   * lower-case hex digits. Empty: acceptors compare only disk and incarnation.
-   */
-  keyHashes: Uint8Array[];
-  /**
    * Logs that are damaged here, or lack values which acceptors have dropped, whether or not another learner can give them: the first
    * 1,000 by name, and Synod's own before the others.
    */
@@ -1236,7 +1231,6 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     lost: [],
     etcdUrl: "",
     stores: [],
-    keyHashes: [],
     lacking: [],
     stalled: [],
     lacksProposer: false,
@@ -1293,9 +1287,6 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     for (const v of message.stores) {
       StoreAddress.encode(v!, writer.uint32(130).fork()).join();
-    }
-    for (const v of message.keyHashes) {
-      writer.uint32(138).bytes(v!);
     }
     for (const v of message.lacking) {
       writer.uint32(146).string(v!);
@@ -1451,14 +1442,6 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.stores.push(StoreAddress.decode(reader, reader.uint32()));
-            continue;
-          }
-          case 17: {
-            if (tag !== 138) {
-              break;
-            }
-
-            message.keyHashes.push(reader.bytes());
             continue;
           }
           case 18: {

@@ -1,0 +1,264 @@
+// Goal: many logs, large values and slow links neither fill the memory of a proposer nor keep it from leading (R14).
+// Method: single machines, messages by hand.
+import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
+import { Fifo } from '../../../shared/base/fifo.ts';
+import { Opener } from '../../../shared/paxos/fast/opener.ts';
+import type { Prepare, Promised } from '../../../shared/paxos/messages.ts';
+import { Phase1 } from '../../../shared/paxos/phase1.ts';
+import { Campaign } from '../../../shared/paxos/proposer/campaign.ts';
+import { LeaderFlights, portionsOf } from '../../../shared/paxos/proposer/flights.ts';
+import { Leadership } from '../../../shared/paxos/proposer/leadership.ts';
+import { Watched } from '../../../shared/paxos/proposer/progress.ts';
+import { admit, refuse } from '../../../shared/paxos/proposer/proposals.ts';
+import { PromiseRoom } from '../../../shared/paxos/proposer/promise-room.ts';
+import { HeardRound } from '../../../shared/paxos/proposer/rounds.ts';
+import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
+import { Round } from '../../../shared/paxos/proposer/round.ts';
+import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/types.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { ProposerRig, table } from './hearts.ts';
+import { batch, bytes, classic, LOG, owner, promised, vote } from './support.ts';
+
+const MIB = 2 ** 20;
+const context = (): Context => createContext(owner(1), majority(3), new Uint8Array());
+
+test('logs that a peer hands over are taken a few at a time, and one with a proposal at once', () => {
+  const rig = new ProposerRig(owner(1), [2]);
+  for (let i = 0; i < TAKE_OVERS_MAX + 2; i++) rig.peer(2, { kind: 'take-over', log: String(i) });
+  expect([...rig.machine.logs()]).toHaveLength(TAKE_OVERS_MAX);
+  rig.propose('x', { log: String(TAKE_OVERS_MAX) });
+  expect(rig.take('prepare')).toHaveLength(TAKE_OVERS_MAX + 1);
+  rig.now += 4_000;
+  rig.tick(50);
+  expect([...rig.machine.logs()]).toContain(String(TAKE_OVERS_MAX + 1));
+});
+
+describe('what a proposer keeps of the votes of one acceptor', () => {
+  const value = Batch.of([new Uint8Array(100_000)]);
+  const PAGES = 10;
+
+  /** A proposer with room for `PAGES` pages of each acceptor. */
+  function proposing(logs: readonly string[], decree = false): ProposerRig {
+    const rig = new ProposerRig(owner(1), [], { promisedBytesMax: MIB });
+    for (const log of logs)
+      rig.propose('x', { log, timeoutMs: 60_000, ...(decree ? { decree, protocol: 'basic' } : {}) });
+    return rig;
+  }
+
+  function pageOf({ log, ballot, from }: Prepare, pages: number): Promised {
+    const until = from + 1 < pages ? from + 1 : undefined;
+    const found = [{ first: from, ballot: classic(0, 2), batch: value }];
+    return promised(ballot, { log, from, until, highest: pages - 1, votes: found });
+  }
+
+  /** These acceptors answer until nothing more is asked, in opposite orders. Returns how many pages they sent. */
+  function answer(rig: ProposerRig, acceptors: readonly number[], pages: number): number {
+    let sent = 0;
+    while (rig.out.length > 0) {
+      const out = rig.out.splice(0);
+      for (const a of [0, 1, 2])
+        for (const e of out.reverse()) {
+          if (e.kind !== 'to-acceptor' || e.message.kind !== 'prepare' || (e.to ?? a) !== a) continue;
+          const { log, ballot, ask } = e.message;
+          if (ask) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+          if (ask || !acceptors.includes(a)) continue;
+          rig.from(a, pageOf(e.message, pages));
+          sent++;
+        }
+    }
+    return sent;
+  }
+
+  test('its promises have one limit over all logs, and the other acceptors still elect', () => {
+    const rig = proposing(['a', 'b', 'c']);
+    expect(answer(rig, [0], 100)).toBeLessThan(3 * PAGES);
+    rig.tick(200);
+    answer(rig, [1, 2], 3);
+    expect(rig.machine.ledCount).toBe(3);
+  });
+
+  test('campaigns that each need all of the room are elected one after the other', () => {
+    const rig = proposing(['a', 'b', 'c', 'd']);
+    const led = Array.from({ length: 4 }, () => {
+      answer(rig, [0, 1], PAGES);
+      rig.tick(200);
+      return rig.machine.ledCount;
+    });
+    expect(led).toEqual([1, 2, 3, 4]);
+  });
+
+  test.each([
+    ['is reported once if it is above the limit by itself', ['a'], [{ log: 'a', bytesMax: MIB }]],
+    ['is not reported if it only waits for the room of another log', ['a', 'b'], []],
+  ])('its promise %s', (_, logs, expected) => {
+    const rig = proposing(logs);
+    for (const { log, ballot } of rig.take('prepare'))
+      for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+    for (const asked of rig.take('prepare'))
+      for (let from = 0; from <= PAGES / logs.length; from++)
+        for (let again = 0; again < 2; again++) rig.from(0, pageOf({ ...asked, from }, 100));
+    expect(rig.notes().filter(({ kind }) => kind === 'large-promise')).toMatchObject(expected);
+  });
+
+  test('the room of a campaign that was dropped comes back', () => {
+    const rig = proposing(['a']);
+    answer(rig, [0], PAGES);
+    rig.step({ kind: 'log-ended', log: 'a' });
+    rig.tick(2_000);
+    rig.propose('x');
+    answer(rig, [0, 1], PAGES);
+    expect(rig.machine.ledCount).toBe(1);
+  });
+
+  test('an opener that finds votes leaves its room to the campaign that must finish them', () => {
+    const ctx = { ...context(), promiseRoom: new PromiseRoom(150_000) };
+    const found = { highest: 0, votes: [{ first: 0, ballot: classic(0, 2), batch: value }] };
+    const opener = new Opener(ctx, LOG, classic(1));
+    const next = new Phase1(classic(2), majority(3), 0, true);
+    const heard = [0, 1].map((a) => {
+      opener.onPromised(a, promised(opener.ballot, found));
+      return ctx.promiseRoom.offer(next, 0, promised(classic(2), found), ctx.now).kind;
+    });
+    expect(heard).toEqual(['ignored', 'counted']);
+  });
+
+  test('decrees share the limit, and give their room back at once', () => {
+    const logs = Array.from({ length: PAGES + 2 }, (_, i) => String(i));
+    const rig = proposing(logs, true);
+    const asked = rig.take('prepare');
+    for (const a of [0, 1]) for (const each of asked) rig.from(a, pageOf(each, 1));
+    expect(rig.take('accept').length).toBe(PAGES);
+    for (const each of asked) rig.from(0, pageOf(each, 1));
+    expect(rig.take('accept').length).toBe(2);
+  });
+
+  test('a promise that had to make room counts no more, and is read again from its beginning (R10)', () => {
+    const phase1 = new Phase1(classic(2), majority(3), 0, true);
+    phase1.onPromised(0, promised(classic(2), { highest: 0, votes: [vote(0, classic(1), 'x')] }));
+    phase1.forget(0);
+    phase1.onPromised(1, promised(classic(2)));
+    phase1.onPromised(0, promised(classic(2), { from: 1 }));
+    expect([phase1.reached, phase1.nextFrom(0)]).toEqual([false, 0]);
+  });
+
+  test.each([
+    ['a value that another promise has is kept once', 'x', true],
+    ['another value in the same slot is kept by itself (control)', 'y', false],
+  ])('%s', (_, other, isShared) => {
+    const { promiseRoom } = context();
+    const phase1 = new Phase1(classic(3), majority(3), 0, true);
+    const offer = (acceptor: number, round: number, voted: string): unknown =>
+      promiseRoom.offer(
+        phase1,
+        acceptor,
+        promised(classic(3), { highest: 0, votes: [vote(0, classic(round), voted)] }),
+        0,
+      );
+    offer(0, 1, 'x');
+    promiseRoom.offer(phase1, 2, promised(classic(3)), 0);
+    const before = phase1.choose(0, 1)[0]?.batch;
+    offer(1, 2, other);
+    const after = phase1.choose(0, 1)[0]?.batch;
+    expect([after?.bytes === before?.bytes, after?.equals(batch(other))]).toEqual([isShared, true]);
+  });
+
+  test('a new leader sends large votes as they are, joins small ones, and lets go of each as it goes on', () => {
+    const large = Batch.of([new Uint8Array(MIB)]);
+    const found = [batch('a'), batch('b'), large, large, large].map((each, from) => ({
+      from,
+      to: from + 1,
+      batch: each,
+      ballot: classic(1),
+    }));
+    const sent = Array.from(portionsOf(context(), LOG, found), (each) => [each.count, each === large, found.length]);
+    expect(sent).toEqual([
+      [2, false, 2],
+      [1, true, 1],
+      [1, true, 0],
+      [1, true, 0],
+    ]);
+  });
+});
+
+test.each([
+  [MIB, 128],
+  [1_000, 1_000],
+])('with batches of %d bytes, a leader keeps %d open, so that their votes fit into a promise', (bytes, count) => {
+  const ctx = context();
+  const flights = new LeaderFlights({ ...ctx, options: { ...ctx.options, pipeline: 1_000 } }, classic(1), 0);
+  const values = Batch.of([new Uint8Array(bytes)]);
+  while (flights.hasRoom) flights.add(values, undefined);
+  expect(flights.all.length).toBe(count);
+});
+
+test('a leader forgets retries that wait for a slot once their time is up, and hands back any number of the others', () => {
+  const ctx = context();
+  const phase1 = new Phase1(classic(1), ctx.quorum, 0, true);
+  for (const a of [0, 1]) phase1.onPromised(a, promised(classic(1)));
+  const leadership = new Leadership(ctx, LOG, phase1, 0, new Watched(ctx));
+  leadership.onSessions(0, table());
+  const first = admit(ctx, 1, { log: LOG, entry: bytes('x'), retry: true, timeoutMs: 1 }, undefined);
+  const retries = Array.from({ length: 200_000 }, () => ({ ...first }));
+  const queue = new Fifo<Proposal>();
+  for (const proposal of [first, ...retries]) queue.push(proposal);
+  leadership.pump(queue);
+  expect(leadership.unanswered()).toHaveLength(200_001);
+  for (const retry of retries.slice(1)) refuse(ctx, retry, 'DEADLINE_EXCEEDED', 'late');
+  leadership.onTick();
+  expect(leadership.unanswered()).toHaveLength(2);
+});
+
+describe.each<[string, (ctx: Context) => Campaign | Round | Opener]>([
+  [
+    'a campaign',
+    (ctx) => {
+      const campaign = new Campaign(ctx, LOG, classic(1), false, new HeardRound());
+      for (const a of [0, 1]) campaign.onWouldPromise(a);
+      return campaign;
+    },
+  ],
+  ['a round', (ctx) => new Round(ctx, LOG, { kind: 'finish', from: 0, to: 1_000 }, 0)],
+  ['an opener', (ctx) => new Opener(ctx, LOG, classic(1))],
+])('%s whose Prepare is lost', (_, begin) => {
+  /** When ticks ask the acceptor again, while acceptor 0 reports one more slot in each. */
+  function askedAt(acceptor: number): number[] {
+    const ctx = context();
+    const asker = begin(ctx);
+    const times: number[] = [];
+    for (let from = 0; from < 40; from++) {
+      ctx.now += 100;
+      asker.onPromised(0, promised(asker.ballot!, { from, until: from + 1 }));
+      ctx.out.length = 0;
+      asker.onTick();
+      if (ctx.out.some((e) => e.kind === 'to-acceptor' && e.to === acceptor)) times.push(ctx.now);
+    }
+    return times;
+  }
+
+  test('sends it again, at least once in two timeouts, although another acceptor keeps sending pages', () => {
+    expect(askedAt(1)).toEqual([1_000, 2_000, 3_000, 4_000]);
+  });
+
+  test('does not repeat it to the acceptor whose pages arrive (control)', () => {
+    expect(askedAt(0)).toEqual([]);
+  });
+
+  test.each([
+    ['asks for no page twice while the pages of all acceptors take turns on a slow link', 100, false],
+    ['control: it asks again when no page comes for a while', 250, true],
+  ])('%s', (_, pageMs, isRepeated) => {
+    const ctx = context();
+    const asker = begin(ctx);
+    const repeats = Array.from({ length: 12 }, (_, page) => {
+      ctx.now += pageMs;
+      ctx.out.length = 0;
+      asker.onTick();
+      const sent = ctx.out.filter(({ kind }) => kind === 'to-acceptor');
+      const from = Math.floor(page / 3);
+      asker.onPromised(page % 3, promised(asker.ballot!, { from, until: from + 1 }));
+      return sent;
+    });
+    expect(repeats.flat().length > 0).toBe(isRepeated);
+  });
+});
