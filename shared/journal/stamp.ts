@@ -36,7 +36,7 @@ export interface Stamp extends StampOwner {
 type Drawn = Pick<Stamp, 'disk' | 'key'>;
 
 const FORMAT = 1;
-/** Of a folder that knows a later configuration. Earlier versions refuse it: they would vote in the first one again (R17). */
+/** Of a folder that knows a later configuration. */
 const CHANGED_FORMAT = 2;
 const STAMP_NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';

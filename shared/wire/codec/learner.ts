@@ -200,7 +200,6 @@ function writeFromLearner(m: FromLearner): wire.FromLearner {
         },
       };
     case 'ended':
-      // An acceptor of an earlier version reads that nothing of the log is held.
       return { message: { $case: 'held', value: { log: m.log, held: 0, agreed: 0, ended: true, stopped: false } } };
     case 'tip?':
       return { message: { $case: 'tipQuestion', value: { log: m.log, id: m.id } } };
