@@ -14,7 +14,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { START_WITH } from '../../shared/client/local-ports.ts';
+import { NEW_LEARNERS, START_WITH, USUAL } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { inodeOf, isThere, removeFile, syncFolder, writeWhole } from '../../shared/platform/whole-file.ts';
@@ -63,7 +63,7 @@ async function claimOnce(folder: string, shape: Shape, portBase: number): Promis
   const quorum = settingOf(shape);
   const known = readCluster(folder, shape, quorum);
   try {
-    return await takeFolder(folder, { acceptors: shape.acceptors, quorum }, known, portBase);
+    return await takeFolder(folder, { acceptors: shape.acceptors, quorum, learners: shape.learners }, known, portBase);
   } catch (error) {
     if (error instanceof SynodError) throw error;
     const why = diskErrorText(error, existsSync(folder) ? folder : dirname(resolve(folder)));
@@ -241,12 +241,26 @@ interface Kept {
   readonly cluster: string;
   readonly acceptors: number;
   readonly quorum?: string;
+  /** Of the first start. A start may ask for another number. */
+  readonly learners?: number;
+}
+
+/** How many learners a start runs if it is not told. */
+export function learnersIn(folder: string): number {
+  try {
+    const kept: unknown = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
+    return (isKept(kept) ? kept.learners : undefined) ?? USUAL.learner;
+  } catch {
+    // The folder is new, or `claimFolder` says what is wrong with it.
+    return NEW_LEARNERS;
+  }
 }
 
 function isKept(value: unknown): value is Kept {
   if (typeof value !== 'object' || value === null) return false;
-  const { format, cluster, acceptors, quorum } = value as Readonly<Record<string, unknown>>;
+  const { format, cluster, acceptors, quorum, learners = 1 } = value as Readonly<Record<string, unknown>>;
   if (quorum !== undefined && typeof quorum !== 'string') return false;
+  if (!Number.isInteger(learners) || Number(learners) < 1) return false;
   return format === 1 && typeof cluster === 'string' && typeof acceptors === 'number';
 }
 

@@ -20,6 +20,7 @@ import { startCluster } from './cluster.ts';
 import type { Cluster } from './cluster.ts';
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
+import { learnersIn } from './folder.ts';
 import { MAJORITY, idsUpTo } from './layout.ts';
 import { isWritable } from './role-process.ts';
 import { outliveErrors, stopRequest } from './signals.ts';
@@ -91,7 +92,13 @@ const startFlags = z
       ...{ default: MAJORITY, form: 'SYSTEM' },
     }),
     proposers: integer({ describe: 'how many proposers', default: '2', min: 1, max: 99 }),
-    learners: integer({ describe: 'how many learners', default: '2', min: 1, max: LEARNERS_MAX }),
+    learners: optional(
+      integer({
+        describe: 'how many learners (default 3, or as at the first start of the folder)',
+        min: 1,
+        max: LEARNERS_MAX,
+      }),
+    ),
     data: text({ describe: 'the folder for all data', default: 'data', form: 'DIR' }),
     faults: yesNo({ describe: 'allow faults between members, see synodctl fault --help', default: 'false' }),
     tls: yesNo({
@@ -122,6 +129,7 @@ const startFlags = z
   });
 
 type StartOptions = Omit<z.output<typeof startFlags>, 'port.base' | 'replace.after' | 'no.console'> & {
+  readonly learners: number;
   readonly noConsole?: true;
   readonly portBase: number;
   readonly replaceAfter?: string;
@@ -137,6 +145,7 @@ export function readOptions(
   const { 'port.base': base, 'replace.after': ms, 'no.console': noConsole, ...options } = flags;
   return {
     ...options,
+    learners: options.learners ?? learnersIn(options.data),
     portBase: base,
     ...(noConsole ? { noConsole } : {}),
     ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }),
@@ -206,7 +215,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     '',
     ...table(['role', 'gRPC', 'metrics and health', 'data', 'pid'], rows).map((line) => `  ${line}`),
     '',
-    `  The store, with the API of etcd, is at ${cluster.members.flatMap(({ etcd }) => etcd ?? []).join(' and ')}${tls ? ', with TLS' : ''}.`,
+    `  The store, with the API of etcd, is at ${new Intl.ListFormat('en-GB').format(cluster.members.flatMap(({ etcd }) => etcd ?? []))}${tls ? ', with TLS' : ''}.`,
     '',
     `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
     '',

@@ -27,7 +27,7 @@ describe('npm start', () => {
     });
     first.child.kill('SIGINT');
     await first.ended;
-    for (const name of ['learner-1', 'learner-2']) rmSync(join(data, name), { recursive: true });
+    for (const name of ['learner-1', 'learner-2', 'learner-3']) rmSync(join(data, name), { recursive: true });
     const run = start('--no-console');
     await ready(run);
     await eventually('the warning', () => run.out().includes('VALUES ARE MISSING'));
@@ -43,7 +43,7 @@ describe('npm start', () => {
     expect((await run.ended).code).toBe(0);
     const fewer = start('--no-console', '--learners', '1');
     await eventually('the warning', () => fewer.out().includes('VALUES ARE MISSING'));
-    expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* \S+learner-2 is not in use.* --learners 2/);
+    expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* \S+learner-3 is not in use.* --learners 3/);
     fewer.child.kill('SIGINT');
     await fewer.ended;
   });

@@ -70,7 +70,7 @@ export async function ready({ out, ended }: Started): Promise<number[]> {
     return out().includes('Synod is ready');
   });
   const pids = [...out().matchAll(/^ {2}(?:acceptor|proposer|learner) \d .* (\d+)$/gm)].map(([, pid]) => Number(pid));
-  expect(pids).toHaveLength(7);
+  expect(pids).toHaveLength(8);
   expect(pids.every(isAlive)).toBe(true);
   return pids;
 }

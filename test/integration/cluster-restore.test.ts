@@ -662,6 +662,7 @@ describe('a restore', () => {
       cluster: said.cluster,
       acceptors: 5,
       quorum: 'majority',
+      learners: 3,
     });
   });
 });

@@ -21,6 +21,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startCluster } from '../../deploy/local/cluster.ts';
+import { learnersIn } from '../../deploy/local/folder.ts';
 import { readOptions } from '../../deploy/local/main.ts';
 import type { Cluster, ClusterOptions } from '../../deploy/local/cluster.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
@@ -352,7 +353,7 @@ describe('the flags of npm start', () => {
     expect(readOptions([], {})).toEqual({
       acceptors: 3,
       proposers: 2,
-      learners: 2,
+      learners: learnersIn('data'),
       portBase: 7000,
       data: 'data',
       faults: false,

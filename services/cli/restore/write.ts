@@ -9,6 +9,7 @@ import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
+import { NEW_LEARNERS } from '../../../shared/client/local-ports.ts';
 import { INCOMPLETE, writeRestored } from '../../../shared/journal/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import {
@@ -254,7 +255,7 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
 }
 
 function writeClusterFile({ into, cluster, acceptors, quorum }: Plan): void {
-  const kept = { format: 1, cluster, acceptors: acceptors.length, quorum };
+  const kept = { format: 1, cluster, acceptors: acceptors.length, quorum, learners: NEW_LEARNERS };
   writeWhole(join(into, CLUSTER_FILE), `${JSON.stringify(kept, null, 2)}\n`);
 }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
-import { claimFolder, hasRun, noteRun } from '../../../deploy/local/folder.ts';
+import { claimFolder, hasRun, learnersIn, noteRun } from '../../../deploy/local/folder.ts';
 import type { ClaimedFolder } from '../../../deploy/local/folder.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
@@ -44,6 +44,16 @@ test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an 
   mkdirSync(join(folder, 'acceptor-1', name), { recursive: true, mode: 0o700 });
   const disk = await openFolder(join(folder, 'acceptor-1'));
   await expect(openStamp(disk, OWNER, () => '0'.repeat(32))).resolves.toMatchObject({ begun: false });
+});
+
+test('a new folder gets three learners, and one that exists as many as at its first start', async () => {
+  expect([learnersIn(folder), learnersIn(join(folder, 'new'))]).toEqual([3, 3]);
+  await (await claimFolder(folder, { ...SHAPE, learners: 4 }, 7000)).release();
+  await startAndStop();
+  expect(learnersIn(folder)).toBe(4);
+  // As 0.2.0 wrote it.
+  writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster: 'a'.repeat(32), acceptors: 3 }));
+  expect(learnersIn(folder)).toBe(2);
 });
 
 test('negative control: a folder that holds a letter is foreign to both', async () => {
