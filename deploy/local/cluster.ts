@@ -9,9 +9,10 @@ import type { TlsFiles } from '../../shared/client/index.ts';
 import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { inodeOf } from '../../shared/platform/whole-file.ts';
+import { initialise } from '../../shared/view/init.ts';
 import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, isLeaving, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
-import { claimFolder, hasRun, isGone, noteRun, refuseRunning } from './folder.ts';
+import { claimFolder, hasRun, initRecordIn, isGone, noteRun, refuseRunning, saveInitRecord } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
 import {
   CLAIMED_MEMBERS_MAX,
@@ -161,7 +162,7 @@ class LocalCluster implements Cluster {
   #hasRun = false;
   /** Of the data folder at the start. */
   #inode: string | undefined;
-  #whyGone: string | undefined;
+  #whyInVain: string | undefined;
   #stopping: Promise<void> | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
   readonly #told = new Map<number, string>();
@@ -209,7 +210,7 @@ class LocalCluster implements Cluster {
     this.#say(`Starting ${counts.join(', ')} …`);
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);
-    await this.#waitReady(undefined, this.#options.laggardsMsMax);
+    await this.#initialisingDuring(() => this.#waitReady(undefined, this.#options.laggardsMsMax));
     this.#isStarted = true;
     this.#hasRun = true;
     noteRun(this.#options.data);
@@ -217,6 +218,29 @@ class LocalCluster implements Cluster {
     for (const each of this.#processes)
       if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));
     void this.#watch();
+  }
+
+  /** Creates the cluster, if it is new, beside the wait for its members: only that wait notices one that crashes or refuses to run. */
+  async #initialisingDuring(wait: () => Promise<void>): Promise<void> {
+    if (this.#hasRun) return wait();
+    const { data } = this.#options;
+    const over = new AbortController();
+    const initialised = initialise(initRecordIn(data, this.id), {
+      acceptors: new Map(this.#listed('acceptor').map(({ id, grpc }) => [id, grpc])),
+      credentials: { tls: this.tls, secret: this.secret },
+      save: (record) => {
+        saveInitRecord(data, record);
+      },
+      signal: over.signal,
+    }).catch((error: unknown) => {
+      if (!over.signal.aborted) this.#whyInVain ??= `The cluster in ${data} cannot be created: ${messageOf(error)}`;
+    });
+    try {
+      await wait();
+    } finally {
+      over.abort();
+      await initialised;
+    }
   }
 
   /** Members that are not ready may still serve reads, and an operator needs them, and perhaps new acceptors, to mend the cause. */
@@ -278,7 +302,7 @@ class LocalCluster implements Cluster {
       ...(isPatient ? { learnersMsMax: LEARNERS_MS, onLate: (text) => this.#waitOn(text) } : {}),
       say: this.#say,
       signal,
-      inVain: () => this.#whyGone,
+      inVain: () => this.#whyInVain,
     });
   }
 
@@ -365,8 +389,8 @@ class LocalCluster implements Cluster {
   /** Restarted roles would create a moved folder anew, or go on from an older copy that has taken its place (R5). */
   #mayRestart(member: Member): boolean {
     if (!isGone(this.#options.data, this.#inode, member)) return true;
-    this.#whyGone = goneText(this.#options.data);
-    this.#reportRefusal(this.#whyGone);
+    this.#whyInVain = goneText(this.#options.data);
+    this.#reportRefusal(this.#whyInVain);
     return false;
   }
 
@@ -391,8 +415,7 @@ class LocalCluster implements Cluster {
       say: this.#say,
       mayRestart: () => this.#mayRestart(member),
       isLeaving: () => this.#isWatching && isLeaving(member, this.#shape.acceptors, this.#deciders.ids),
-      // Empty acceptors would give slots second values under the same cluster id (R5).
-      envNow: () => (member.role === 'acceptor' && this.#hasRun ? { SYNOD_BOOTSTRAP: 'false' } : {}),
+      hasRun: () => this.#hasRun,
       onRefused: (who) => {
         this.#onRefused(who);
       },

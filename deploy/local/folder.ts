@@ -5,7 +5,7 @@
  *   secret           what its members show one another
  *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
  *   supervisor.lock  the pid of the supervisor that runs, its start, the port base of its cluster, and the folder's inode
- *   never-ready      empty; there until the cluster is first ready
+ *   never-ready      the record of init; there until the cluster is first ready
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
@@ -24,6 +24,8 @@ import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
 import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
+import { initRecord } from '../../shared/view/init.ts';
+import type { InitRecord } from '../../shared/view/init.ts';
 import { shellText } from '../../shared/view/text.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts';
 import type { Member, Shape } from './layout.ts';
@@ -129,9 +131,29 @@ export function refuseRunning(folder: string): void {
   );
 }
 
-/** Whether the cluster in this folder was ready once, or comes from a restore. Its acceptors cannot tell the loss of all disks from a first start. */
+/** Whether the cluster in this folder was ready once, or comes from a restore. */
 export function hasRun(folder: string): boolean {
   return !existsSync(join(folder, NEVER_READY));
+}
+
+/** The record of init in a folder whose cluster has never been ready. It is empty until the first disks are known. */
+export function initRecordIn(folder: string, cluster: string): InitRecord {
+  const file = join(folder, NEVER_READY);
+  const text = readFileSync(file, 'utf8');
+  try {
+    return text === '' ? { cluster } : initRecord.parse(JSON.parse(text));
+  } catch (error) {
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${file} is damaged. This cluster has never been ready: delete the whole folder, or choose another with --data.`,
+      'none',
+      error,
+    );
+  }
+}
+
+export function saveInitRecord(folder: string, record: InitRecord): void {
+  writeWhole(join(folder, NEVER_READY), `${JSON.stringify(record)}\n`);
 }
 
 /** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json and the secret. */

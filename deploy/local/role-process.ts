@@ -20,7 +20,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
-import { spareKind } from '../../shared/paxos/membership/refusals.ts';
+import { areAllEmpty, spareKind } from '../../shared/paxos/membership/refusals.ts';
 import { fullText, spaceIn } from '../../shared/platform/disk-error.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import type { Member, Role } from './layout.ts';
@@ -36,8 +36,8 @@ export interface RoleProcessOptions {
   readonly arguments: readonly string[];
   /** Added to the environment of this process; undefined removes a variable. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** More variables, asked for at each start. */
-  readonly envNow?: () => Readonly<Record<string, string>>;
+  /** Whether the cluster was ready once. Until then, empty acceptors only wait for init. */
+  readonly hasRun?: () => boolean;
   /** The authorities of its certificate; undefined without TLS. */
   readonly ca: string | undefined;
   readonly restart: boolean;
@@ -142,7 +142,6 @@ export class RoleProcess {
           ...process.env,
           UV_THREADPOOL_SIZE: '8',
           ...this.#options.env,
-          ...this.#options.envNow?.(),
           SYNOD_SUPERVISED: '1',
         },
       });
@@ -246,7 +245,7 @@ export class RoleProcess {
         response.on('end', () => {
           // Only an acceptor has this check. Other checks may quote what a spare has answered.
           const [, why = ''] = /^\[-\] member: (.*)$/m.exec(body) ?? [];
-          const kind = spareKind(why);
+          const kind = areAllEmpty(why) && this.#options.hasRun?.() === true ? 'lost' : spareKind(why);
           this.#spare = kind === undefined ? undefined : { isLost: kind === 'lost', why };
           if (response.statusCode === 200 || kind !== undefined) this.#restarts = 0;
           resolve(response.statusCode === 200 ? undefined : failedChecks(body).slice(0, 300));

@@ -156,7 +156,7 @@ class AcceptorProcess implements RunningAcceptor {
     this.#proposers = new ListedProposers(proposers, this.#host);
     this.sessions = new Sessions(streams);
     const directory = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
-    this.#learners = new ListedLearners(directory, this.#host);
+    this.#learners = new ListedLearners(directory);
     this.followers = new Followers(streams, this.#learners);
   }
 
@@ -324,7 +324,6 @@ class AcceptorProcess implements RunningAcceptor {
         queueBytesMax: config['journal.queue.bytes'],
         holders: config['trim.holders'],
         learnersWaitMs: LEARNERS_WAIT_MS,
-        bootstrap: config.bootstrap,
       },
       this.#ownPorts(),
     );
@@ -363,7 +362,6 @@ class AcceptorProcess implements RunningAcceptor {
       trace: new AcceptorTrace(this.#host.tracer, (token) => this.followers.learnerOf(token)),
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
-      askLearners: () => this.#learners.later(this.#config['trim.holders']),
       unreached: (change) =>
         objectionsTo(change, { proposer: this.#proposers.watched(), learner: this.#learners.directory }, this.#host),
       note: this.#metrics.note,

@@ -11,7 +11,7 @@ import {
   discoverySettings,
   quorumFault,
 } from '../../shared/platform/config/common.ts';
-import { duration, integer, optional, size, yesNo } from '../../shared/platform/config/values.ts';
+import { duration, integer, optional, size } from '../../shared/platform/config/values.ts';
 import { heapLimit } from '../../shared/platform/heap.ts';
 
 const MIB = 1024 * 1024;
@@ -26,11 +26,6 @@ export const acceptorSettings = z
     learners: optional(addressBook.learners),
     ...discoverySettings,
     data: dataFolder,
-    bootstrap: yesNo({
-      describe:
-        'whether acceptors with empty disks may form a new cluster; set it to false once the cluster has run, so that it cannot begin empty after the loss of all disks',
-      default: 'true',
-    }),
     // Half of a segment must take the largest message between roles.
     'journal.segment.bytes': size({
       describe: 'the size of a journal segment, which is preallocated',

@@ -17,10 +17,15 @@ import {
   writeAcceptResponse,
   writePrepareResponse,
 } from '../../shared/wire/codec/acceptor.ts';
-import { hexOf, ID_BYTES, logName, need, writeOrNone } from '../../shared/wire/codec/fields.ts';
+import { bytesOf, hexOf, ID_BYTES, logName, need, writeOrNone } from '../../shared/wire/codec/fields.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
-import { readIntroduction, writeIntroduceResponse, writeIntroduction } from '../../shared/wire/codec/introduction.ts';
+import {
+  readDisks,
+  readIntroduction,
+  writeIntroduceResponse,
+  writeIntroduction,
+} from '../../shared/wire/codec/introduction.ts';
 import { withSharedAnswers } from '../../shared/wire/encoded.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type {
@@ -86,6 +91,11 @@ export function acceptorService(parts: ServiceParts): ServedService {
     tip: (request, call) => {
       checkHeader(readClientHeader(request.header), present.expected, ANY_ROLE, call);
       return onTip(present.core(), request, call);
+    },
+    initialise: (request, call) => {
+      anybody(request.header, call);
+      const { disk, acceptors, ...answer } = own.initialise(readDisks(request.roster, 'roster'));
+      return { ...answer, disk: bytesOf(disk, ID_BYTES, 'disk'), acceptors: [...acceptors] };
     },
     introduce: (request, call) => onIntroduce(parts, request, call),
     forget: (request, call) => {
@@ -166,7 +176,7 @@ async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: CallCon
   return { tip: writeOrNone(highest), watermark, floor };
 }
 
-/** R5: answered whatever its standing, or acceptors that start together would wait for one another. Only an empty one may refuse (R17). */
+/** R5: answered whatever its standing, or acceptors that start together would wait for one another. */
 async function onIntroduce(
   { own, self, listed, peers }: ServiceParts,
   request: IntroduceRequest,

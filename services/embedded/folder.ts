@@ -8,6 +8,7 @@ import { commonSettings } from '../../shared/platform/config/common.ts';
 import { holdsData } from '../../shared/platform/make-folder.ts';
 import { writeWhole } from '../../shared/platform/whole-file.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
+import { initRecord } from '../../shared/view/init.ts';
 import type { ClusterOptions } from './types.ts';
 
 const FILE = 'embedded.json';
@@ -18,6 +19,8 @@ const identity = z.object({
   cluster: commonSettings.cluster,
   acceptors: z.int().positive(),
   learners: z.int().positive(),
+  /** The first disks, once init has bound the id to them. */
+  disks: initRecord.shape.disks,
   /** The cluster was ready once, so it may have acknowledged values. */
   hasRun: z.boolean().optional(),
 });
@@ -41,7 +44,7 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
         `the folder ${folder} has ${foreign} but no ${FILE}. If it is that of an embedded cluster, put the file back, or ${WRITE_ANEW}. If not, choose another folder (data)`,
       );
     const made = newIdentity(options);
-    write(folder, made);
+    writeIdentity(folder, made);
     return made;
   }
   const found = read(file);
@@ -53,11 +56,6 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
       );
   if (found.hasRun === true) requireData(folder, found);
   return found;
-}
-
-/** Call it when the cluster is ready, before any client has the cluster. */
-export function noteRun(folder: string, found: Identity): void {
-  if (found.hasRun !== true) write(folder, { ...found, hasRun: true });
 }
 
 /** A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are lost. */
@@ -92,7 +90,7 @@ function hasStore(folder: string): boolean {
   return (statSync(join(folder, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
-function write(folder: string, what: Identity): void {
+export function writeIdentity(folder: string, what: Identity): void {
   writeWhole(join(folder, FILE), `${JSON.stringify(what)}\n`);
 }
 

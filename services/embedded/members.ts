@@ -4,15 +4,16 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { isProbeLog } from '../../shared/base/limits.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
-import { REPLACE_DISK, spareKind, WAS_REPLACED } from '../../shared/paxos/membership/refusals.ts';
+import { areAllEmpty, REPLACE_DISK, spareKind, WAS_REPLACED } from '../../shared/paxos/membership/refusals.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { folderError } from '../../shared/platform/disk-error.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
+import { initialise } from '../../shared/view/init.ts';
 import { KEEP_FOLDERS } from '../../shared/view/missing-values.ts';
 import { WITHOUT_MODULE } from '../learner/learner.ts';
-import { identityIn, newIdentity, noteRun } from './folder.ts';
+import { identityIn, newIdentity, writeIdentity } from './folder.ts';
 import type { Identity } from './folder.ts';
 import { claimPortBase, layout } from './layout.ts';
 import type { Member as Place, Role } from './layout.ts';
@@ -43,7 +44,7 @@ export class Members {
   readonly #held: { readonly release: () => Promise<void> }[] = [];
   /** Before the cluster is handed out, a member that fails makes the start fail. */
   #isStarted = false;
-  #failure: SynodError | undefined;
+  readonly #failed = new AbortController();
   #closing: Promise<void> | undefined;
 
   /** Resolves when the members are ready. A cluster that has run before may go on without its learners being ready. After a rejection nothing is left running. */
@@ -58,10 +59,14 @@ export class Members {
     }
   }
 
+  get #failure(): SynodError | undefined {
+    return this.#failed.signal.reason as SynodError | undefined;
+  }
+
   async #start(options: ClusterOptions, { hasFaults, virtualTime }: Abilities): Promise<void> {
     const { proposers = USUAL.proposer, keepRevisions = KEEP_REVISIONS, machines, onLog, onError = warn } = options;
     const fail = (error: SynodError): void => {
-      if (!this.#isStarted) this.#failure ??= error;
+      if (!this.#isStarted) this.#failed.abort(error);
       // The role that reports it must not see what the user's function throws.
       else queueMicrotask(onError.bind(undefined, error));
     };
@@ -71,10 +76,11 @@ export class Members {
     const claim = await claimPortBase();
     this.#held.push(claim);
     const places = layout({ ...identity, proposers }, claim.base, data ?? 'memory');
+    // Nobody outside this process needs to act as a member.
+    const secret = newId();
     const settings = {
       ...settingsOf(identity, places),
-      // Once the cluster has run, empty acceptors would give slots second values under the same cluster id (R5).
-      bootstrap: String(identity.hasRun !== true),
+      secret,
       faults: String(hasFaults),
       'store.keep.revisions': String(keepRevisions),
       machines: machines && resolve(machines),
@@ -89,12 +95,28 @@ export class Members {
     this.cluster = identity.cluster;
     this.all.push(...places.map((place) => new Member(place, common)));
     // A member that finds nobody at an address waits before its next try, so the members that others call start first.
-    for (const role of ['acceptor', 'learner', 'proposer'] as const) await this.#each(role, (member) => member.start());
+    for (const role of ['acceptor', 'learner'] as const) await this.#each(role, (member) => member.start());
+    if (identity.hasRun !== true) await this.#initialise(identity, data, secret);
+    await this.#each('proposer', (member) => member.start());
     await (identity.hasRun === true ? this.#readyButForLaggards() : this.ready());
     this.#warnOfLostLogs();
-    if (data !== undefined) noteRun(data, identity);
-    if (data !== undefined) settings.bootstrap = 'false';
+    if (data !== undefined && identity.hasRun !== true) writeIdentity(data, { ...identity, hasRun: true });
     this.#isStarted = true;
+  }
+
+  async #initialise(identity: Identity, data: string | undefined, secret: string): Promise<void> {
+    const places = this.all.flatMap(({ place }) => (place.role === 'acceptor' ? place : []));
+    await initialise(identity, {
+      acceptors: new Map(places.map(({ id, grpc }) => [id, grpc])),
+      credentials: { secret },
+      save: (record) => {
+        if (data !== undefined) writeIdentity(data, { ...identity, ...(record.disks && { disks: record.disks }) });
+      },
+      signal: AbortSignal.any([this.#failed.signal, AbortSignal.timeout(WAIT_MS)]),
+    }).catch((error: unknown) => {
+      const isLate = error instanceof SynodError && error.code === 'CANCELLED';
+      throw this.#failure ?? (isLate ? this.#tooLate(WAIT_MS) : error);
+    });
   }
 
   async #takeFolder(data: string, options: ClusterOptions, onLost: (error: SynodError) => void): Promise<Identity> {
@@ -140,7 +162,8 @@ export class Members {
   /** A failed start gives an acceptor without a folder an empty one, which passes for one with data until the others refuse it. */
   #requireQuorum(): void {
     const acceptors = this.all.filter(({ place }) => place.role === 'acceptor');
-    const lost = acceptors.filter((member) => spareKind(whyNotReady(member).join()) === 'lost').map(({ name }) => name);
+    const isLost = (why: string): boolean => spareKind(why) === 'lost' || areAllEmpty(why);
+    const lost = acceptors.filter((member) => isLost(whyNotReady(member).join())).map(({ name }) => name);
     if (lost.length * 2 < acceptors.length) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -255,8 +278,6 @@ function settingsOf({ cluster, learners }: Identity, places: readonly Place[]): 
     places.flatMap(({ role, id, grpc }) => (role === of ? `${String(id)}=${grpc}` : [])).join(',');
   return {
     cluster,
-    // Nobody outside this process needs to act as a member.
-    secret: newId(),
     acceptors: list('acceptor'),
     proposers: list('proposer'),
     learners: list('learner'),

@@ -32,6 +32,7 @@ export const RIGHTS: Rights = new Map([
     accept: ['proposer'],
     session: ['proposer'],
     follow: ['learner'],
+    initialise: OPERATE,
     introduce: ['acceptor'],
     tip: READ,
     // Operators ask a learner, which tells all acceptors.
@@ -92,7 +93,7 @@ export function isForMembers(path: string): boolean {
  * have a member call any address, with the secret.
  */
 export function needsSecret(path: string): boolean {
-  return isForMembers(path) || changesAcceptors(path);
+  return isForMembers(path) || changesAcceptors(path) || path === AcceptorServiceService.initialise.path;
 }
 
 const CHANGING: readonly string[] = [

@@ -209,9 +209,8 @@ describe('a cluster that was restored from a learner', () => {
   });
 });
 
-/** Whole folders of a restored cluster, but for its acceptors, which are allowed to bootstrap. */
+/** Whole folders of a restored cluster, but for its acceptors. */
 function wipeAcceptors(): void {
-  writeFileSync(join(untouched, 'never-ready'), '');
   for (const id of [1, 2, 3]) rmSync(join(untouched, `acceptor-${id}`), { recursive: true });
 }
 
@@ -219,26 +218,16 @@ test('the restored learner lets no acceptors speak that were all wiped, so that 
   cpSync(untouched, whole, { recursive: true });
   wipeAcceptors();
   await expect(Harness.start({ data: untouched, learners: 1, proposers: 1 })).rejects.toThrow(
-    /does not take part with disk \w{32}: learner 1 (remembers start 1000000 of it|has learned from other disks)/,
+    /does not take part with disk \w{32}: learner 1 remembers start 1000000 of it|all first acceptors have empty disks/,
   );
 });
 
-test('the control: with an empty learner, wiped acceptors decide a slot anew', async () => {
-  const { acceptors, cluster } = JSON.parse(readFileSync(join(untouched, 'cluster.json'), 'utf8')) as {
-    readonly acceptors: number;
-    readonly cluster: string;
-  };
-  expect([acceptors, cluster]).toEqual([3, expect.stringMatching(/^[0-9a-f]{32}$/)]);
+test('nor do they form a cluster under the old id if the learner is empty too', async () => {
   wipeAcceptors();
   rmSync(join(untouched, 'learner-1'), { recursive: true });
-  const unsafe = await Harness.start({ data: untouched, learners: 1, proposers: 1 });
-  const writer = clientOf(unsafe);
-  try {
-    expect((await writer.propose(LOG, Buffer.from('anew'))).slot).toBeLessThan(lastSlot);
-  } finally {
-    writer.close();
-    await unsafe.stop();
-  }
+  await expect(Harness.start({ data: untouched, learners: 1, proposers: 1 })).rejects.toThrow(
+    /all first acceptors have empty disks.*synodctl cluster restore/,
+  );
 });
 
 test('a restored disk and empty ones make no cluster', async () => {

@@ -22,6 +22,7 @@ import {
 } from '../integration/acceptor-support.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import { createCluster } from '../support/init.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/until.ts';
 import { describeWith, Python, pythonTools } from './support.ts';
@@ -53,6 +54,7 @@ describeWith(tools, 'an acceptor in Python', () => {
       expect(await process.ended).toBe(0);
     });
     await until(() => process.said().includes('WITHOUT A DISK'));
+    await createCluster('test', new Map([[1, address]]));
     return to({ address });
   }
 

@@ -18,6 +18,7 @@ import type { RolePorts, RunningRole } from '../../shared/platform/host.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { eventually } from '../e2e/cluster.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import { createCluster } from '../support/init.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { PROTO } from '../wire/reflect.ts';
 import { authorityOf, rightPair } from './certificates.ts';
@@ -65,8 +66,16 @@ export class Roles {
   static async start(options: RolesOptions = {}): Promise<Roles> {
     const roles = new Roles(await authorityOf(CLUSTER), await claimPortBase(), options);
     await Promise.all(RUNNING.map((name) => roles.run(name)));
+    await roles.#create();
     for (const name of RUNNING) await roles.ready(name);
     return roles;
+  }
+
+  async #create(): Promise<void> {
+    const acceptors = new Map(this.members.flatMap(({ role, id, grpc }) => (role === 'acceptor' ? [[id, grpc]] : [])));
+    const files = this.#tls ? await this.files('operator/init') : undefined;
+    const tls = files && { ca: files['tls.ca'], cert: files['tls.cert'], key: files['tls.key'] };
+    await createCluster(CLUSTER, acceptors, { tls, secret: SECRET });
   }
 
   get #tls(): boolean {

@@ -15,7 +15,18 @@ import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/until.ts';
-import { accept, callAccept, cleanUp, CLUSTER, configOf, follow, proposer, start, to } from './acceptor-support.ts';
+import {
+  accept,
+  callAccept,
+  cleanUp,
+  CLUSTER,
+  configOf,
+  create,
+  follow,
+  proposer,
+  start,
+  to,
+} from './acceptor-support.ts';
 import type { Started, TestFollower } from './acceptor-support.ts';
 
 afterEach(cleanUp);
@@ -81,7 +92,7 @@ describe('an introduction', () => {
     const [one, config] = configs as [AcceptorConfig, AcceptorConfig];
     const disk = new MemoryDisk();
     const [first, second] = await Promise.all([start(one), start(config, disk)]);
-    await until(() => speaks(first) && speaks(second));
+    await create([first, second]);
     const configuration = configurationId(CLUSTER, [1, 2], 'majority');
     /** Introduces somebody to the first acceptor, and returns its record. */
     const introduce = async (told: Introduction) => {

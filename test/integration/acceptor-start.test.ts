@@ -26,6 +26,7 @@ import {
   cleanUp,
   cleanups,
   configOf,
+  create,
   follow,
   openSession,
   prepare,
@@ -53,7 +54,7 @@ function speaks({ acceptor }: Started): boolean {
 }
 
 describe('a new cluster', () => {
-  test('is silent, and says for whom it waits, until all acceptors agreed on a roster; then all speak', async () => {
+  test('is silent, and says for what it waits, until init has handed over a roster; then all speak', async () => {
     const [one, two, three] = (await cluster(3)) as [AcceptorConfig, AcceptorConfig, AcceptorConfig];
     const first = await start(one);
     const second = await start(two);
@@ -61,9 +62,9 @@ describe('a new cluster', () => {
     const connection = to(first.acceptor);
     const silent = { code: 'UNAVAILABLE', outcome: 'none' };
     await expect(callPrepare(connection, prepare(1), header)).rejects.toMatchObject(silent);
-    await until(() => (first.acceptor.core.membership.silentBecause ?? '').includes('acceptors 3 to agree'));
+    await until(() => (first.acceptor.core.membership.silentBecause ?? '').includes('acceptors 3 have not'));
     await expect(callPrepare(connection, prepare(1), header)).rejects.toThrow(
-      /acceptor 1 does not take part: new disk: waiting to hear from acceptors 3/,
+      /acceptor 1 does not take part: its disk is empty, and acceptors 3 .* synodctl init/,
     );
     const session = openSession(connection, header);
     await until(() => session.errors.length === 1);
@@ -77,7 +78,7 @@ describe('a new cluster', () => {
     expect((await getPage(`http://${first.acceptor.http}/readyz`)).status).toBe(503);
 
     const third = await start(three);
-    await until(() => [first, second, third].every(speaks), SPEAKS_MS);
+    await create([first, second, third]);
     expect((await callPrepare(connection, prepare(1), header)).answer?.$case).toBe('promised');
     // Ready once it asked the others who should have found it.
     while ((await getPage(`http://${first.acceptor.http}/readyz`)).status !== 200)
@@ -97,7 +98,7 @@ test('an acceptor says in its status that it can no longer call another one, and
   const connection = to(first.acceptor);
   const hears = async (): Promise<boolean | undefined> =>
     (await connection.unary(Service.status, { header: undefined }, { timeoutMs: 60_000 })).links[0]?.connected;
-  await until(() => speaks(first) && speaks(second), SPEAKS_MS);
+  await create([first, second]);
   expect(await hears()).toBe(true);
   await second.acceptor.stop(100);
   // An answer that was on its way may still arrive after the first skip.
@@ -114,7 +115,7 @@ describe('a disk that is not what it was', () => {
     const disk = new MemoryDisk();
     const first = await start(one, disk);
     const second = await start(two);
-    await until(() => speaks(first) && speaks(second), SPEAKS_MS);
+    await create([first, second]);
     await first.acceptor.stop(100);
     const old = disk.clone();
     const again = await start(one, disk);

@@ -33,6 +33,7 @@ import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v
 import type { AcceptResponse, PrepareResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import { createCluster } from '../support/init.ts';
 import { until } from '../support/until.ts';
 
 export const CLUSTER = 'test';
@@ -90,8 +91,17 @@ export async function start(
     onRefused: (reason) => refusals.push(reason),
   });
   cleanups.push(() => acceptor.stop(0));
-  if (config.acceptors.size === 1) await until(() => acceptor.core.membership.silentBecause === undefined);
-  return { acceptor, disk, refusals, deaths, logged };
+  const started = { acceptor, disk, refusals, deaths, logged };
+  if (config.acceptors.size === 1) await create([started], config.cluster);
+  return started;
+}
+
+/** Makes a cluster of these acceptors, unless they are one. Resolves when they speak. */
+export async function create(all: readonly Started[], cluster = CLUSTER): Promise<void> {
+  const acceptors = all.map(({ acceptor }) => acceptor);
+  if (!acceptors.every(({ configurations }) => configurations.initialise().hasRoster))
+    await createCluster(cluster, new Map(acceptors.map((each) => [each.configurations.acceptor, each.address])));
+  await until(() => acceptors.every(({ core }) => core.membership.silentBecause === undefined));
 }
 
 export function to(acceptor: { readonly address: string }, tuning: ChannelTuning = {}): Connection {

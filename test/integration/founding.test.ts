@@ -1,113 +1,28 @@
-/**
- * Goal: empty acceptors ask the learners before they form a cluster, and wait until enough have answered. A learner that is ahead makes them
- * pause (R17).
- * Method: real acceptors on loopback. The learner is a server that only answers `Status`.
- */
-import { Server, ServerCredentials } from '@grpc/grpc-js';
-import type { sendUnaryData } from '@grpc/grpc-js';
+/** Goal: a learner that is ahead makes acceptors pause (R17). Method: real acceptors on loopback. */
 import { afterEach, expect, test } from '@jest/globals';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { Hearsay } from '../../shared/platform/discovery/hearsay.ts';
-import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
-import { Process } from '../../shared/wire/gen/synod/v1/common.ts';
-import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
-import { LearnerServiceService, LearnerServiceStatusResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/until.ts';
-import { firstOf, nextOf } from '../unit/configurations/support.ts';
-import { cleanUp, cleanups, configOf, follow, LEARNER_DISK, proposer, start, to } from './acceptor-support.ts';
+import { firstOf } from '../unit/configurations/support.ts';
+import { cleanUp, cleanups, configOf, create, follow, proposer, start, to } from './acceptor-support.ts';
 import type { Started } from './acceptor-support.ts';
 
 afterEach(cleanUp);
 
-/** Three empty acceptors, and one learner that answers with this status. A call for which there is none is never answered. */
-async function empty(statusNow: (asker?: number) => LearnerServiceStatusResponse | undefined): Promise<Started[]> {
-  const server = new Server();
-  const answer = (call: { request: { header?: Header } }, done: sendUnaryData<LearnerServiceStatusResponse>): void => {
-    const status = statusNow(call.request.header?.id);
-    if (status !== undefined) done(null, status);
-  };
-  server.addService({ status: LearnerServiceService.status }, { status: answer });
-  const port = await new Promise<number>((resolve) => {
-    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => {
-      resolve(bound);
-    });
-  });
-  cleanups.push(() => {
-    server.forceShutdown();
-  });
+/** Three acceptors that speak, and list learner 1. */
+async function formed(): Promise<Started[]> {
   const addresses = (await freePorts(3)).map((each) => `127.0.0.1:${each}`);
-  const all = { acceptors: addresses.map((each, at) => `${at + 1}=${each}`).join(), learners: `1=127.0.0.1:${port}` };
-  return Promise.all(
+  const all = { acceptors: addresses.map((each, at) => `${at + 1}=${each}`).join(), learners: '1=127.0.0.1:1' };
+  const started = await Promise.all(
     addresses.map((listen, at) => start(configOf({ ...all, id: String(at + 1), listen, http: '127.0.0.1:0' }))),
   );
+  await create(started);
+  return started;
 }
-
-function statusWith(later?: Configuration): LearnerServiceStatusResponse {
-  return {
-    ...LearnerServiceStatusResponse.decode(Buffer.alloc(0)),
-    header: writeHeader(proposer({ role: 'learner', id: 1 })),
-    disk: Buffer.from(LEARNER_DISK, 'hex'),
-    process: { ...Process.decode(Buffer.alloc(0)), configuration: later && writeConfiguration(later) },
-  };
-}
-
-test('a learner that knows a later configuration keeps empty acceptors from forming a cluster', async () => {
-  const [one] = await empty(() => statusWith(nextOf(firstOf(), [1, 2, 3])));
-  const { configurations } = one!.acceptor;
-  await until(() => configurations.silentBecause?.includes('has named') !== false);
-  expect(configurations.silentBecause).toMatch(/learner 1 has named configuration 2 .*start all acceptors again/);
-});
-
-test.each([1, 2])(
-  'learner %i, at the address of learner 1, keeps them from forming one if it knows the first roster',
-  async (id) => {
-    const header = writeHeader(proposer({ role: 'learner', id, origin: firstOf().origin }));
-    const [one] = await empty(() => ({ ...statusWith(), header }));
-    const { configurations } = one!.acceptor;
-    await until(() => configurations.silentBecause?.includes('has learned') !== false);
-    expect(configurations.silentBecause).toContain(
-      `learner ${id} has learned from other disks, so no new cluster is formed`,
-    );
-  },
-);
-
-test('a learner that has logs but has lost its roster keeps them from forming one', async () => {
-  const [one] = await empty(() => ({ ...statusWith(), logs: 1 }));
-  const { configurations } = one!.acceptor;
-  await until(() => configurations.silentBecause?.includes('has learned') !== false);
-  expect(configurations.silentBecause).toContain('learner 1 has learned from other disks');
-});
-
-test('an objection that only the last acceptor hears keeps them from forming one', async () => {
-  const header = writeHeader(proposer({ role: 'learner', id: 1, origin: firstOf().origin }));
-  const [one] = await empty((asker) => (asker === 3 ? { ...statusWith(), header } : statusWith()));
-  const { configurations } = one!.acceptor;
-  await until(() => configurations.silentBecause?.includes('has learned') !== false);
-  expect(configurations.silentBecause).toMatch(/acceptor 3: .*learner 1 has learned from other disks/);
-});
-
-test('an empty learner that answers at the address of another does not count for that one', async () => {
-  const [one] = await empty(() => ({ ...statusWith(), header: writeHeader(proposer({ role: 'learner', id: 2 })) }));
-  const { configurations } = one!.acceptor;
-  await until(() => configurations.silentBecause?.includes('when enough learners have answered') !== false);
-  expect(configurations.silentBecause).toContain('when enough learners have answered');
-});
-
-test('a learner that does not answer keeps them waiting, and they form a cluster once it has', async () => {
-  let answers = false;
-  const started = await empty(() => (answers ? statusWith() : undefined));
-  const { configurations } = started[0]!.acceptor;
-  await until(() => configurations.silentBecause?.includes('when enough learners have answered') !== false);
-  expect(configurations.silentBecause).toContain('when enough learners have answered');
-  answers = true;
-  await until(() => started.every(({ acceptor }) => acceptor.configurations.silentBecause === undefined));
-  expect(started.flatMap(({ refusals }) => refusals)).toEqual([]);
-});
 
 test('a listed learner that names a later configuration makes an acceptor pause, and another one does not', async () => {
-  const { acceptor } = (await empty(() => statusWith()))[0]!;
+  const { acceptor } = (await formed())[0]!;
   const { configurations } = acceptor;
   await until(() => configurations.silentBecause === undefined);
   const ahead = { role: 'learner', configurationNumber: 2, origin: configurations.history[0]!.origin } as const;
@@ -128,7 +43,7 @@ test('one acceptor alone gives no origin to a new proposer or learner: its disk 
     start(configOf({ acceptors, id: String(at + 1), listen: addresses[at]!, http: '127.0.0.1:0' }), disk);
   const before = await Promise.all([0, 1, 2].map((at) => startAt(at)));
   const all = before.map(({ acceptor }) => acceptor.configurations);
-  await until(() => all.every(({ standing }) => standing.speaks));
+  await create(before);
   const { successor } = await all[0]!.changes.plan({ quorum: 'sizes:3,2' });
   const later = await all[0]!.changes.change(successor, 'a test');
   await until(() => all.every(({ standing }) => standing.number === 2 && standing.isComplete));
@@ -166,7 +81,7 @@ test('one acceptor alone gives no origin to a new proposer or learner: its disk 
 }, 120_000);
 
 test('at most four configurations are checked at once on the word of learners', async () => {
-  const [one] = await empty(() => statusWith());
+  const [one] = await formed();
   const looked = new Set<number>();
   const hearsay = new Hearsay(
     one!.acceptor.host,

@@ -19,7 +19,18 @@ import { command, open } from '../support/learner.ts';
 import { freePorts } from '../support/ports.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
-import { CLUSTER, accept, callAccept, cleanUp, cleanups, configOf, proposer, start, to } from './acceptor-support.ts';
+import {
+  CLUSTER,
+  accept,
+  callAccept,
+  cleanUp,
+  cleanups,
+  configOf,
+  create,
+  proposer,
+  start,
+  to,
+} from './acceptor-support.ts';
 import type { Started } from './acceptor-support.ts';
 
 afterEach(cleanUp);
@@ -40,6 +51,7 @@ async function startAll(): Promise<{ acceptors: Started[]; learners: RunningLear
       start(configOf({ id: String(i + 1), listen: local(port), http: local(0), acceptors: list(acceptorPorts) })),
     ),
   );
+  await create(acceptors);
   const learners: RunningLearner[] = [];
   for (const [i, port] of learnerPorts.entries()) {
     const id = String(i + 1);

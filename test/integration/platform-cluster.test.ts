@@ -306,16 +306,6 @@ describe('a running cluster', () => {
     expect(await outcome).toContain('are gone or replaced, so its members are not started again');
   });
 
-  test('lets acceptors form a cluster only until it has been ready once', async () => {
-    const cluster = await start();
-    await cluster.restart('acceptor', 1);
-    await cluster.ready();
-    await cluster.stop();
-    await start();
-    const starts = journal().filter((line) => line.startsWith('acceptor-1 started'));
-    expect(starts.map((line) => line.includes('SYNOD_BOOTSTRAP=false'))).toEqual([false, true, true]);
-  });
-
   test('leaves it down where a test asks for that, until it is restarted', async () => {
     const cluster = await start({ restart: false });
     cluster.kill('acceptor', 1);

@@ -25,7 +25,7 @@ import type { SimLearner } from './learner.ts';
 import { hex, SimNode, type World } from './node.ts';
 import type { SimProposer } from './proposer.ts';
 
-const CLUSTER = 'c1'.repeat(16);
+export const CLUSTER = 'c1'.repeat(16);
 /** Milliseconds between two starts of a process that could not start for want of space. */
 const RESTART_MS = 300;
 
@@ -322,15 +322,6 @@ export class SimAcceptor extends SimNode {
         });
       },
       peer: (id) => this.#peer(caller, id),
-      // Only a learner that answers in time keeps empty acceptors from forming a cluster. Here one always does,
-      // but in the first configuration it answers only the last acceptor, which builds no roster itself.
-      askLearners: () => {
-        const [told] = world.learners.flatMap(({ id, named }) =>
-          named === undefined ? [] : { ...named, learner: id },
-        );
-        const near = this.id === world.setup.acceptors ? world.learners.find((each) => each.hasFollowed()) : undefined;
-        return Promise.resolve(told ?? (near === undefined ? 'first' : { number: 1, learner: near.id }));
-      },
       onChanged: ({ number }) => {
         if (this.lives(start)) this.#endStreams(number);
       },

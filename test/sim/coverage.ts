@@ -73,7 +73,7 @@ export const SOMETIMES: readonly string[] = [
   'refused disk: emptied',
   'refused disk: yesterday',
   // processes and clocks
-  'bootstrap',
+  'new cluster',
   'crash acceptor',
   'crash proposer',
   'crash learner',

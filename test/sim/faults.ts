@@ -4,11 +4,12 @@ import { assertNever } from '../../shared/base/assert.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { ballotIn, CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Accept } from '../../shared/paxos/messages.ts';
-import { SimAcceptor } from './acceptor.ts';
+import { CLUSTER, SimAcceptor } from './acceptor.ts';
 import { Operator } from './changes/operator.ts';
 import type { SimClient, SimReader } from './client.ts';
 import type { Damage } from './disk.ts';
 import { SimDisk } from './disk.ts';
+import { SimInit } from './init.ts';
 import type { SimLearner } from './learner.ts';
 import type { World } from './node.ts';
 import type { Part } from './plan.ts';
@@ -23,6 +24,7 @@ const VERDICT_MS = 400;
 
 export class Faults {
   readonly operator: Operator;
+  readonly init: SimInit;
   readonly #world: World;
   readonly #clients: readonly SimClient[];
   readonly #fastClients: readonly SimClient[];
@@ -50,6 +52,7 @@ export class Faults {
     this.#reader = reader;
     this.#store = store;
     this.#prng = world.stream('faults');
+    this.init = new SimInit(world, { cluster: CLUSTER });
     this.operator = new Operator(world, (doing) => {
       this.#do({ at: world.schedule.now, ...doing });
     });
@@ -89,6 +92,10 @@ export class Faults {
       case 'retire':
       case 'ambush':
         return this.operator.do(part);
+      case 'init':
+        if (part.record !== 'kept')
+          this.init.record = { cluster: CLUSTER, ...(part.record === 'adopted' && { isAdopted: true }) };
+        return this.init.run();
       case 'read':
         return this.#reader.read(part.log, part.learner);
       case 'move':

@@ -53,9 +53,6 @@ const LOG_ROWS = [KINDS.state, ...CONTENT_KINDS];
 
 export class SimLearner extends SimNode {
   readonly id: number;
-  /** The last configuration that it went on in, in any start: what it tells empty acceptors that ask. */
-  named: Configuration | undefined;
-  #hasFollowed = false;
   #rows = new MemoryDisk();
   /** The number of its disk: it is replaced when the learner is made anew. */
   #disk = 1;
@@ -524,11 +521,6 @@ export class SimLearner extends SimNode {
     this.#node?.acceptors.heard(acceptor, frame);
   }
 
-  /** Whether it knows a roster. Once it has said so, it always does, whatever happens to its disk. */
-  hasFollowed(): boolean {
-    return (this.#hasFollowed ||= this.#node?.store.known.roster() !== undefined);
-  }
-
   /** An acceptor names the newest configuration. */
   reconfigure(newest: Configuration): void {
     const node = this.#node;
@@ -538,7 +530,6 @@ export class SimLearner extends SimNode {
       this.world.stir();
       this.world.say(this.name, `configuration ${String(newest.number)}`);
       [this.#later, this.#acceptors] = [newest, this.world.membersOf(newest)];
-      this.named = newest;
       this.#streams.clear();
       this.#starts.clear();
       node.reconfigure(newest);

@@ -30,8 +30,8 @@ export interface Setup {
   /** Some values are of many sectors. */
   readonly large: boolean;
   readonly sessionsMax: number;
-  /** The acceptors agree on their roster first, instead of finding it on their disks. */
-  readonly bootstraps: boolean;
+  /** Init hands the acceptors their roster. Otherwise they find it on their disks. */
+  readonly isNew: boolean;
   /** Faults and operations begin within this time. */
   readonly faultsMs: number;
   /** When faults stop, acceptors beyond bare quorums stay down. */
@@ -53,6 +53,8 @@ export type Doing =
   | { readonly kind: 'twin-propose'; readonly client: number; readonly log: string; readonly payload: string }
   | { readonly kind: 'fast-decree'; readonly client: number; readonly log: string; readonly payload: string }
   | { readonly kind: 'read'; readonly log: string; readonly learner: number }
+  /** Init runs again: with its record, with one that adopts the id, or with a new one for the same id, which no shipped command makes. */
+  | { readonly kind: 'init'; readonly record: 'kept' | 'adopted' | 'forged' }
   | { readonly kind: 'move'; readonly log: string; readonly to: number }
   | { readonly kind: 'drain'; readonly proposer: number; readonly ms: number }
   /** An acceptor votes for bytes that cannot be applied: a broken invariant, which must stop only that log. */
@@ -211,7 +213,7 @@ function drawSetup(prng: Prng): Omit<Setup, 'store'> {
     segments: large ? 20 : prng.pick([4, 6]),
     large,
     sessionsMax: prng.pick([2, 10_000, 10_000]),
-    bootstraps: prng.chance(0.15),
+    isNew: prng.chance(0.15),
     faultsMs: prng.pick([1_500, 3_000, 4_500]),
     barely: prng.chance(0.5),
   };

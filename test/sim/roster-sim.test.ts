@@ -6,6 +6,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../support/prng.ts';
 import type {
+  Disks,
   Introduction,
   IntroductionAnswer,
   Remembered,
@@ -54,6 +55,7 @@ class World {
   readonly #queue: { at: number; run: () => void }[] = [];
   /** Rosters that a disk ever held durably, by disk id. */
   readonly #held = new Map<string, Set<string>>();
+  #first: Disks | undefined;
   #drawn = 0;
 
   constructor(seed: number, options: Options) {
@@ -79,6 +81,7 @@ class World {
       this.#deliver();
       for (const p of [...this.#up.values()]) if (this.now % 50 === p.acceptor) this.#tick(p);
       if (faults && this.#prng.chance(0.004)) this.#fault();
+      if (this.now % 200 === 0) this.#initialise();
       this.#judge();
     }
   }
@@ -86,6 +89,13 @@ class World {
   /** Everything goes down at once and comes back, in any order. */
   crashAll(): void {
     for (const id of this.#ids) this.#crash(id);
+  }
+
+  /** Init binds the disks that all have when they first run together, and goes on handing those over. */
+  #initialise(): void {
+    if (this.#up.size === this.#ids.length) this.#first ??= new Map(this.#ids.map((id) => [id, this.#disk(id).id]));
+    const p = this.#up.get(this.#prng.pick(this.#ids));
+    if (this.#first !== undefined && p !== undefined) this.#feed(p, { kind: 'initialise', disks: this.#first });
   }
 
   #tick(p: Process): void {

@@ -173,7 +173,7 @@ class Run implements World {
 
   async #begin(): Promise<void> {
     this.count(`quorums: ${this.setup.quorums.kind}`);
-    if (this.setup.bootstraps) this.count('bootstrap');
+    if (this.setup.isNew) this.count('new cluster');
     else {
       const prng = this.stream('disks');
       const disks = new Map(this.membersOf(undefined).map((a) => [a.id, hex(prng, 32)]));
@@ -181,6 +181,7 @@ class Run implements World {
       for (const acceptor of this.membersOf(undefined)) await acceptor.prepare(disks);
     }
     for (const node of [...this.acceptors, ...this.proposers, ...this.learners]) node.start();
+    if (this.setup.isNew) this.#faults.init.run();
     const kept = this.#options.keep === undefined ? undefined : new Set(this.#options.keep);
     for (const [number, part] of this.#plan.parts.entries())
       if (kept === undefined || kept.has(number)) this.#faults.plan(part);

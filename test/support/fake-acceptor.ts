@@ -168,6 +168,7 @@ export class FakeAcceptor {
       accept: refuse,
       session: refuse,
       tip: refuse,
+      initialise: refuse,
       introduce: refuse,
       status: refuse,
       logs: (request) => logsResponse(this.#machine, request, 2, []),

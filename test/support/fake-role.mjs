@@ -16,8 +16,7 @@ if (process.env.FAKE_REFUSE?.split(' ').includes(name)) {
 }
 if (process.env.FAKE_CRASH === name) throw new Error('no luck today');
 if (role !== 'proposer') mkdirSync(flag('--data'), { recursive: true });
-const bootstrap = process.env.SYNOD_BOOTSTRAP === undefined ? [] : [`SYNOD_BOOTSTRAP=${process.env.SYNOD_BOOTSTRAP}`];
-note(`started ${process.pid} ${[...bootstrap, ...process.argv.slice(3)].join(' ')}`);
+note(`started ${process.pid} ${process.argv.slice(3).join(' ')}`);
 const [host, port] = flag('--http').split(':');
 let asked = 0;
 createServer((request, response) => {

@@ -18,6 +18,7 @@ import { ProposerServiceService as Service } from '../../shared/wire/gen/synod/v
 import type { ProposeRequest, ProposeResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import { createCluster } from './init.ts';
 import { freePorts } from './ports.ts';
 import { silentLog } from './silent-log.ts';
 import { until } from './until.ts';
@@ -89,6 +90,7 @@ export class TestCluster {
       learners: addresses(to, last),
     };
     await Promise.all([...cluster.#addresses.acceptors.keys()].map((id) => cluster.startAcceptor(id)));
+    await createCluster(id, cluster.#addresses.acceptors);
     await cluster.startLearner();
     return cluster;
   }
@@ -158,6 +160,7 @@ export class TestCluster {
       rmSync(join(this.#folder, 'learner'), { recursive: true });
     }
     await Promise.all(ids.map((id) => this.startAcceptor(id)));
+    if (wipes) await createCluster(this.#id, this.#addresses.acceptors);
     await this.startLearner(changes);
   }
 

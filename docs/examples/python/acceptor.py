@@ -157,6 +157,20 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
 
     # ── other acceptors ────────────────────────────────────────────────────────────────────────────────────────────────
 
+    async def Initialise(self, request, context):
+        """An operator creates the cluster: synodctl init."""
+        await self.check_secret(context)
+        if request.header.cluster != self.args.cluster:
+            await refuse(context, grpc.StatusCode.FAILED_PRECONDITION, f"this is cluster {self.args.cluster!r}")
+        self.roster.initialise(request.roster)
+        return service_pb.InitialiseResponse(
+            acceptor=self.args.id,
+            disk=self.roster.disk,
+            acceptors=list(self.args.acceptors),
+            has_roster=bool(self.roster.disks),
+            is_formed=self.roster.state == pb.ROSTER_STATE_COMPLETE,
+        )
+
     async def Introduce(self, request, context):
         await self.check(request.header, common.ROLE_ACCEPTOR, context)
         try:
@@ -200,11 +214,14 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
     def welcome(self):
         return pb.Welcome(acceptor=self.args.id, disk=self.roster.disk, now=self.roster.now)
 
-    async def check(self, header, role, context):
-        """R7: another cluster, another configuration, or who has no business here, is refused. So is who does not know the secret."""
+    async def check_secret(self, context):
         shown = dict(context.invocation_metadata() or ()).get("synod-secret", "anybody")
         if SECRETS and shown not in SECRETS:
             await refuse(context, grpc.StatusCode.PERMISSION_DENIED, "only members may call this, and the caller has another secret, or none")
+
+    async def check(self, header, role, context):
+        """R7: another cluster, another configuration, or who has no business here, is refused. So is who does not know the secret."""
+        await self.check_secret(context)
         want = (self.args.cluster, self.configuration, role)
         if (header.cluster, header.configuration, header.role) != want:
             got = f"cluster {header.cluster!r}, configuration {header.configuration.hex()}, {common.Role.Name(header.role)}"
@@ -221,6 +238,8 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
         return header
 
     def waits_for(self):
+        if not self.roster.disks:
+            return "it waits for synodctl init"
         return f"it waits until acceptors {', '.join(map(str, self.roster.others))} have stored its disk"
 
     async def ready(self, reader, writer):

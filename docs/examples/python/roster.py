@@ -23,13 +23,11 @@ class Roster:
         self.now = Remembered(start=1, draw=int.from_bytes(os.urandom(6), "big"))
         self.state = pb.ROSTER_STATE_NONE
         self.disks = {}
-        # Disks of acceptors that hold no roster yet; acceptors that hold the one that is stored here.
-        self.fresh = {}
+        # Acceptors that hold the roster that is stored here.
         self.holders = set()
         self.remembered = {}
         # Another acceptor stored this start.
         self.witnessed = not self.others
-        self.advance()
 
     @property
     def speaks(self):
@@ -40,6 +38,13 @@ class Roster:
         members = [pb.RosterMember(acceptor=each, disk=disk) for each, disk in sorted(self.disks.items())]
         roster = pb.Roster(state=self.state, members=members)
         return pb.Introduction(acceptor=self.acceptor, disk=self.disk, now=self.now, roster=roster)
+
+    def initialise(self, members):
+        """Init hands over the first roster. Only a disk that has none, and that it names, takes it."""
+        disks = {member.acceptor: member.disk for member in members}
+        if not self.disks and disks.get(self.acceptor) == self.disk and set(disks) == {self.acceptor, *self.others}:
+            self.disks, self.state = disks, pb.ROSTER_STATE_PENDING
+            self.advance()
 
     def asked(self, told):
         """Another acceptor introduces itself. It is answered whatever this one's own standing."""
@@ -60,8 +65,6 @@ class Roster:
         if told.acceptor != sender or sender not in self.others:
             return
         self.learn(told)
-        if told.roster.state == pb.ROSTER_STATE_NONE:
-            self.fresh[sender] = told.disk
         if answer.HasField("remembered") and self.on_roster(told):
             if not same_start(answer.remembered, self.now):
                 raise Refused(f"acceptor {sender} remembers another start of this disk")
@@ -91,11 +94,7 @@ class Roster:
             self.holders.update(self.others)
 
     def advance(self):
-        """None, then pending, then complete: only after the same roster was seen stored at all acceptors."""
-        lowest = not self.others or self.acceptor < self.others[0]
-        if self.state == pb.ROSTER_STATE_NONE and lowest and len(self.fresh) == len(self.others):
-            self.disks = {**self.fresh, self.acceptor: self.disk}
-            self.state = pb.ROSTER_STATE_PENDING
+        """Pending, then complete: only after the same roster was seen stored at all acceptors."""
         if self.state == pb.ROSTER_STATE_PENDING and self.holders.issuperset(self.others):
             self.state = pb.ROSTER_STATE_COMPLETE
 

@@ -45,7 +45,6 @@ export interface CoreOptions {
   /** Seals what it reports about its start (R5). */
   readonly seal?: RosterSettings['seal'];
   readonly learnersWaitMs?: RosterSettings['learnersWaitMs'];
-  readonly bootstrap?: RosterSettings['bootstrap'];
   /** `journal.queue.bytes` */
   readonly queueBytesMax: number;
   /** `trim.holders` */
@@ -262,9 +261,9 @@ export class Core {
 
   #makeMembership(): Membership {
     const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
-    const { id, disk, seal, acceptors, holders, learnersWaitMs, bootstrap } = this.#options;
+    const { id, disk, seal, acceptors, holders, learnersWaitMs } = this.#options;
     return new Membership(
-      { acceptor: id, disk, seal, acceptors, holders, learnersWaitMs, bootstrap },
+      { acceptor: id, disk, seal, acceptors, holders, learnersWaitMs },
       {
         clock,
         random,

@@ -133,6 +133,11 @@ export class Membership {
     this.#step({ kind: 'tick', position: this.#ports.position() });
   }
 
+  /** Init hands over the first roster. */
+  initialise(disks: Disks): void {
+    this.#step({ kind: 'initialise', disks });
+  }
+
   /** Another acceptor introduces itself; answered whatever this one's own standing. */
   introduce(introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
     return new Promise((done, failed) => {

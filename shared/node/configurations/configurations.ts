@@ -11,7 +11,7 @@ import { firstConfiguration, idsOf, isNamed, originOf, positionIn } from '../../
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { changeText } from '../../paxos/membership/differences.ts';
 import { disksOf } from '../../paxos/membership/introduction.ts';
-import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
+import type { Disks, Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
 import { SPARE_CHANGES_CLUSTER, whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
 import type { Finding } from '../../paxos/membership/roster.ts';
 import { grant, NO_CHANGE, withNewer } from '../../paxos/membership/successor.ts';
@@ -33,10 +33,9 @@ import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
 import { Contacts } from './contacts.ts';
 import type { Own, Place } from './contacts.ts';
-import { Founding } from './founding.ts';
-import type { FoundingPorts } from './founding.ts';
 import { HandOver } from './hand-over.ts';
 import { Heir } from './heir.ts';
+import type { Initialised } from './init.ts';
 import { Journals } from './journals.ts';
 import { Overtaken } from './overtaken.ts';
 import { closePart, startPart, streamsWhile, withRoster } from './parts.ts';
@@ -46,13 +45,12 @@ import type { Named, Peer } from './peer.ts';
 import { Sources } from './sources.ts';
 
 export interface ConfigurationsOptions
-  extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs' | 'bootstrap'> {
+  extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
 }
 
-export interface ConfigurationsPorts
-  extends FoundingPorts, ReachPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
+export interface ConfigurationsPorts extends ReachPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
   /** Whether the disk is too full for a further journal. Default: it is not. */
@@ -80,7 +78,6 @@ export class Configurations implements Own, Peer {
   readonly #ports: ConfigurationsPorts;
   readonly #folder: Folder;
   readonly #journals: Journals;
-  readonly #founding: Founding;
   readonly #overtaken: Overtaken;
   readonly #parts = new Map<number, Part>();
   /** What is known to be chosen. The disk follows. */
@@ -99,7 +96,6 @@ export class Configurations implements Own, Peer {
     this.#journals = new Journals(folder, ports);
     this.#history = folder.state.history;
     this.contacts = new Contacts(this, ports.clock);
-    this.#founding = new Founding(this.contacts, ports, options.bootstrap);
     this.#overtaken = new Overtaken(ports);
     this.changes = new Changes(this, this.contacts, options, ports);
   }
@@ -399,12 +395,8 @@ export class Configurations implements Own, Peer {
       {
         ...this.#ports,
         ...streamsWhile(() => part.isHeard, this.#ports),
-        ask: async (to, introduction) => {
-          const peer = this.peerOf(places.find(({ acceptor }) => acceptor === to) as Place);
-          const answer = await peer.introduce(named, introduction);
-          await this.#checkFounding(core, answer.introduction);
-          return answer;
-        },
+        ask: (to, introduction) =>
+          this.peerOf(places.find(({ acceptor }) => acceptor === to) as Place).introduce(named, introduction),
         isPaused: () => this.#overtaken.because(this.#number) !== undefined,
         saveRoster: (state) => this.#folder.saveRoster(number, state),
         onRefused: this.#onRefused.bind(this),
@@ -416,10 +408,6 @@ export class Configurations implements Own, Peer {
     if (!this.#isComplete(number)) part.heir = this.#heirOf(core, previous, own as Configuration);
     this.#parts.set(number, part);
     return part;
-  }
-
-  #checkFounding(core: Core, told: Introduction): Promise<void> {
-    return this.#founding.check(core.membership.present, told, () => this.history.length > 0);
   }
 
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
@@ -440,6 +428,17 @@ export class Configurations implements Own, Peer {
     this.#dropFirst();
     // Otherwise `learn` has said why.
     if (this.#history.length === 0) this.#ports.log.error({}, whySpare(this, undefined, reason));
+  }
+
+  /** Tells init where it stands. `roster`: the first disks, which an empty one among them takes (R5). */
+  initialise(roster?: Disks): Initialised {
+    if (this.#life !== 'running') throw new SynodError('UNAVAILABLE', `${this.#name} is starting or stopping`);
+    const isFormed = this.history.length > 0;
+    if (this.#refusal !== undefined && !isFormed) throw new SynodError('FAILED_PRECONDITION', this.#refusal);
+    if (roster !== undefined && !isFormed) this.core?.membership.initialise(roster);
+    const hasRoster = (this.#firstRoster?.kind ?? 'none') !== 'none';
+    const acceptors = this.listed.map(({ acceptor }) => acceptor);
+    return { acceptor: this.acceptor, disk: this.disk, acceptors, hasRoster, isFormed };
   }
 
   // ── what other acceptors ask ─────────────────────────────────────────────────────────────────────────────────────────
@@ -472,8 +471,6 @@ export class Configurations implements Own, Peer {
   /** R5 holds in each configuration, also in a closed one. `isDoubted`: the caller may not be who it says, so nothing is taken from it. */
   async introduce(named: Named, introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
     const { core } = await this.awaitPart(named);
-    // Also before it answers an empty acceptor, which would store a roster with this disk that can never be complete.
-    if (!isDoubted) await this.#checkFounding(core, introduction);
     return core.membership.introduce(introduction, isDoubted);
   }
 

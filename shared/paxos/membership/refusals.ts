@@ -15,9 +15,9 @@ export const REPLACE_DISK =
   'The others go on while they hold a quorum. To replace the disk, move this data folder away, start the acceptor with an empty one, ' +
   'and run synodctl acceptor replace with its id. Keep the old folder until that is done.';
 
-const WIPE_ALL =
-  'A roster that cannot be completed is cleared only by stopping all acceptors and wiping the disks of all of them, ' +
-  'which forgets everything that they ever chose. The disks of a restored cluster are not wiped but restored again (synodctl cluster restore).';
+const BEGIN_ANEW =
+  'A roster that cannot be completed has chosen nothing. Stop all members, empty their disks, and make a cluster with a new id: ' +
+  'with synodctl init, or if this one comes from a restore, with synodctl cluster restore.';
 
 export function wrongConfiguration(own: Own, disks: Disks, acceptors: readonly number[]): string {
   return (
@@ -39,7 +39,9 @@ export function notOnRoster(own: Own, by: Introduction, disks: Disks): string {
       ? `has no acceptor ${String(own.acceptor)} on its roster`
       : `knows acceptor ${String(own.acceptor)} by disk ${known}`;
   const pending =
-    by.roster.kind === 'pending' ? ` The roster there is still pending: if that disk is lost, ${lower(WIPE_ALL)}` : '';
+    by.roster.kind === 'pending'
+      ? ` The roster there is still pending: if that disk is lost, ${lower(BEGIN_ANEW)}`
+      : '';
   return (
     `${name(own)}: acceptor ${String(by.acceptor)} ${wanted}. Start it with the data folder that carries that disk. ` +
     `An empty or foreign disk cannot take its place, for it does not hold what this acceptor promised and voted.${pending}`
@@ -121,16 +123,24 @@ export const SPARE_CHANGES_CLUSTER =
 
 const ALL_EMPTY = 'all first acceptors have empty disks';
 
-/** Why an acceptor without a roster waits if it may not form one. `others`: those that are not known to have none either; may be empty. */
-export function noBootstrap(others: string): string {
-  return others === ''
-    ? `${ALL_EMPTY}, and they form no new cluster under this id (--bootstrap is false). If other acceptors have replaced them, start those. Otherwise put the first acceptors' data folders back, or restore from a learner or a backup (synodctl cluster restore). If this cluster has never run, leave out --bootstrap=false and restart all acceptors`
-    : `new disk: it forms no new cluster (--bootstrap is false), and waits to learn of the existing one from acceptors ${others}`;
+/** Why an acceptor without a roster waits. `others`: those that are not known to have none either; may be empty. */
+export function emptyDisk(others: string): string {
+  const found = others === '' ? ALL_EMPTY : `its disk is empty, and acceptors ${others} have not told it of a cluster`;
+  return (
+    `${found}. If the cluster is new, it waits for synodctl init. If the cluster has run, start the acceptors with their data folders ` +
+    '(are the volumes mounted?), or those that have replaced them. A quorum of them can replace a lost disk (synodctl acceptor replace); ' +
+    'with fewer, restore from a learner or a backup (synodctl cluster restore)'
+  );
 }
 
-/** What a text with `whySpare` or `noBootstrap` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */
+/** Whether a text with `emptyDisk` in it says that no first acceptor has data. In a cluster that has run, all have lost it. */
+export function areAllEmpty(text: string): boolean {
+  return text.includes(ALL_EMPTY);
+}
+
+/** What a text with `whySpare` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */
 export function spareKind(text: string): 'lost' | 'unlisted' | undefined {
-  if (text.includes('make this one a member in its place') || text.includes(ALL_EMPTY)) return 'lost';
+  if (text.includes('make this one a member in its place')) return 'lost';
   return /It waits to be added|To make it a member: /.test(text) ? 'unlisted' : undefined;
 }
 
@@ -161,7 +171,7 @@ export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: D
     `(${formatDisks(theirs)})`;
   return by.roster.kind === 'complete'
     ? `${found}, which is complete. If this disk comes from a restore, two clusters have this id: delete nothing until you know which one clients have used. Otherwise start this acceptor with the disk that it has in that roster, or replace its disk. ${REPLACE_DISK}`
-    : `${found}. Disks were exchanged or wiped while the cluster was new; start each acceptor with the disk it had first. ${WIPE_ALL}`;
+    : `${found}. Disks were exchanged or wiped while the cluster was new; start each acceptor with the disk it had first. ${BEGIN_ANEW}`;
 }
 
 export function outnumbered(own: Own, others: readonly number[], mine: Disks): string {
@@ -169,13 +179,6 @@ export function outnumbered(own: Own, others: readonly number[], mine: Disks): s
     `${name(own)}: acceptors ${list(others)} have named another roster than that of this disk (${formatDisks(mine)}). ` +
     'Either this disk belongs to another or an earlier cluster, or theirs do, so delete none yet. The logs of the learners say which acceptors ' +
     'have other disks than they have learned from. Start each acceptor with the disk that it has in this cluster.'
-  );
-}
-
-export function oneDiskTwice(own: Own, a: number, b: number, disk: string): string {
-  return (
-    `${name(own)}: acceptors ${String(a)} and ${String(b)} both say that their disk is ${disk}: one data folder was copied ` +
-    `from the other. Wipe the copy (the cluster is new; nothing was chosen yet).`
   );
 }
 
@@ -239,27 +242,6 @@ export function contradicted(
   );
   return `${each.join('; ')}. If you removed them, start another member, or stop what answers for them. If not, stop what names that configuration`;
 }
-
-export function rememberedByLearner(known: Configuration, learner: number): string {
-  return (
-    `its disk is new like this one, but learner ${String(learner)} has named configuration ${String(known.number)} of this cluster, ` +
-    `so no new cluster is formed. Its acceptors are ${placesOf(known)}. ${WAY_OUT} ` +
-    "If that learner's disk is only left over from an earlier cluster with the same id, give it an empty data folder, and then start all acceptors again."
-  );
-}
-
-export function followedByLearner(learner: number): string {
-  const who = `learner ${String(learner)}`;
-  return (
-    `its disk is new like this one, but ${who} has learned from other disks, so no new cluster is formed. ` +
-    `Start the other acceptors with their disks. Only if too many are lost for good, restore the cluster from a learner (synodctl cluster restore).${leftOverLearner(who)}`
-  );
-}
-
-export const TOO_FEW_LEARNERS_ANSWER =
-  'its disk is new like this one, and a new cluster is formed only when enough learners have answered, for they may remember an earlier one: ' +
-  'as many as trim.holders, or all of a shorter fixed list. Start the learners, check --learners, and let acceptors connect to learners. ' +
-  'The log says why they do not answer. For a single learner, set trim.holders to 1';
 
 export function overtakenByLearner(learner: number, theirs: number, own: number): string {
   return (

@@ -1,19 +1,16 @@
 /**
  * Whether an acceptor may speak: the roster of disks, and starts (R5).
  *
- * A new cluster agrees on one roster {acceptor → disk}. The acceptor with the lowest id builds it once it knows every disk;
- * the others take it over. It is stored *pending* at all, and an acceptor calls it *complete* only when it saw the same roster
- * stored at all, so that no two rosters can both be complete. From then on a disk that is not on it is refused, and an
- * acceptor needs one other to start: the one that remembers its start.
+ * An acceptor never makes a roster {acceptor → disk}: init hands it to the first disks, or a restore writes it. It is stored *pending*
+ * at all, and an acceptor calls it *complete* only when it saw the same roster stored at all, so that no two rosters can both be
+ * complete. From then on a disk that is not on it is refused, and an acceptor needs one other to start: the one that remembers its start.
  *
- *   1 (lowest id)                    2                              3
- *   │ ── ask{none} ────────────────▶ │ ── …every 250 ms, until answered, each to each
- *   │ ◀── {none, disk 2} ─────────── │
- *   │ persist pending{1,2,3}         │                              │
- *   │ ── ask{pending} ─────────────▶ │ persist pending, start of 1  │
- *   │ ◀── {pending, remembers 1} ─── │                              │
- *   │ ── ask{pending} ────────────────────────────────────────────▶ │ the same
- *   │ persist complete, then speak   │
+ *   init                 1                              2                              3
+ *   │ ── roster ───────▶ │ persist pending{1,2,3}       │ the same                     │ the same
+ *                        │ ── ask{pending} ───────────▶ │ persist the start of 1       │
+ *                        │ ◀── {pending, remembers 1} ─ │                              │
+ *                        │ ── ask{pending} ──────────────────────────────────────────▶ │ the same
+ *                        │ persist complete, then speak │
  *
  * Each step can be repeated after a crash: a stored roster is told as it is stored, and never replaced. Questions are
  * answered whatever this acceptor's own standing, or a cluster that starts all at once would wait for itself.
@@ -43,13 +40,13 @@ export interface RosterSettings {
   readonly seal?: ((record: Remembered) => number) | undefined;
   /** After a restart, how long to wait for `followed` once the start is recorded. It only improves detection. Milliseconds, default 0. */
   readonly learnersWaitMs?: number | undefined;
-  /** Whether a disk without a roster may help to form one. With false, empty disks can never begin the cluster again. Default true. */
-  readonly bootstrap?: boolean | undefined;
 }
 
 export type RosterEvent =
   /** The first event, sent once. `position`: the newest journal position on the disk. The machine increments the start number itself. */
   | { readonly kind: 'started'; readonly state: RosterState; readonly position: number }
+  /** Init hands over the first roster. It is taken only by a disk that has none, and that it names. */
+  | { readonly kind: 'initialise'; readonly disks: Disks }
   | { readonly kind: 'answered'; readonly from: number; readonly answer: IntroductionAnswer }
   | { readonly kind: 'asked'; readonly introduction: Introduction; readonly token: number }
   /** The asker may not be who it says. It is told what is stored, which may stop it, and nothing is taken from it. */
@@ -131,8 +128,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   /** Learners have followed an earlier start, and too few have reached this one. */
   #awaitsLearners = false;
 
-  /** The disks of acceptors that replied and have no roster: a new roster is built from them. */
-  readonly #fresh = new Map<number, string>();
+  /** Acceptors that had no roster when they last replied. */
+  readonly #bare = new Set<number>();
   /** Acceptors that have stored the same roster, pending or complete. */
   readonly #holders = new Set<number>();
   /** Another acceptor calls the same roster complete, so all have stored it. */
@@ -194,6 +191,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     switch (event.kind) {
       case 'started':
         return this.#onStarted(event.state, event.position, moment, out);
+      case 'initialise':
+        return this.#onInitialise(event.disks);
       case 'asked':
         return this.#onAsked(event.introduction, event.token, out);
       case 'asked-in-doubt':
@@ -240,6 +239,12 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       this.#refuse(refusals.wrongConfiguration(this.#own, roster.disks, this.#own.acceptors), out);
   }
 
+  #onInitialise(disks: Disks): void {
+    const state = this.#state();
+    const isOwn = disks.get(this.#own.acceptor) === this.#own.disk && this.#isOfConfiguration(disks);
+    if (state.roster.kind === 'none' && isOwn) this.#want({ ...state, roster: { kind: 'pending', disks } });
+  }
+
   /** Another acceptor introduces itself. It always gets a reply, but its message may also end this process. */
   #onAsked(asker: Introduction, token: number, out: RosterEffect[]): void {
     const objection =
@@ -271,7 +276,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const objection = this.#learnFrom(introduction, out);
     if (objection !== undefined)
       return this.#refuse(objection, out, this.#isReplacement(introduction) ? 'empty' : undefined);
-    if (introduction.roster.kind === 'none') this.#fresh.set(from, introduction.disk);
+    if (introduction.roster.kind === 'none') this.#bare.add(from);
+    else this.#bare.delete(from);
     if (remembered === undefined || !sameStart(remembered, this.#self()) || !this.#isOnRoster(introduction)) return;
     if (this.#witnesses.has(from)) return;
     if (this.#witnesses.size === 0) this.#witnessedAt = moment.now;
@@ -323,10 +329,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   #learnWithoutRoster(told: Introduction): string | undefined {
     const theirs = told.roster;
-    if (theirs.kind === 'none') {
-      if (told.disk !== this.#own.disk) return undefined;
-      return refusals.oneDiskTwice(this.#own, this.#own.acceptor, told.acceptor, told.disk);
-    }
+    if (theirs.kind === 'none') return undefined;
     if (theirs.disks.get(this.#own.acceptor) !== this.#own.disk)
       return refusals.notOnRoster(this.#own, told, theirs.disks);
     if (!this.#isOfConfiguration(theirs.disks))
@@ -334,7 +337,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     // Complete means that every disk has stored it, including this one, which must have lost it since.
     if (theirs.kind === 'complete')
       return refusals.lostRoster(this.#own, `acceptor ${String(told.acceptor)}`, undefined);
-    if (this.#own.bootstrap === false) return undefined;
+    // Init has bound this disk, and may have been cut off before it came here.
     this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
     if (theirs.disks.get(told.acceptor) === told.disk) this.#holders.add(told.acceptor);
     return undefined;
@@ -397,7 +400,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const stored = this.#durable?.roster.kind;
     // R3: no decision before the start itself is durable.
     if (this.#durableVersion === 0) return;
-    if (state.roster.kind === 'none') return this.#build(out);
+    if (state.roster.kind === 'none') return;
     if (state.roster.kind === 'pending') {
       // R5: complete only after all disks, including this one, are known to have stored the same roster.
       if (stored !== 'pending' || !(this.#proven || this.heldByAll(this.#holders.size, this.#others.length))) return;
@@ -406,21 +409,6 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     if (stored !== 'complete' || this.#speaking || !this.#isWitnessed(moment.now)) return;
     this.#speaking = true;
     out.push({ kind: 'speak' });
-  }
-
-  /** Only the acceptor with the lowest id builds a roster. This makes it less likely that crashes and wiped disks leave two of them. */
-  #build(out: RosterEffect[]): void {
-    if (this.#own.bootstrap === false || this.#others.some((id) => id < this.#own.acceptor || !this.#fresh.has(id)))
-      return;
-    const disks = new Map<number, string>();
-    for (const id of this.#own.acceptors) disks.set(id, this.#fresh.get(id) ?? this.#own.disk);
-    const owner = new Map<string, number>();
-    for (const [id, disk] of disks) {
-      const first = owner.get(disk);
-      if (first !== undefined) return this.#refuse(refusals.oneDiskTwice(this.#own, first, id, disk), out);
-      owner.set(disk, id);
-    }
-    this.#want({ ...this.#state(), roster: { kind: 'pending', disks } });
   }
 
   /** R5: at least one other acceptor has recorded this start, and those that can be reached had time to object. */
@@ -513,11 +501,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const missing = (seen: { has(id: number): boolean }): string =>
       this.#others.filter((id) => !seen.has(id)).join(', ');
     const roster = this.#state().roster.kind;
-    if (roster === 'none' && this.#own.bootstrap === false) return refusals.noBootstrap(missing(this.#fresh));
-    if (roster === 'none')
-      return missing(this.#fresh) === ''
-        ? 'new disk: waiting for the acceptor with the lowest id to build a roster, which it does unless its --bootstrap is false'
-        : `new disk: waiting to hear from acceptors ${missing(this.#fresh)} to agree on a roster`;
+    if (roster === 'none') return refusals.emptyDisk(missing(this.#bare));
     if (roster === 'pending')
       return missing(this.#holders) === ''
         ? 'roster pending: it is being written'

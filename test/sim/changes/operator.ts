@@ -49,6 +49,7 @@ export class Operator {
       case 'lose-all':
         for (const acceptor of this.#world.acceptors.slice(0, this.#world.setup.acceptors))
           this.#lose(acceptor, part.ms, true);
+        if (part.withLearners === true) this.#loseLearners();
         return;
       case 'retire':
         return this.#retire(part.isEmptied);
@@ -198,12 +199,10 @@ export class Operator {
   }
 
   #lose(acceptor: SimAcceptor, ms: number, isReckless = false): void {
-    const { setup, schedule, acceptors, learners } = this.#world;
+    const { setup, schedule, acceptors } = this.#world;
     const first = acceptors.slice(0, setup.acceptors);
-    // If no learner remembered the cluster, empty acceptors would take themselves for a new one.
     const isLast = first.every((other) => other === acceptor || this.#emptied.has(other.id));
-    const isRemembered = !isLast || learners.some((learner) => learner.hasFollowed());
-    if (!isRemembered || !first.every(({ hasSpoken }) => hasSpoken) || acceptor.isOut) return;
+    if (!first.every(({ hasSpoken }) => hasSpoken) || acceptor.isOut) return;
     if (!isReckless && !this.#canSpare(acceptor)) return;
     if (acceptor.isUp) acceptor.crash('kill');
     acceptor.disk = new SimDisk();
@@ -212,6 +211,13 @@ export class Operator {
     schedule.after(ms, () => {
       if (!acceptor.isUp && !acceptor.isOut) acceptor.start();
     });
+  }
+
+  /** Proposers start again too, so that nobody remembers the cluster. */
+  #loseLearners(): void {
+    const { learners, proposers } = this.#world;
+    for (const node of [...learners, ...proposers]) this.#fault({ kind: 'crash', node: node.name, how: 'kill', ms: 1 });
+    for (const learner of learners) learner.wipe();
   }
 
   #retire(isEmptied: boolean): void {

@@ -31,8 +31,8 @@ export type ChangeDoing =
     }
   /** The acceptor comes back with an empty disk, if the cluster can do without the old one. */
   | { readonly kind: 'lose-disk'; readonly acceptor: number; readonly ms: number }
-  /** All first acceptors come back with empty disks, whoever needs the old ones. */
-  | { readonly kind: 'lose-all'; readonly ms: number }
+  /** All first acceptors come back with empty disks, whoever needs the old ones. `withLearners`: so do all learners. */
+  | { readonly kind: 'lose-all'; readonly ms: number; readonly withLearners?: true }
   /** Acceptors that are not needed any more are switched off, or come back with empty disks. */
   | { readonly kind: 'retire'; readonly isEmptied: boolean }
   /** Strikes the next acceptor that comes to this moment. */

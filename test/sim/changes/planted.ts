@@ -73,11 +73,6 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
     replace: 'undefined',
   },
   {
-    name: 'change: an empty acceptor that has heard an objection takes over a first roster',
-    find: 'if (!isDoubted) await this.#checkFounding(core, introduction);',
-    replace: '',
-  },
-  {
     name: 'change: a member that is not complete votes on a successor',
     find: 'if (!this.#canVote)',
     replace: 'if (this.silentBecause !== undefined)',

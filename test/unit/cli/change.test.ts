@@ -26,7 +26,7 @@ import { askPlace } from '../../../shared/view/gather.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { differencesOf } from '../../../shared/paxos/membership/differences.ts';
-import { noBootstrap, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
+import { emptyDisk, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { laterOf, STRAY, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { endsLearning } from '../../../shared/view/paths.ts';
@@ -149,7 +149,8 @@ test('every reason for being a spare is known for what it is', () => {
     whySpare(further!, undefined),
   ];
   expect([...reasons, 'it is starting'].map(spareKind)).toEqual(['lost', 'lost', 'unlisted', 'unlisted', undefined]);
-  expect([noBootstrap(''), noBootstrap('3')].map(spareKind)).toEqual(['lost', undefined]);
+  // They may be those of a new cluster.
+  expect([emptyDisk(''), emptyDisk('3')].map(spareKind)).toEqual([undefined, undefined]);
 });
 
 test('a new member that has lost its disk is named with the command that replaces it', () => {

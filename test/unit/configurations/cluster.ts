@@ -7,7 +7,8 @@ import { TICK_MS } from '../../../shared/node/acceptor/core.ts';
 import type { Core } from '../../../shared/node/acceptor/core.ts';
 import { Configurations } from '../../../shared/node/configurations/configurations.ts';
 import type { ConfigurationsPorts } from '../../../shared/node/configurations/configurations.ts';
-import type { LearnersSay } from '../../../shared/node/configurations/founding.ts';
+import { stepInit } from '../../../shared/node/configurations/init.ts';
+import type { InitPorts, InitRecord } from '../../../shared/node/configurations/init.ts';
 import { CALL_MS } from '../../../shared/node/configurations/peer.ts';
 import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import type { Wish } from '../../../shared/node/configurations/plan.ts';
@@ -65,8 +66,6 @@ export class Cluster {
   readonly ends: string[] = [];
   /** Every call from one acceptor to another goes through here. */
   network: (call: Call, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
-  /** What the learners say when they are asked for their configuration. */
-  learners: (asker: number) => Promise<LearnersSay> = () => Promise.resolve('first');
   /** For people: the proposers and learners that say that they do not reach a new acceptor. */
   unreached: (newcomer: ConfigurationMember) => string[] = () => [];
   /** What they say against any change. */
@@ -86,8 +85,23 @@ export class Cluster {
   static async formed(settings: Settings = {}): Promise<Cluster> {
     const cluster = new Cluster(settings);
     for (const id of [1, 2, 3]) await cluster.start(id);
-    await cluster.until(() => [1, 2, 3].every((id) => cluster.own(id).standing.speaks));
+    await cluster.init();
     return cluster;
+  }
+
+  initPorts(acceptors = [1, 2, 3]): InitPorts {
+    return {
+      acceptors,
+      call: async (id, roster) => this.running.get(id)?.own.initialise(roster) ?? refuse(),
+      save: NOTHING,
+    };
+  }
+
+  /** Makes a cluster of acceptors that run on empty disks. Resolves when they speak. */
+  async init(ids = [1, 2, 3]): Promise<void> {
+    for (let record: InitRecord = { cluster: '' }; record.isFinished !== true; await this.run(TICK_MS))
+      ({ record } = await stepInit(record, this.initPorts(ids)));
+    await this.until(() => ids.every((id) => this.own(id).standing.speaks));
   }
 
   own(id: number): Configurations {
@@ -270,7 +284,6 @@ export class Cluster {
       wallNow: () => this.clock.now(),
       soon,
       peer: (to) => this.#peer(id, to, disk),
-      askLearners: () => this.learners(id),
       unreached: ({ present, planned }) =>
         Promise.resolve([...this.objections, ...newcomersOf(present, planned).flatMap((each) => this.unreached(each))]),
       proposers: { reply: NOTHING, has: () => false },

@@ -1,8 +1,6 @@
 // Goal: the histories that break simpler forms of R17 end well. Method: each is played on the shipped classes, and again as a negative
 // control without the rule that prevents it. Where a history cannot arise at all, the test shows why. C1, C2 and C3 follow one another.
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import { saidTogether } from '../../../shared/node/configurations/founding.ts';
-import type { LearnersSay } from '../../../shared/node/configurations/founding.ts';
 import { Sources, tombstonesIn } from '../../../shared/node/configurations/sources.ts';
 import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
@@ -411,7 +409,7 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     const leftOver = cluster.stop(4);
     for (const id of [1, 2, 3]) cluster.stop(id);
     for (const id of [1, 2, 3]) await cluster.start(id);
-    await cluster.until(() => [1, 2, 3].every((id) => cluster.own(id).standing.speaks));
+    await cluster.init();
     for (const id of [1, 2])
       for (const learner of ['a', 'b']) cluster.own(id).core!.membership.admitLearner(learner, undefined, undefined);
     for (let i = 0; i < changes; i++) await cluster.complete(await cluster.replace(2));
@@ -469,7 +467,7 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     await then(cluster);
     cluster.network = ({ from }, send) => (from === 7 ? refuse() : send());
     for (const id of [4, 5, 6]) await cluster.start(id, undefined, [4, 5, 6]);
-    await cluster.until(() => [4, 5, 6].every((id) => cluster.own(id).standing.speaks));
+    await cluster.init([4, 5, 6]);
     cluster.network = (_, send) => send();
     await cluster.run(20_000);
     return cluster.newest(7).origin === origin;
@@ -516,104 +514,31 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
   });
 });
 
-describe('15: a cluster without memory', () => {
-  /** The retired acceptors come back with empty disks and the first settings. */
-  async function retired(learners: 'know' | 'first' | 'silent', gone: number[] = []): Promise<Cluster> {
+describe('15: the retired acceptors come back with empty disks and the first settings', () => {
+  async function retired(): Promise<Cluster> {
     const cluster = await Cluster.formed();
-    const second = await cluster.change({ remove: [1, 2, 3], add: await cluster.newcomers(4, 5, 6) });
-    await cluster.complete(second);
-    // The members would tell them sooner or later; here they are too late.
+    await cluster.complete(await cluster.change({ remove: [1, 2, 3], add: await cluster.newcomers(4, 5, 6) }));
     cluster.network = ({ from, to }, send) => (from > 3 && to <= 3 ? refuse() : send());
-    cluster.learners = () => Promise.resolve(learners === 'know' ? { ...second, learner: 1 } : learners);
-    for (const id of [1, 2, 3, ...gone]) cluster.stop(id);
+    for (const id of [1, 2, 3]) cluster.stop(id);
     for (const id of [1, 2, 3]) await cluster.start(id);
-    await cluster.run(2_000);
+    await cluster.run(12_000);
     return cluster;
   }
   const standings = (cluster: Cluster): unknown[] =>
     [1, 2, 3].map((id) => cluster.own(id).standing).map(({ number, speaks }) => [number, speaks]);
 
-  test('empty acceptors hear of the members from a learner, and wait as spares', async () => {
-    expect(standings(await retired('know'))).toEqual(new Array(3).fill([2, false]));
-  });
-
-  test('they build no roster while the members do not answer, also when the learners go away', async () => {
-    const cluster = await retired('know', [4, 5, 6]);
-    cluster.learners = () => Promise.resolve('silent');
-    await cluster.run(3_000);
+  test('they form no cluster, and are spares once the members reach them', async () => {
+    const cluster = await retired();
     expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    expect(cluster.own(1).silentBecause).toMatch(/learner 1 has named configuration 2 .*synodctl cluster restore/);
-  });
-
-  test('they build no roster if a learner has followed a first one, also when empty learners answer later', async () => {
-    const cluster = await retired('silent');
-    cluster.learners = () => Promise.resolve(saidTogether(['first', { number: 1, learner: 2 }, 'first'], 2, true));
-    await cluster.run(3_000);
-    cluster.learners = () => Promise.resolve('first');
-    await cluster.run(5_000);
-    expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    expect(cluster.own(1).silentBecause).toMatch(/learner 2 has learned from other disks.*synodctl cluster restore/);
-  });
-
-  test.each([1, 2, 3])('they store no roster if only acceptor %i reaches the learner that objects', async (near) => {
-    const cluster = await retired('silent');
-    cluster.learners = (asker) => Promise.resolve(asker === near ? { number: 1, learner: 2 } : 'first');
-    await cluster.run(5_000);
-    expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    for (const id of [1, 2, 3])
-      expect(cluster.own(id).silentBecause).toMatch(/^new disk: .*learner 2 has learned from other disks/);
-  });
-
-  test('an acceptor that hears an objection after it has answered the others takes over no roster', async () => {
-    const cluster = await retired('silent');
-    const hasRoster = (): boolean => cluster.own(1).core!.membership.present.roster.kind !== 'none';
-    cluster.network = ({ from, to }, send) => (from > 3 || (hasRoster() && [from, to].includes(3)) ? refuse() : send());
-    cluster.learners = () => Promise.resolve('first');
-    await cluster.until(hasRoster);
-    await cluster.run(3_000);
-    cluster.learners = () => Promise.resolve({ number: 1, learner: 2 });
-    cluster.network = ({ from }, send) => (from > 3 ? refuse() : send());
-    await cluster.run(5_000);
-    expect(cluster.own(1).silentBecause).toMatch(/^roster pending: .*learner 2 has learned from other disks/);
-  });
-
-  test('they build no roster before enough learners have answered', async () => {
-    const cluster = await retired('silent');
-    expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    expect(cluster.own(1).silentBecause).toMatch(/only when enough learners have answered/);
-    cluster.learners = () => Promise.resolve('first');
-    await cluster.until(() => cluster.own(1).standing.speaks);
-  });
-
-  test.each<[string, LearnersSay[], number, boolean, LearnersSay]>([
-    ['one of two on a list is too few', ['first', 'silent'], 2, true, 'silent'],
-    ['the only one that DNS lists is too few', ['first'], 2, false, 'silent'],
-    ['the only one that DNS lists is enough for one holder', ['first'], 1, false, 'first'],
-    ['the only one on a list is enough', ['first'], 2, true, 'first'],
-    ['two of three are enough', ['first', 'silent', 'first'], 2, true, 'first'],
-  ])('of learners that know no later configuration, %s', (_, told, holders, isFixed, said) => {
-    expect(saidTogether(told, holders, isFixed)).toBe(said);
-  });
-
-  test('control: if all learners that answer are empty, and are enough, they form a second cluster', async () => {
-    expect(standings(await retired('first'))).toEqual(new Array(3).fill([1, true]));
-  });
-
-  /** Whether acceptor 1 of that second cluster promises after the members have reached it. */
-  async function promisesWhenTold(followers: string[]): Promise<boolean> {
-    const cluster = await retired('first');
-    for (const learner of followers) cluster.own(1).core!.membership.admitLearner(learner, undefined, undefined);
     cluster.network = (_, send) => send();
-    await cluster.run(11_000);
-    return (await cluster.ask(1, prepare(classic(1)))) !== undefined;
-  }
-
-  test('the second cluster falls silent when the members reach it', async () => {
-    expect(await promisesWhenTold(['1'])).toBe(false);
+    await cluster.run(12_000);
+    expect(standings(cluster)).toEqual(new Array(3).fill([2, false]));
   });
 
-  test('a cluster that its learners have followed goes on: then the others are left over', async () => {
-    expect(await promisesWhenTold(['1', '2'])).toBe(true);
+  test('control: if they are handed a roster, they are a second cluster', async () => {
+    const cluster = await retired();
+    await cluster.init();
+    expect(standings(cluster)).toEqual(new Array(3).fill([1, true]));
   });
 });
 

@@ -42,15 +42,9 @@ class Bench {
   now = 1_000;
   effects: RosterEffect[] = [];
 
-  constructor(
-    acceptor = 1,
-    disk = `d${String(acceptor)}`,
-    acceptors: readonly number[] = [1, 2, 3],
-    key?: string,
-    bootstrap = true,
-  ) {
+  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3], key?: string) {
     const seal = key === undefined ? undefined : (record: Remembered): number => sealOf(key, 1, record);
-    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal, learnersWaitMs: LEARNERS_WAIT_MS, bootstrap });
+    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal, learnersWaitMs: LEARNERS_WAIT_MS });
   }
 
   feed(event: RosterEvent): this {
@@ -102,48 +96,33 @@ class Bench {
   }
 }
 
-describe('an acceptor that may not bootstrap', () => {
-  const bench = (acceptor: number): Bench => new Bench(acceptor, undefined, undefined, undefined, false);
-
-  test('builds no roster of empty disks, and says that all are lost once it knows that', () => {
-    const a = bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE);
-    expect(a.keeper.standing).toMatchObject({ why: expect.stringMatching(/from acceptors 3$/) });
+describe('a new cluster', () => {
+  test('empty disks make no roster, and say that all are empty once they know that', () => {
+    const a = new Bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE);
+    expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining('acceptors 3 have not told it') });
     expect(a.answer(3, NONE).of('persist')).toEqual([]);
     expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining('all first acceptors have empty disks') });
   });
 
-  test('does not store the new roster of one that may', () => {
-    expect(bench(2).start(EMPTY_ROSTER_STATE).answer(1, PENDING).of('persist')).toEqual([]);
+  test('an empty disk takes the roster from init, or from an acceptor that init has reached', () => {
+    const empty = (): Bench => new Bench(2).start(EMPTY_ROSTER_STATE);
+    expect(empty().feed({ kind: 'initialise', disks: DISKS }).of('persist')[0]?.state.roster).toEqual(PENDING);
+    expect(empty().answer(1, PENDING).of('persist')[0]?.state.roster).toEqual(PENDING);
   });
 
-  test('completes a roster that it has stored', () => {
-    const a = bench(1).start(stored(PENDING)).answer(2, COMPLETE);
-    expect(a.of('persist').at(-1)?.state.roster).toEqual(COMPLETE);
+  test('init replaces no roster', () => {
+    const disks = new Map([...DISKS, [3, 'other']]);
+    for (const roster of [PENDING, COMPLETE])
+      expect(new Bench(1).start(stored(roster)).feed({ kind: 'initialise', disks }).of('persist')).toEqual([]);
   });
 
-  test('is told apart as an empty disk in a formed cluster, so that it can become a spare', () => {
-    const a = new Bench(1, 'new', undefined, undefined, false).start(EMPTY_ROSTER_STATE).answer(2, COMPLETE);
+  test('an empty disk in a formed cluster is told apart, so that it can become a spare', () => {
+    const a = new Bench(1, 'new').start(EMPTY_ROSTER_STATE).answer(2, COMPLETE);
     expect(a.of('refuse')).toMatchObject([{ finding: 'empty' }]);
-  });
-});
-
-describe('bootstrap of a new cluster', () => {
-  test('the acceptor with the lowest id builds the roster once it knows the disk of all', () => {
-    const a = new Bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE);
-    expect(a.of('persist')).toEqual([]);
-    a.answer(3, NONE);
-    expect(a.of('persist')[0]?.state.roster).toEqual(PENDING);
-  });
-
-  test('another acceptor waits for that roster', () => {
-    const b = new Bench(2).start(EMPTY_ROSTER_STATE).answer(1, NONE).answer(3, NONE);
-    expect(b.of('persist')).toEqual([]);
-    b.answer(1, PENDING);
-    expect(b.of('persist')[0]?.state.roster).toEqual(PENDING);
   });
 
   test('a roster is complete only after it was seen stored at all, and on its own disk too', () => {
-    const a = new Bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE).answer(3, NONE);
+    const a = new Bench(1).start(EMPTY_ROSTER_STATE).feed({ kind: 'initialise', disks: DISKS });
     const write = a.tokenOfWrite() ?? -1;
     a.answer(2, PENDING).answer(3, PENDING);
     expect(a.of('persist')).toEqual([]);
@@ -168,20 +147,16 @@ describe('bootstrap of a new cluster', () => {
     expect(a.of('speak')).toHaveLength(1);
   });
 
-  test('a crash repeats the step: what was stored pending is told as pending, and never built again', () => {
+  test('a crash repeats the step: what was stored pending is told as pending, and never replaced', () => {
     const a = new Bench(1).start(stored(PENDING));
     expect(a.of('ask').map((e) => e.introduction.roster)).toEqual([PENDING, PENDING]);
     a.answer(2, NONE, undefined, { disk: 'other' }).answer(3, NONE);
     expect(a.of('persist')).toEqual([]);
   });
 
-  test('one data folder under two ids is refused', () => {
-    const a = new Bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE).answer(3, NONE, undefined, { disk: 'd2' });
-    expect(a.reason).toContain('acceptors 2 and 3 both say that their disk is d2');
-  });
-
   test('an acceptor that is the only one of its configuration asks nobody', () => {
     const a = new Bench(1, 'd1', [1]).start(EMPTY_ROSTER_STATE);
+    a.feed({ kind: 'initialise', disks: new Map([[1, 'd1']]) }).persist();
     expect(a.speaks).toBe(true);
   });
 });
@@ -190,12 +165,12 @@ describe('disks that are refused', () => {
   test('an empty disk under a known acceptor id', () => {
     const c = new Bench(3, 'new').start(EMPTY_ROSTER_STATE).answer(1, COMPLETE);
     expect(c.reason).toContain('acceptor 3 does not take part with disk new: acceptor 1 knows acceptor 3 by disk d3');
-    expect(c.reason).not.toContain('wiping');
+    expect(c.reason).not.toContain('a new id');
   });
 
-  test('where that roster is pending still, the text says that only wiping all clears it', () => {
+  test('where that roster is pending still, the text says to begin anew', () => {
     const c = new Bench(3, 'new').start(EMPTY_ROSTER_STATE).answer(1, PENDING);
-    expect(c.reason).toContain('cleared only by stopping all acceptors and wiping the disks of all of them');
+    expect(c.reason).toContain('empty their disks, and make a cluster with a new id');
   });
 
   test('a disk of another acceptor', () => {
@@ -214,14 +189,14 @@ describe('disks that are refused', () => {
     const reasonAt = (kind: 'pending' | 'complete'): string =>
       new Bench(1).start(stored(PENDING)).answer(2, { kind, disks }).reason;
     expect(reasonAt('complete')).toContain('synodctl acceptor replace');
-    expect([reasonAt('complete'), reasonAt('pending')].map((text) => text.includes('wiping'))).toEqual([false, true]);
+    expect([reasonAt('complete'), reasonAt('pending')].map((text) => text.includes('a new id'))).toEqual([false, true]);
   });
 
   test('two pending rosters end both acceptors, and the one that was asked answers first', () => {
     const other: Roster = { kind: 'pending', disks: new Map([...DISKS, [1, 'x']]) };
     const b = new Bench(2).start(stored(PENDING)).feed({ kind: 'asked', introduction: intro(3, other), token: 9 });
     expect(b.effects.map((e) => e.kind)).toEqual(['reply', 'refuse']);
-    expect(b.reason).toContain('wiping the disks of all of them');
+    expect(b.reason).toContain('make a cluster with a new id');
   });
 
   test('a complete acceptor is not stopped by one stranger, but by more than half', () => {

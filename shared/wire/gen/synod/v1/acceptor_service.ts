@@ -31,6 +31,7 @@ import {
   Prepare,
   Promised,
   Rejected,
+  RosterMember,
   SessionRequest,
   SessionResponse,
   WouldPromise,
@@ -72,6 +73,26 @@ export interface TipResponse {
   tip?: number | undefined;
   watermark: number;
   floor: number;
+}
+
+export interface InitialiseRequest {
+  header:
+    | Header
+    | undefined;
+  /** The acceptor takes it only if it has none, and its own disk is named. Empty: the caller only asks. */
+  roster: RosterMember[];
+}
+
+export interface InitialiseResponse {
+  acceptor: number;
+  /** 16 bytes. */
+  disk: Uint8Array;
+  /** The first acceptors, as its settings name them. */
+  acceptors: number[];
+  /** Its disk holds a roster, pending or complete. One that this request has brought may not be durable yet, and then does not count. */
+  hasRoster: boolean;
+  /** It knows a configuration, so the cluster exists. */
+  isFormed: boolean;
 }
 
 export interface IntroduceRequest {
@@ -512,6 +533,167 @@ export const TipResponse: MessageFns<TipResponse> = {
             }
 
             message.floor = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseInitialiseRequest(): InitialiseRequest {
+  return { header: undefined, roster: [] };
+}
+
+export const InitialiseRequest: MessageFns<InitialiseRequest> = {
+  encode(message: InitialiseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.roster) {
+      RosterMember.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InitialiseRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInitialiseRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.roster.push(RosterMember.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseInitialiseResponse(): InitialiseResponse {
+  return { acceptor: 0, disk: new Uint8Array(0), acceptors: [], hasRoster: false, isFormed: false };
+}
+
+export const InitialiseResponse: MessageFns<InitialiseResponse> = {
+  encode(message: InitialiseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.acceptor !== 0) {
+      writer.uint32(8).uint32(message.acceptor);
+    }
+    if (message.disk.length !== 0) {
+      writer.uint32(18).bytes(message.disk);
+    }
+    if (message.acceptors.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.acceptors) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.hasRoster !== false) {
+      writer.uint32(32).bool(message.hasRoster);
+    }
+    if (message.isFormed !== false) {
+      writer.uint32(40).bool(message.isFormed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InitialiseResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInitialiseResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.acceptor = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.disk = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.acceptors.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.acceptors.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasRoster = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isFormed = reader.bool();
             continue;
           }
         }
@@ -1151,7 +1333,7 @@ export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse
 
 /**
  * An acceptor. Its votes and promises are durable before it sends them (R3). After a start, until it is ready, it answers only
- * Introduce and Status (R5), and everything else with UNAVAILABLE and the reason.
+ * Initialise, Introduce and Status (R5), and everything else with UNAVAILABLE and the reason.
  *
  * The unary calls do the same as the streams, one message at a time, so that any language can take part. They are meant for
  * people and tools; the roles use the streams.
@@ -1212,6 +1394,16 @@ export const AcceptorServiceService = {
     responseSerialize: (value: TipResponse): Buffer => Buffer.from(TipResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): TipResponse => TipResponse.decode(value),
   },
+  /** For `synodctl init`: hands the first roster to an acceptor with an empty disk. Only an operator may call it. */
+  initialise: {
+    path: "/synod.v1.AcceptorService/Initialise" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: InitialiseRequest): Buffer => Buffer.from(InitialiseRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): InitialiseRequest => InitialiseRequest.decode(value),
+    responseSerialize: (value: InitialiseResponse): Buffer => Buffer.from(InitialiseResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): InitialiseResponse => InitialiseResponse.decode(value),
+  },
   /** Acceptors introduce themselves to one another. Always answered. */
   introduce: {
     path: "/synod.v1.AcceptorService/Introduce" as const,
@@ -1269,6 +1461,8 @@ export interface AcceptorServiceServer extends UntypedServiceImplementation {
   follow: handleBidiStreamingCall<FollowRequest, FollowResponse>;
   /** The end of a log at this acceptor. A phase-1 quorum of answers bounds a linearizable read (R13). */
   tip: handleUnaryCall<TipRequest, TipResponse>;
+  /** For `synodctl init`: hands the first roster to an acceptor with an empty disk. Only an operator may call it. */
+  initialise: handleUnaryCall<InitialiseRequest, InitialiseResponse>;
   /** Acceptors introduce themselves to one another. Always answered. */
   introduce: handleUnaryCall<IntroduceRequest, IntroduceResponse>;
   /** Stops counting a learner's disk as a holder of values. */
@@ -1332,6 +1526,22 @@ export interface AcceptorServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: TipResponse) => void,
+  ): ClientUnaryCall;
+  /** For `synodctl init`: hands the first roster to an acceptor with an empty disk. Only an operator may call it. */
+  initialise(
+    request: InitialiseRequest,
+    callback: (error: ServiceError | null, response: InitialiseResponse) => void,
+  ): ClientUnaryCall;
+  initialise(
+    request: InitialiseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: InitialiseResponse) => void,
+  ): ClientUnaryCall;
+  initialise(
+    request: InitialiseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: InitialiseResponse) => void,
   ): ClientUnaryCall;
   /** Acceptors introduce themselves to one another. Always answered. */
   introduce(

@@ -1,0 +1,12 @@
+/** Creates the cluster of acceptors that a test has started, as `synodctl init` does. */
+import { initialise } from '../../shared/view/init.ts';
+import type { InitOptions } from '../../shared/view/init.ts';
+
+/** Resolves when all acceptors have stored their roster. */
+export function createCluster(
+  cluster: string,
+  acceptors: InitOptions['acceptors'],
+  credentials: InitOptions['credentials'] = {},
+): Promise<void> {
+  return initialise({ cluster }, { acceptors, credentials, save: () => undefined });
+}
