@@ -304,7 +304,12 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
       'synodctl store create orders',
       'synodctl store create tests --quota 64MiB --keep-revisions 1000',
     ]),
-  ).action(cluster(([name = ''], options, context) => createStore(name, options, context)));
+  )
+    .option(
+      '--port-offset <n>',
+      'take the port of a deleted store, n above that of the default one (default: a port that no store had)',
+    )
+    .action(cluster(([name = ''], options, context) => createStore(name, options, context)));
   limits(
     add(
       store,
@@ -317,9 +322,7 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     add(store, 'list', 'List the stores, and where their clients connect.', ['synodctl store list']),
   ).action(cluster((_args, _options, context) => listStores(context)));
   clusterOptions(
-    add(store, 'delete <name>', 'Delete a store with all its keys, for good. A later store may get its port.', [
-      'synodctl store delete tests',
-    ]),
+    add(store, 'delete <name>', 'Delete a store with all its keys, for good.', ['synodctl store delete tests']),
   ).action(cluster(([name = ''], _options, context) => deleteStore(name, context)));
 }
 

@@ -2,13 +2,15 @@
  * The stores of a cluster, beside the one that it always has: a state machine, so that all learners serve the same ones.
  *
  *   {"create":"orders","quota":1073741824}    a new store, empty
+ *   {"create":"tests","port":10}              the same, at the port of a deleted one
  *   {"set":"orders","keepRevisions":1000}     its limits; those that are not named are the settings of the learners
  *   {"delete":"orders"}                       its keys are gone for good
  *
  * Each command may name the state that its sender saw (`seen.ts`).
  *
- * A store has a number, which names its log and is never used again, and a port. A store that comes after a deleted one begins above the
- * revisions of that one: clients that watched the old store hear so, instead of waiting for revisions that were long ago.
+ * A store has a number, which names its log and is never used again. Its port follows from that number, so old clients reach no new store
+ * by accident. A store with the name or the port of a deleted one begins above the revisions of that one: clients that watched the old store
+ * hear so, instead of waiting for revisions that were long ago.
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
@@ -52,11 +54,11 @@ export interface StoreEntry extends StoreLimits {
 
 /**
  * Settled by the learner that proposes the command: `used`, the last number that a store may have had, where that is not the last one known
- * here; `revision`, beyond which the store did not get.
+ * here; `revision`, beyond which the store did not get. A command without `version` gives a new store the lowest free port, and keeps no name
+ * of a deleted one.
  */
-export type StoresCommand = Seen &
-  (
-    | ({ readonly create: string; readonly used?: number } & StoreLimits)
+export type StoresCommand = Seen & { readonly version?: number } & (
+    | ({ readonly create: string; readonly used?: number; readonly port?: number } & StoreLimits)
     | ({ readonly set: string } & StoreLimits)
     | { readonly delete: string; readonly revision?: number }
   );
@@ -73,7 +75,11 @@ export interface StoresList {
 
 /** Between the ports of two stores, so that learners on one host can have adjacent ones. */
 export const PORT_STEP = 10;
+/** The ports of etcd's usual members are 20,000 apart. */
+export const PORT_OFFSET_MAX = 20_000 - PORT_STEP;
+export const STORES_VERSION = 4;
 const STORES_MAX = 1_000;
+const NO_PORT = 'every port was used before: name that of a deleted store whose clients are gone, with --port-offset';
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
 
@@ -81,21 +87,30 @@ const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
 interface Past {
   /** The greatest number of a store. */
   readonly last: number;
-  /** No deleted store had a greater revision. */
+  /** No deleted store had a greater revision: of those whose names are not kept, and of the others. */
   readonly revision: number;
+  readonly named?: number;
   /** The count of changes, and what it was when a store was last deleted. */
   readonly changes?: number | undefined;
   readonly deleted?: number | undefined;
 }
 const PAST_KEY = encodeText('~');
 
+/** Of the row with the revision beyond which no deleted store of this name got. */
+const deletedKey = (name: string): Uint8Array => encodeText(`~${name}`);
+
 export const stores: StateMachine = {
-  version: 3,
+  version: STORES_VERSION,
 
   check(bytes) {
-    requireFields(bytes, ['create', ...LIMIT_FIELDS, 'seen'], ['set', ...LIMIT_FIELDS, 'seen'], ['delete', 'seen']);
+    requireFields(
+      bytes,
+      ['create', 'port', ...LIMIT_FIELDS, 'seen'],
+      ['set', ...LIMIT_FIELDS, 'seen'],
+      ['delete', 'seen'],
+    );
     const command = readCommand(bytes);
-    return encodeJson({ ...command, seen: command.seen ?? null });
+    return encodeJson({ ...command, seen: command.seen ?? null, version: STORES_VERSION });
   },
 
   apply(bytes, rows) {
@@ -117,8 +132,10 @@ export const stores: StateMachine = {
       return encodeJson(write(rows, { name, number, port, from, ...limitsOf(command), changed: changes }));
     }
     rows.delete(encodeText(name));
-    const revision = Math.max(past.revision, command.revision ?? 0);
-    rows.set(PAST_KEY, encodeJson({ ...past, revision, deleted: changes }));
+    const { revision = 0, version } = command;
+    const field = version === undefined ? 'revision' : 'named';
+    if (version !== undefined) rows.set(deletedKey(name), encodeJson({ revision: Math.max(revision, store.from) }));
+    rows.set(PAST_KEY, encodeJson({ ...past, [field]: Math.max(past[field] ?? 0, revision), deleted: changes }));
     return encodeJson({ store } satisfies StoresResult);
   },
 
@@ -133,18 +150,42 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const { create: name, used = 0 } = command;
   if (name === DEFAULT_STORE.name || entryIn(rows, name) !== undefined)
     return { refused: `there is a store "${name}" already` };
-  // The names of deleted stores are not kept, so any of them may have been this one.
+  // Any deleted store may have had this name.
   const late = lateness(command, past.deleted, 'a store was deleted');
   if (late !== undefined) return late;
-  const ports = new Set([...entriesIn(rows)].map(({ port }) => port));
-  if (ports.size >= STORES_MAX)
+  const names = new Map([...entriesIn(rows)].map((each) => [each.port, each.name]));
+  if (names.size >= STORES_MAX)
     return { refused: `there are ${String(STORES_MAX)} stores (the limit): delete one first` };
-  let port = PORT_STEP;
-  while (ports.has(port)) port += PORT_STEP;
   const number = Math.max(past.last, used) + 1;
+  const unused = portOf(number);
+  const port = command.version === undefined ? lowestFreePort(names) : (command.port ?? unused);
+  const refused = command.port === undefined && port > PORT_OFFSET_MAX ? NO_PORT : whyNotAt(port, unused, names);
+  if (refused !== undefined) return { refused };
   rows.set(PAST_KEY, encodeJson({ ...past, last: number }));
-  const from = Math.min(past.revision + 1, LIMITS.firstRevisionMax);
+  const ofName = rows.get(deletedKey(name));
+  const seenByName = ofName === undefined ? 0 : (decodeJson(ofName) as { revision: number }).revision;
+  const seenAtPort = port === unused ? 0 : (past.named ?? 0);
+  const from = Math.min(Math.max(past.revision, seenByName, seenAtPort) + 1, LIMITS.firstRevisionMax);
   return write(rows, { name, number, port, from, ...limitsOf(command), changed: past.changes });
+}
+
+/** That of the store with this number, unless another was named. No store with a lower number can have had it. */
+export function portOf(number: number): number {
+  return (number - DEFAULT_STORE.number) * PORT_STEP;
+}
+
+export function lowestFreePort(taken: Pick<ReadonlySet<number>, 'has'>): number {
+  let port = PORT_STEP;
+  while (taken.has(port)) port += PORT_STEP;
+  return port;
+}
+
+/** `names`: of the present stores, by their ports. */
+function whyNotAt(port: number, unused: number, names: ReadonlyMap<number, string>): string | undefined {
+  const [owner, most] = [names.get(port), Math.min(unused, PORT_OFFSET_MAX)];
+  if (owner !== undefined) return `store "${owner}" has the port offset ${String(port)}`;
+  if (port % PORT_STEP === 0 && port <= most) return undefined;
+  return `the port offset must be a multiple of ${String(PORT_STEP)}, up to ${String(most)}`;
 }
 
 function write(rows: WritableRows, store: StoreEntry): StoresResult {
@@ -177,16 +218,19 @@ function pastIn(rows: ReadableRows): Past {
 
 function readCommand(bytes: Uint8Array): StoresCommand {
   const given = parseObject(bytes);
-  const seen = seenIn(given);
+  const version = wholeNumber(given['version'], STORES_VERSION);
+  const common = { ...seenIn(given), ...(version === undefined ? {} : { version }) };
   const { create: created, set, delete: deleted, revision } = given;
   if (typeof created === 'string') {
     const used = wholeNumber(given['used'], 0);
-    return { create: checkName(created), ...(used === undefined ? {} : { used }), ...limitsOf(given), ...seen };
+    const port = wholeNumber(given['port'], PORT_STEP);
+    const numbers = { ...(used === undefined ? {} : { used }), ...(port === undefined ? {} : { port }) };
+    return { create: checkName(created), ...numbers, ...limitsOf(given), ...common };
   }
-  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given), ...seen };
+  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given), ...common };
   if (typeof deleted !== 'string') throw refusal(bytes, 'a command has a field "create", "set" or "delete"');
   const reached = wholeNumber(revision, 0);
-  return { delete: checkName(deleted), ...(reached === undefined ? {} : { revision: reached }), ...seen };
+  return { delete: checkName(deleted), ...(reached === undefined ? {} : { revision: reached }), ...common };
 }
 
 function limitsOf(given: Readonly<Record<string, unknown>> | StoreLimits): StoreLimits {

@@ -58,14 +58,16 @@ const put = (url: string, key: string): Promise<unknown> =>
 const get = (url: string, key: string): Promise<unknown> =>
   call(url, (peer) => peer.call(KVService.range, RangeRequest.fromPartial({ key: utf8(key) })));
 
+/** One port for all stores: the further ones may belong to the cluster of another test. */
+const SAME_PORT = ['--port-offset', '10'];
+
 async function create(name: string, ...limits: string[]): Promise<string[]> {
-  const [store] = (await ctl('create', name, ...limits)) as { urls: string[] }[];
+  const [store] = (await ctl('create', name, ...SAME_PORT, ...limits)) as { urls: string[] }[];
   expect(store?.urls).toHaveLength(2);
   return store?.urls ?? [];
 }
 
 test('stores share nothing, and are served again by learners that were killed', async () => {
-  // One at a time: the ports of a second one may belong to the cluster of another test.
   const [tests = '', other = ''] = await create('tests', '--quota', '64MiB');
   const usual = harness.member('learner', 1).etcd ?? '';
   expect(await put(usual, 'a')).toMatchObject({ header: { revision: '2' } });
@@ -124,7 +126,7 @@ test('an address at which another program listens is not named as that of a stor
   );
   const place = { name: 'taken', urls: [served], notServed: [expect.stringContaining(new URL(taken).port)] };
   try {
-    expect(await ctl('create', 'taken')).toMatchObject([place]);
+    expect(await ctl('create', 'taken', ...SAME_PORT)).toMatchObject([place]);
     expect(await ctl('list')).toContainEqual(expect.objectContaining(place));
   } finally {
     other.close();
@@ -151,7 +153,9 @@ test('a store does not take the address that another learner has for another sto
   await harness.end('learner', 2);
   try {
     const why = expect.stringContaining(`${url} is the address of store "default" at learner-2`) as unknown;
-    expect(await ctl('create', 'near')).toMatchObject([{ urls: [], notServed: expect.arrayContaining([why]) }]);
+    expect(await ctl('create', 'near', ...SAME_PORT)).toMatchObject([
+      { urls: [], notServed: expect.arrayContaining([why]) },
+    ]);
   } finally {
     await restart();
   }
@@ -176,13 +180,13 @@ test('what cannot be done changes nothing, and says why', async () => {
 
 test('a deletion by synodctl that arrives again, as at a learner that was paused, leaves a new store of that name alone', async () => {
   const run = async (...args: string[]): Promise<string> => (await synodctl(harness.cluster.portBase, args)).out;
-  await ctl('create', 'late');
+  await ctl('create', 'late', ...SAME_PORT);
   await ctl('delete', 'late');
-  await ctl('create', 'late');
+  await ctl('create', 'late', ...SAME_PORT);
   const commands = (await run('log', '--log', STORES_LOG, '--json')).trim().split('\n');
   const { value } = JSON.parse(commands.at(-2) ?? '') as { value: string };
-  // The learner has added the revision.
-  const sent = { ...(JSON.parse(value) as object), revision: undefined };
+  // The learner has added these.
+  const sent = { ...(JSON.parse(value) as object), revision: undefined, version: undefined };
   expect(sent).toMatchObject({ delete: 'late' });
   expect(await run('execute', 'stores', JSON.stringify(sent))).toContain('since this command was sent');
   await ctl('delete', 'late');

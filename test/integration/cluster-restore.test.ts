@@ -512,7 +512,7 @@ describe('a restore', () => {
     rmSync(into, { recursive: true });
     for (const args of [[source, '--dry-run'], whole()]) {
       const { code, out } = await restore([...args, '--relist-stores']);
-      expect([code, out]).toEqual([0, expect.stringMatching(/store-2 +\+10\nstore-10 +\+20/)]);
+      expect([code, out]).toEqual([0, expect.stringMatching(/store-2 +\+10\nstore-10 +\+90/)]);
     }
     const restored = await readLearnerStore(join(into, 'learner-2'));
     const listed = restored.view(list, (rows) => decodeJson(stores.read(encodeJson({}), rows)));
@@ -521,7 +521,7 @@ describe('a restore', () => {
     await restored.close();
     expect(listed).toMatchObject({
       stores: [
-        { name: 'store-10', number: 10, port: 20 },
+        { name: 'store-10', number: 10, port: 90 },
         { name: 'store-2', number: 2, port: 10 },
       ],
       last: 11,

@@ -165,7 +165,7 @@ function newList(relisted: Relisted): string[] {
       ['new name', 'port, from that of the default store'],
       relisted.map(({ name, port }) => [name, `+${String(port)}`]),
     ),
-    'These stores lose their names and limits. One may get the port that another had: look at its keys before clients connect.',
+    'These stores lose their names and limits. One that was given the port of a deleted store gets another: compare the ports before clients connect.',
   ];
 }
 

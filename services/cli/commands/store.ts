@@ -1,6 +1,6 @@
 /** `synodctl store`: the stores for clients of etcd. */
 import { ClientError } from '../../../shared/client/index.ts';
-import { DEFAULT_STORE, KEEP_MS_MAX } from '../../../shared/machine/stores.ts';
+import { DEFAULT_STORE, KEEP_MS_MAX, PORT_STEP } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../../../shared/machine/stores.ts';
 import { durationText, sizeText } from '../../../shared/platform/config/values.ts';
 import { storeLog } from '../../../shared/store/log.ts';
@@ -16,12 +16,15 @@ export interface StoreOptions {
   readonly quota?: string;
   readonly keepTime?: string;
   readonly keepRevisions?: string;
+  readonly portOffset?: string;
 }
 
 const MACHINE = 'stores';
 
 export function createStore(name: string, options: StoreOptions, context: Context): Promise<number> {
-  return change({ create: name, ...limitsOf(options) }, context);
+  const { portOffset } = options;
+  const port = portOffset === undefined ? {} : { port: parseNumber(portOffset, '--port-offset', PORT_STEP) };
+  return change({ create: name, ...port, ...limitsOf(options) }, context);
 }
 
 export function setStore(name: string, options: StoreOptions, context: Context): Promise<number> {
@@ -64,7 +67,9 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   const isCutShort = context.io.signal.aborted;
   if (context.json) context.io.out(JSON.stringify(plain(store, isCutShort ? undefined : learners)));
   else if ('delete' in command)
-    context.io.out(`store ${store.name} is deleted; learners remove its keys when they end its log`);
+    context.io.out(
+      `store ${store.name} is deleted; learners remove its keys when they end its log. Its port is used again only by store create --port-offset ${String(store.port)}`,
+    );
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
   else if (isCutShort) context.io.out(`store ${store.name} is created; synodctl store list shows its addresses`);
   else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
@@ -83,6 +88,7 @@ function plain(store: StoreEntry, learners: readonly Learner[] | undefined): obj
   return {
     name,
     log: storeLog(store.number),
+    portOffset: store.port,
     ...(learners && placesOf(store, learners)),
     quota,
     keepMs,

@@ -5,7 +5,14 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import { DEFAULT_STORE, lastStoreIn, PORT_STEP } from '../../../shared/machine/stores.ts';
+import {
+  DEFAULT_STORE,
+  lastStoreIn,
+  lowestFreePort,
+  PORT_OFFSET_MAX,
+  portOf,
+  STORES_VERSION,
+} from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresCommand } from '../../../shared/machine/stores.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { revisionOfTime } from '../../../shared/store/head.ts';
@@ -16,23 +23,27 @@ export type Relisted = readonly Pick<StoreEntry, 'name' | 'number' | 'port'>[];
 
 export const RELIST = 'make a new list of the stores: --relist-stores';
 
-/** The created stores among these logs, in the order of their creation. */
+/** The created stores among these logs, in the order of their creation. Each gets the port of its number, if there is one. */
 export function relisted(logs: Iterable<string>): Relisted {
+  const taken = new Set<number>();
   return [...logs]
     .flatMap((log) => storeNumber(log) ?? [])
     .filter((number) => number !== DEFAULT_STORE.number)
     .sort((a, b) => a - b)
-    .map((number, at) => ({ name: `store-${String(number)}`, number, port: (at + 1) * PORT_STEP }));
+    .map((number) => {
+      const port = portOf(number) <= PORT_OFFSET_MAX ? portOf(number) : lowestFreePort(taken);
+      taken.add(port);
+      return { name: `store-${String(number)}`, number, port };
+    });
 }
 
 /**
- * The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin at the revision of the
- * present time, like a restored store. A full list refuses that store, and does not need it: it takes no new store until one is deleted,
- * and that deletion records the revision.
+ * The names and revisions of deleted stores went with the old list. So one more store comes and goes nameless, and all later
+ * ones begin at the revision of the present time, like a restored store.
  */
 function commandsFor(list: Relisted): StoresCommand[] {
   return [
-    ...list.map(({ name, number }) => ({ create: name, used: number - 1 })),
+    ...list.map(({ name, number, port }) => ({ create: name, used: number - 1, port, version: STORES_VERSION })),
     { create: 'deleted' },
     { delete: 'deleted', revision: Math.max(0, revisionOfTime(Date.now())) },
   ];

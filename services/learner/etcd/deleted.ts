@@ -1,5 +1,5 @@
 /**
- * A new store may get the port of a deleted one, which a learner serves a little longer: it may be behind, or busy with ending others. What a
+ * A new store may be given the port of a deleted one, which a learner serves a little longer: it may be behind, or busy with ending others. What a
  * client writes there for the new store must not be acknowledged by the old one, and what it reads there must not come from the old one.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';

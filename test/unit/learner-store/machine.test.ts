@@ -544,7 +544,7 @@ describe('the stores', () => {
   });
 
   test('refuse what they do not understand', () => {
-    expect(check({ create: 'a' })).toBe('{"create":"a","seen":null}');
+    expect(check({ create: 'a' })).toBe('{"create":"a","seen":null,"version":4}');
     expect(() => check({ create: 'A b' })).toThrow(/cannot be the name of a store/);
     // Only a learner knows how far the revisions went.
     expect(() => check({ delete: 'a', revision: 5 })).toThrow(/"revision" is not known here, only "delete"/);

@@ -2,7 +2,7 @@
 import { realClock } from '../../../../shared/platform/clock.ts';
 import type { Clock } from '../../../../shared/ports/clock.ts';
 
-/** Short, because the port of a deleted store goes to the next new one. Milliseconds. */
+/** Short, because the port of a deleted store can be given to a new one. Milliseconds. */
 export const OFFERED_MS = 1_000;
 /** So many feeds share a client at most. Each may have 25 calls under way, and a connection takes 1,024. */
 export const FEEDS_MAX = 16;

@@ -34,7 +34,7 @@ export class Stores {
     return [DEFAULT_STORE, ...(await this.#created()).stores].map(({ name }) => name);
   }
 
-  /** The caller closes it, and does not keep it for later requests: the port of a deleted store goes to the next new one. */
+  /** The caller closes it, and does not keep it for later requests: the port of a deleted store can be given to a new one. */
   async open(name: string): Promise<StoreClient> {
     const { env, patienceMs: timeoutMs } = this.#setting;
     try {
