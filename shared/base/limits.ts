@@ -60,7 +60,7 @@ export function probeLog(proposer: number, ended: number): string {
   return `${RESERVED_LOG_PREFIX}probe.${String(proposer)}${ended === 0 ? '' : `.${String(ended + 1)}`}`;
 }
 
-/** Whether Synod uses this name only to see that acceptors answer. A sound member has nothing but no-ops chosen there. */
+/** Whether Synod uses this name only to see that acceptors answer. Nothing but no-ops is chosen there. */
 export function isProbeLog(log: string): boolean {
   return /^synod\.(?:|probe(?:\.[1-9]\d*){0,2})$/.test(log);
 }

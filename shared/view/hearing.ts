@@ -66,7 +66,7 @@ export function areLearnersApart(members: readonly Member[]): boolean {
   return count(learners) > 1 && alone > 0 && all - alone < Math.max(2, ...holders);
 }
 
-/** Whether an acceptor hears fewer confirmed learners than its `trim.holders`. */
+/** Whether an acceptor hears fewer listed learners than its `trim.holders`. */
 export function lacksHolders({ said }: Member): boolean {
   if (typeof said === 'string' || said.role !== 'acceptor') return false;
   const { links, journal } = said.status;
