@@ -12,7 +12,6 @@ import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import type { Membership } from '../../shared/node/acceptor/membership.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { Returned } from '../../shared/paxos/acceptor/types.ts';
 import { originOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
@@ -94,7 +93,6 @@ export class Followers {
   readonly #ports: StreamPorts;
   readonly #learners: ListedLearners;
   readonly #byToken = new Map<string, Follower>();
-  readonly #diskOf = new Map<number, string>();
   #next = 0;
   /** Durable votes that are not sent yet, and the journal position that they depend on. */
   #votes: Votes[] = [];
@@ -349,12 +347,13 @@ export class Followers {
     follower.values = values;
     follower.stream.write(encodeFollowWelcome(core.welcome()));
     this.#byToken.set(follower.token, follower);
-    core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, ...this.#returned(greeted) });
+    const reason = this.#learners.doubt(id);
+    const learner = reason === undefined ? id : undefined;
+    core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, disk: learnerDisk, learner });
     this.#ports.log.info(
       { learner: id, disk: learnerDisk, values, peer: follower.context.peer },
       'a learner connected',
     );
-    const reason = this.#learners.doubt(id);
     if (reason !== undefined)
       this.#ports.log.warn({ learner: id, reason }, 'the disk of a learner does not count for trim.holders');
     this.#endOldStreams(id);
@@ -364,13 +363,6 @@ export class Followers {
     const streams = [...this.#byToken.values()].filter((each) => each.greeted?.learner === learner);
     for (const old of streams.slice(0, -STREAMS_MAX))
       this.#fail(old, new SynodError('ABORTED', `learner ${String(learner)} has opened newer streams`));
-  }
-
-  /** A learner has one disk, the latest that it came with: it must not count for several. */
-  #returned({ learner, disk }: Greeted): Returned {
-    const before = this.#diskOf.get(learner);
-    this.#diskOf.set(learner, disk);
-    return { disk, before };
   }
 
   #requireOneDisk({ learner, disk }: Greeted): void {

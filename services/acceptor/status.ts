@@ -174,22 +174,20 @@ function isOwn(log: string): boolean {
 }
 
 /**
- * What only a learner disk holds of what acceptors dropped, one line a log; for `learner forget`. A disk is known that holds
- * something, or that was forgotten already.
+ * What only a learner disk holds of what acceptors dropped, one line a log; for `learner forget`. A disk is known that is
+ * recorded, or that was forgotten already. If it has not reported since this start, it may hold all that was dropped.
  */
 export function lostWith(machine: Acceptor, disk: string): { known: boolean; lost: string[] } {
-  let known = machine.isForgotten(disk);
+  if (!machine.learners.some((each) => each.disk === disk)) return { known: machine.isForgotten(disk), lost: [] };
   const lost: string[] = [];
   for (const { log, floor, holders } of machine.status()) {
     const own = holders.find((h) => h.disk === disk);
-    if (own === undefined) continue;
-    known = true;
     const others = Math.max(0, ...holders.filter((h) => h.disk !== disk).map((h) => h.held));
-    const end = Math.min(own.held, floor);
+    const end = Math.min(own?.held ?? floor, floor);
     if (others >= end || lost.length >= LOGS_A_PAGE) continue;
     lost.push(`log ${JSON.stringify(log)}: no other learner disk known here holds ${slotsText(others, end - 1)}`);
   }
-  return { known, lost };
+  return { known: true, lost };
 }
 
 /** The slots from `first` to `last`, both included. */

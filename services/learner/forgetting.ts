@@ -1,5 +1,6 @@
 /** Tells all acceptors to forget the disk of a learner that will not come back. Each acceptor decides for itself. */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import type { RecordedLearner } from '../../shared/paxos/messages.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import type { Member } from '../../shared/platform/member.ts';
 import { bytesOf, hexOf, ID_BYTES, refuse } from '../../shared/wire/codec/fields.ts';
@@ -8,7 +9,6 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { ForgetResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { ForgetLearnerRequest, ForgetLearnerResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { disksAbove } from './absent.ts';
 import type { Peers } from './peers.ts';
 
 export interface ForgettingOptions {
@@ -19,15 +19,13 @@ export interface ForgettingOptions {
   readonly disk: string;
   /** Whether this learner has heard which logs exist. Until then it seems to lack nothing. */
   readonly knowsAllLogs: () => boolean;
-  /** The logs that are damaged here, or lack values that acceptors have dropped, each with the slots that are sound here. */
-  readonly lacking: () => ReadonlyMap<string, number>;
+  /** The logs that are damaged here, or lack values that acceptors have dropped. */
+  readonly lacking: () => readonly string[];
+  /** The learners that the acceptors have recorded. */
+  readonly recorded: () => readonly RecordedLearner[];
 }
 
 const TIMEOUT_MS = 2_000;
-/** Limit for the pages of an acceptor's logs that are searched for a learner's disk. */
-const PAGES_MAX = 20;
-/** Each lacking log takes a round trip. With more of them, the disk is taken to be needed. */
-const LACKING_MAX = 100;
 
 export class Forgetting {
   readonly #options: ForgettingOptions;
@@ -53,9 +51,9 @@ export class Forgetting {
   }
 
   async #forget(request: ForgetLearnerRequest): Promise<ForgetLearnerResponse> {
-    const disk = await this.#diskOf(request);
+    const disk = this.#diskOf(request);
     this.#refuseLiving(disk);
-    if (!request.force) await this.#refuseIfLacking(disk);
+    if (!request.force) this.#refuseIfLacking(disk);
     /** Acceptors that do not count the disk now, and those that did before. */
     const acceptors: number[] = [];
     const changed: number[] = [];
@@ -79,7 +77,7 @@ export class Forgetting {
         `no acceptor answered, so disk ${disk} may still count; try again`,
         'unknown',
       );
-    if (changed.length === 0) throw unknownDisk(disk, missing, [...this.#options.lacking().keys()]);
+    if (changed.length === 0) throw unknownDisk(disk, missing, this.#options.lacking());
     return { learnerDisk: bytesOf(disk, ID_BYTES, 'learner_disk'), acceptors, missing, lost: [...lost] };
   }
 
@@ -107,95 +105,35 @@ export class Forgetting {
       );
   }
 
-  /** Acceptors may count damaged copies as held, so a disk is needed if it holds more of a log than is sound here. */
-  async #refuseIfLacking(disk: string): Promise<void> {
+  /** Acceptors may count damaged copies as held, and know only until they restart how much a disk holds. */
+  #refuseIfLacking(disk: string): void {
     if (!this.#options.knowsAllLogs())
       throw new SynodError(
         'UNAVAILABLE',
         `learner ${String(this.#options.header.id)} has not heard from a quorum of acceptors which logs exist, so it cannot tell whether disk ${disk} is needed: try again`,
       );
-    const lacking = this.#options.lacking();
-    for (const [log, sound] of lacking) {
-      const advice =
-        lacking.size > LACKING_MAX
-          ? `Try again once at most ${String(LACKING_MAX)} logs lack slots there`
-          : await this.#adviceIfNeeded(disk, log, sound);
-      if (advice === undefined) continue;
+    const [log] = this.#options.lacking();
+    if (log !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
-          `${advice}, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too`,
+          'Try again once the log is copied, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too',
       );
-    }
   }
 
-  /** Undefined if the disk has no more of the log than is sound here. A silent acceptor may be the only one that knows. */
-  async #adviceIfNeeded(disk: string, log: string, sound: number): Promise<string | undefined> {
-    const { acceptors, header } = this.#options;
-    const answers = await Promise.all(acceptors.map((acceptor) => disksAbove(acceptor, header, log, sound)));
-    if (answers.some((disks) => disks?.includes(disk) === true)) return 'Try again once the log is copied';
-    const silent = acceptors.find((_, at) => answers[at] === undefined);
-    return silent === undefined ? undefined : `Try again once acceptor ${String(silent.id)} answers`;
-  }
-
-  #isLiving(disk: string): boolean {
-    return (
-      disk === this.#options.disk || this.#options.peers.links.some((link) => link.disk === disk && link.stream.up)
-    );
-  }
-
-  async #diskOf({ learnerDisk, learner }: ForgetLearnerRequest): Promise<string> {
+  #diskOf({ learnerDisk, learner }: ForgetLearnerRequest): string {
     if (learnerDisk.length > 0) return hexOf(learnerDisk, ID_BYTES, 'learner_disk');
     if (learner === 0) return refuse('learner_disk or learner is needed: whose disk shall be forgotten?');
     if (learner === this.#options.header.id) return this.#options.disk;
-    const heard = this.#options.peers.links.find((link) => link.id === learner)?.disk;
-    return heard ?? (await this.#reported(learner));
+    const disk =
+      this.#options.recorded().find((each) => each.learner === learner)?.disk ??
+      this.#options.peers.links.find((link) => link.id === learner)?.disk;
+    if (disk !== undefined) return disk;
+    throw new SynodError(
+      'NOT_FOUND',
+      `which disk learner ${String(learner)} has is not known: no acceptor that is heard here has recorded it, so there may be nothing to forget`,
+    );
   }
-
-  /** A learner that never connected here may have reported to an acceptor. */
-  async #reported(learner: number): Promise<string> {
-    const header = writeHeader(this.#options.header);
-    let unheard = '';
-    /** Disks that hold data and belong to no learner that is known to run. */
-    const orphans = new Set<string>();
-    for (const { id, connection } of this.#options.acceptors)
-      try {
-        let after = '';
-        for (let pages = 0; pages < PAGES_MAX; pages++) {
-          const request = { header, log: '', after, limit: 0, all: true };
-          const { logs, more } = await connection.unary(AcceptorServiceService.logs, request, {
-            timeoutMs: TIMEOUT_MS,
-          });
-          for (const each of logs.flatMap((entry) => entry.holders)) {
-            const disk = hexOf(each.learnerDisk, ID_BYTES, 'learner_disk');
-            if (each.learner === learner) return disk;
-            if (each.learner === 0 && !this.#isLiving(disk)) orphans.add(disk);
-          }
-          after = logs.at(-1)?.log ?? '';
-          if (!more) break;
-        }
-      } catch (error) {
-        unheard += `; acceptor ${String(id)} did not answer (${messageOf(error)})`;
-      }
-    throw notKnown(learner, [...orphans], unheard);
-  }
-}
-
-/** Limit for the disks named in one error. */
-const DISKS_MAX = 8;
-
-/** Acceptors know what each disk holds, but not whose disk it is until that learner has connected since their start. */
-function notKnown(learner: number, orphans: readonly string[], unheard: string): SynodError {
-  const name = `learner ${String(learner)}`;
-  const which =
-    orphans.length === 0
-      ? 'every disk known to the acceptors belongs to a running learner, so there may be nothing to forget'
-      : `disks without a learner that runs are: ${orphans.slice(0, DISKS_MAX).join(', ')}`;
-  return new SynodError(
-    'NOT_FOUND',
-    `which disk ${name} has is not known: acceptors know that while it is connected. Give the disk's id instead ` +
-      `of the number (32 hex digits; "disk" in the log of ${name}); ${which}${unheard}`,
-  );
 }
 
 /** `--force` does not help here: no acceptor has anything to forget. The disk may still hold a log that is `lacking` here. */
@@ -206,7 +144,7 @@ function unknownDisk(disk: string, missing: readonly number[], [lacking]: readon
   return new SynodError(
     'NOT_FOUND',
     `no acceptor counts on disk ${disk}, so there is nothing to forget: it may be mistyped (a learner's log and its /status.json ` +
-      `name its disk), or not have reported since the acceptors started${silent}${keep}`,
+      `name its disk), or its learner has come with another one since${silent}${keep}`,
   );
 }
 

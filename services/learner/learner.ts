@@ -30,7 +30,6 @@ import { StoreDamage } from '../../shared/replica/damage.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { headerIn, writeHeader, writeOrigin } from '../../shared/wire/codec/header.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
-import { AbsentDisks } from './absent.ts';
 import { AcceptorStreams } from './acceptors.ts';
 import { Commands } from './commands.ts';
 import type { LearnerConfig } from './config.ts';
@@ -124,8 +123,6 @@ class LearnerProcess implements RunningLearner {
   readonly #commands: Commands;
   readonly #machines: Machines;
   readonly #acceptors: AcceptorStreams;
-  /** Undefined if the list of learners is fixed: whoever is not on it was taken out on purpose. */
-  #absent: AbsentDisks | undefined;
   #knownOrigin: string | undefined;
   readonly #node: LearnerNode;
   readonly #peers: Peers;
@@ -179,7 +176,6 @@ class LearnerProcess implements RunningLearner {
     const ids = this.#acceptors.links.map(({ member }) => member.id);
     this.#trace = new LearnerTrace(host.tracer, ids);
     this.#node = this.#makeNode(later === undefined ? first : quorumOf(later), ids);
-    this.#absent = this.#makeAbsent();
     const versioned = new Map(machines).set(STORE_MACHINE, storeMachine);
     this.#peers = new Peers(
       directoryOf(learners, 'learner', config, host.log),
@@ -274,7 +270,6 @@ class LearnerProcess implements RunningLearner {
       this.#peers.count();
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
-      this.#absent?.notePresent(this.#presentDisks());
       askOthers();
       this.#finishing.look();
       this.#data.lookAtSpace();
@@ -327,21 +322,10 @@ class LearnerProcess implements RunningLearner {
     await this.#data.close();
   }
 
-  /** Finds out whether anybody has what is missing here. Readiness only reads the answers. */
+  /** Finds out whether anybody has more of the logs that do not go on. Readiness only reads the answers. */
   #askOthers(): void {
-    const { links } = this.#peers;
     this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
     this.#node.comparison.askAbout(this.#stalled);
-    const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
-    void this.#absent?.look(this.#withSoundSlots(wanted), this.#presentDisks());
-  }
-
-  #presentDisks(): Set<string | undefined> {
-    return new Set([this.store.identity.disk, ...this.#peers.links.map(({ disk }) => disk)]);
-  }
-
-  #withSoundSlots(logs: readonly string[]): Map<string, number> {
-    return new Map(logs.map((log) => [log, this.#node.soundSlots(log)]));
   }
 
   /** The ids of all other learners, connected or not. */
@@ -380,7 +364,8 @@ class LearnerProcess implements RunningLearner {
     // Probes are no values.
     const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
     const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
-    const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
+    const whyAbsent = this.#node.whyAbsent();
+    const absent = whyAbsent === undefined ? '' : `; ${whyAbsent}`;
     const first = `, such as log ${JSON.stringify(logs[0])}`;
     const copying =
       logs.length === 0
@@ -455,7 +440,8 @@ class LearnerProcess implements RunningLearner {
         header,
         disk: this.store.identity.disk,
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
-        lacking: () => this.#withSoundSlots(this.#node.lacking()),
+        lacking: () => this.#node.lacking().filter((log) => !isProbeLog(log)),
+        recorded: () => this.#node.acceptors.all.flatMap(({ learners }) => learners ?? []),
       }),
       subscriptions: this.#subscriptions,
       peers: this.#peers,
@@ -490,7 +476,6 @@ class LearnerProcess implements RunningLearner {
     this.#node.reconfigure(newest);
     this.#acceptors.reconnect(addressesOf(newest, this.#config.acceptors), headerIn(host.header, newest));
     this.#trace.acceptors = acceptors;
-    this.#absent = this.#makeAbsent();
   }
 
   /** Undefined until the first acceptor has welcomed this disk. */
@@ -503,11 +488,6 @@ class LearnerProcess implements RunningLearner {
 
   #isNewer(told: Configuration): boolean {
     return isNewer(told, this.#host.later, this.store.known.roster());
-  }
-
-  #makeAbsent(): AbsentDisks | undefined {
-    const members = this.#acceptors.links.map(({ member }) => member);
-    return isFixed(this.#config.learners) ? undefined : new AbsentDisks(members, this.#node.quorum, this.#host.header);
   }
 
   #makeAcceptors(): AcceptorStreams {
@@ -553,6 +533,7 @@ class LearnerProcess implements RunningLearner {
         checkMs: config['check.interval'],
         queueBytesMax: config['apply.queue.max'],
         compareMs: config['compare.interval'],
+        hasDns: !isFixed(config.learners),
       },
       {
         clock: {
@@ -571,7 +552,6 @@ class LearnerProcess implements RunningLearner {
         learners: () => this.#peers.reachable(),
         others: () => this.#others(),
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
-        absentMayHave: (log) => this.#absent?.mayHave(log) === true,
         copy: (learner, question) => ({
           ...openCopy(this.#peers.connectionTo(learner), this.#peers.header, question),
           isUnconfirmed: !this.#peers.isUp(learner),

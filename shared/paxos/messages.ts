@@ -261,6 +261,17 @@ export interface Tip {
   readonly tip: number;
   /** Only in the answer to a probe: the acceptor has not inherited all logs yet (R17). */
   readonly isIncomplete?: true;
+  /** Only in the answer to a probe. */
+  readonly learners?: readonly RecordedLearner[];
+}
+
+/** The id of the question with which a learner probes an acceptor. Those of reads begin at 1. */
+export const PROBE_ID = 0;
+
+/** A learner with its latest disk, which may hold trimmed values (R10). Acceptors keep it durably until that disk is forgotten. */
+export interface RecordedLearner {
+  readonly learner: number;
+  readonly disk: string;
 }
 
 /** Above every slot. The log was ended: a learner refuses the read once that is confirmed. */
@@ -287,6 +298,7 @@ export type AcceptorRecord =
   /** The log was opened for fast voting at this ballot, which is promised, from this slot on. */
   | { readonly kind: 'any'; readonly log: string; readonly ballot: Ballot; readonly from: number }
   | { readonly kind: 'floor'; readonly log: string; readonly floor: number }
+  | ({ readonly kind: 'learner' } & RecordedLearner)
   | { readonly kind: 'forget'; readonly learnerDisk: string }
   /** A log was ended: nothing of it is kept but its tombstone, so that its name is not used again. */
   | { readonly kind: 'ended'; readonly log: string }

@@ -137,9 +137,10 @@ describe('unary calls', () => {
     });
     follower.stop();
     while ((await forget(LEARNER_DISK).catch(() => undefined)) === undefined);
-    expect([await holders(), await newest()]).toEqual([0, (before ?? -1) + 1]);
+    // One record when it came, and one now.
+    expect([await holders(), await newest()]).toEqual([0, (before ?? -1) + 2]);
     expect(await forget(LEARNER_DISK)).toMatchObject({ known: true });
-    expect(await newest()).toBe((before ?? -1) + 1);
+    expect(await newest()).toBe((before ?? -1) + 2);
     // A learner that comes again on it counts again.
     const again = follow(connection);
     await until(() => again.welcomes.length > 0);

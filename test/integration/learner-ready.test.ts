@@ -103,7 +103,9 @@ test('an empty learner is not ready while acceptors know the disk of a learner t
   };
   expect(await saidOnce(({ lost, why }) => lost.length > 0 || why.includes(disk))).toEqual({
     lost: [],
-    why: expect.stringMatching(`1 to go.*log "x".*synodctl learner forget ${disk} --force`),
+    why: expect.stringMatching(
+      `1 to go.*log "x".*learner 2, which DNS does not list.*synodctl learner forget ${disk} --force`,
+    ),
   });
   const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: true };
   await cluster.client(empty).unary(service.forgetLearner, request, CALL);

@@ -378,7 +378,7 @@ describe('for operators', () => {
     const own = { ...request, learnerDisk: Buffer.alloc(0), learner: 1 };
     await expect(client.unary(service.forgetLearner, own, call)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' });
     const unheard = client.unary(service.forgetLearner, { ...own, learner: 7 }, call);
-    await expect(unheard).rejects.toThrow(/which disk learner 7 has is not known.*Give the disk's id.*32 hex digits/);
+    await expect(unheard).rejects.toThrow(/which disk learner 7 has is not known: no acceptor.*has recorded it/);
   });
 
   test('a disk that no acceptor knows is not forgotten; one that one of them knows is', async () => {

@@ -520,7 +520,7 @@ export class SimAcceptor extends SimNode {
     this.send(learner, () => {
       answer(process, { welcome, position: -1, messages: [] });
     });
-    this.post({ kind: 'learner-joined', from: learner.name, disk: learner.disk });
+    this.post({ kind: 'learner-joined', from: learner.name, disk: learner.disk, learner: learner.id });
   }
 
   /** A message of a learner. */

@@ -159,8 +159,8 @@ export class DiskView {
     const record = decodeRecord(entry);
     if (record.kind === 'tombstones')
       for (const tombstone of record.tombstones) this.ended.set(tombstone, segment.number);
-    if (record.kind === 'tombstones' || record.kind === 'forget' || record.kind === 'resign' || record.kind === 'any')
-      return;
+    if (record.kind === 'learner' || record.kind === 'forget') return;
+    if (record.kind === 'tombstones' || record.kind === 'resign' || record.kind === 'any') return;
     if (record.kind === 'ended') return void this.ended.set(tombstoneOf(record.log), segment.number);
     const log = this.log(record.log);
     if (this.isSealed && this.#isNews(record))

@@ -230,12 +230,13 @@ export class SimLearner extends SimNode {
         checkMs: 500,
         queueBytesMax: prng.pick([POSITION_BYTES * world.acceptors.length, 1_000_000]),
         compareMs: 200,
+        hasDns: world.setup.hasDns === true,
         machine: { windowSlots: 60, fetchSlots: 25 },
         copies: { nearSlots: 20, aheadSlots: 30, partBytes: 500 },
       },
       this.#nodePorts(),
     );
-    node.agreement.setLearners(world.learners.length, true);
+    node.agreement.setLearners(this.#listed().length + 1, true);
     const { onResult } = store;
     store.onResult = (log, slot, command, result) => {
       const ended = log === RETENTION ? endedBy(command.payload) : undefined;
@@ -253,6 +254,7 @@ export class SimLearner extends SimNode {
     this.#connect();
     this.every(RECONNECT_MS, () => {
       this.#connect();
+      if (world.setup.hasDns === true) this.#lookUp(node);
       if (world.setup.changes !== undefined && node.acceptors.answering === 0) this.#askAround();
     });
   }
@@ -354,7 +356,7 @@ export class SimLearner extends SimNode {
       toLearner: (id, comparisons) => {
         this.#compare(id, comparisons);
       },
-      learners: () => world.learners.map(({ id }) => id).filter((id) => id !== this.id),
+      learners: () => this.#listed(),
       copy: (from, question) => this.#copy(from, { ...question, layout: COPY_LAYOUT }),
       finish: (log, from, to) => {
         const proposer = prng.pick(world.proposers);
@@ -553,6 +555,25 @@ export class SimLearner extends SimNode {
   }
 
   // ── other learners ───────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** The other learners that this one knows. */
+  #listed(): number[] {
+    const { learners, setup } = this.world;
+    return learners.filter((each) => each !== this && (each.isUp || setup.hasDns !== true)).map(({ id }) => id);
+  }
+
+  /** A learner that gives a log up for lost is ready, and so tells the operator that no other disk is needed. */
+  #lookUp(node: LearnerNode): void {
+    const { world } = this;
+    node.agreement.setLearners(this.#listed().length + 1, true);
+    node.acceptors.probe();
+    for (const log of node.lost(this.#listed())) {
+      const holder = world.learners.find((other) => other.durable(log) > this.durable(log));
+      if (holder !== undefined) world.violation(`R10: ${this.name} takes ${log} for lost, and ${holder.name} holds it`);
+    }
+    const absent = /^learner \d+/.exec(node.whyAbsent() ?? '')?.[0];
+    if (absent !== undefined && node.toCopy(this.#listed()).length > 0) world.count(`${this.name} waits for ${absent}`);
+  }
 
   #compare(id: number, comparisons: Comparisons): void {
     const other = this.world.learners.find((learner) => learner.id === id);

@@ -38,6 +38,8 @@ export interface Setup {
   readonly barely: boolean;
   /** Most Accepts that finish slots below a watermark are lost, so that leaders are asked for the same slots again. */
   readonly losesFinishing?: boolean;
+  /** Learners find one another by DNS, which lists only those that run. */
+  readonly hasDns?: boolean;
   /** Undefined: nobody uses the store. */
   readonly store: StoreSetup | undefined;
   /** Undefined: the first configuration stays. */

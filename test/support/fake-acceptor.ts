@@ -192,7 +192,7 @@ export class FakeAcceptor {
             stream.write(
               encodeFollowWelcome({ acceptor: id, disk: String(id).repeat(32), start, draw, position, roster }),
             );
-            this.#step({ kind: 'learner-joined', from: name, disk: 'joined' });
+            this.#step({ kind: 'learner-joined', from: name, disk: hello.learnerDisk, learner: hello.header.id });
           }
           if (follower === undefined) return;
           for (const message of messages) this.#heard(name, follower, message);

@@ -203,6 +203,7 @@ const records: AcceptorRecord[] = [
   { kind: 'ended', log },
   { kind: 'tombstones', tombstones: [] },
   { kind: 'tombstones', tombstones: [disk, disk.replaceAll('a', 'b')] },
+  { kind: 'learner', learner: 3, disk },
   { kind: 'forget', learnerDisk: disk },
   { kind: 'log', log, promised: BALLOT_ZERO, state: 'open', highest: -1, voted: undefined, watermark: 0, floor: 0 },
   { kind: 'log', log, promised: ballot, state: 'led', highest: 0, voted: ballot, watermark: 1, floor: 1 },

@@ -25,8 +25,8 @@ export class InheritanceGate implements Gate {
   readonly #empty = new Set<string>();
   /** What learners hold, by log and learner disk. They say it once, and it is no reason to hurry. */
   readonly #reports = new Map<string, Map<string, AcceptorEvent>>();
-  /** The latest stream of each learner disk. */
-  readonly #learners = new Map<string, string>();
+  /** The latest stream and disk of each learner. */
+  readonly #learners = new Map<number | string, { readonly from: string; readonly disk: string }>();
 
   /** `onWanted`: a request waits for a log for which none did. */
   constructor(core: Pick<Core, 'machine' | 'post'>, onWanted: () => void) {
@@ -44,7 +44,7 @@ export class InheritanceGate implements Gate {
   }
 
   get learners(): string[] {
-    return [...this.#learners.values()];
+    return Array.from(this.#learners.values(), ({ from }) => from);
   }
 
   /** Whether there is nothing more to inherit in the log. */
@@ -104,9 +104,9 @@ export class InheritanceGate implements Gate {
   }
 
   /** It tells anew what it holds, which may be less than before. */
-  #onJoined({ from, disk, before = disk }: Returned & { readonly from: string }): void {
-    this.#learners.delete(before);
-    this.#learners.set(disk, from);
+  #onJoined({ from, disk, learner }: Returned & { readonly from: string }): void {
+    const before = this.#learners.get(learner ?? disk)?.disk ?? disk;
+    this.#learners.set(learner ?? disk, { from, disk });
     for (const reports of this.#reports.values()) for (const each of [disk, before]) reports.delete(each);
   }
 }

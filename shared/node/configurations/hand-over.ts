@@ -37,7 +37,7 @@ export class HandOver {
     const all = tombstones ? (lists.tombstones ??= [...machine.tombstones].sort()) : lists.logs;
     const first = partitionPoint(all, (name) => name <= after);
     const names = all.slice(first, first + NAMES_MAX);
-    return { source: this.#source, names, more: first + names.length < all.length };
+    return { source: this.#source, names, more: first + names.length < all.length, learners: machine.learners };
   }
 
   /** One page of each log, as far as they fit. All of it is durable (R3). */

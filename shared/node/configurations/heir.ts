@@ -146,6 +146,7 @@ export class Heir {
     this.logs = list.logs.length;
     this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.has(log)));
     this.#early.clear();
+    await this.#patiently(() => this.#store(list.learners.map((each) => ({ kind: 'learner', ...each }))));
     await this.#copy(begun);
     await this.#copy(list.logs, true);
     this.#coming.clear();

@@ -8,7 +8,7 @@ import { fromClosed, fromComplete } from '../../paxos/acceptor/inheritance.ts';
 import type { Window } from '../../paxos/acceptor/inheritance.ts';
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
-import type { Promised } from '../../paxos/messages.ts';
+import type { Promised, RecordedLearner } from '../../paxos/messages.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Source, Wanted } from '../../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
@@ -27,6 +27,7 @@ interface Names {
   readonly logs: readonly string[];
   /** In pages, packed: as texts, the million of each source would take 50 MB of the heap. One may be in several pages. */
   readonly tombstones: readonly Uint8Array[];
+  readonly learners: readonly RecordedLearner[];
 }
 
 /** The votes in a log break R8, so no value is safe. Other sources may do better. */
@@ -68,6 +69,7 @@ export class Sources {
     return {
       logs: [...new Set(lists.flatMap(({ logs }) => logs))],
       tombstones: lists.flatMap(({ tombstones }) => tombstones),
+      learners: lists.flatMap(({ learners }) => learners),
     };
   }
 
@@ -137,6 +139,7 @@ export class Sources {
 async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
   const [logs, tombstones]: [string[], Uint8Array[]] = [[], []];
   let source: Source | undefined;
+  let learners: readonly RecordedLearner[] = [];
   for (const list of ['logs', 'tombstones'] as const)
     for (let [more, after] = [true, '']; more;) {
       if (!isWanted()) throw new SynodError('CANCELLED', 'enough others have named their logs');
@@ -147,9 +150,9 @@ async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Pro
       if (list === 'logs') logs.push(...page.names);
       else if (page.names.length > 0) tombstones.push(packTombstones(page.names));
       after = page.names.at(-1) ?? after;
-      more = page.more;
+      ({ more, learners } = page);
     }
-  return { source: source as Source, logs, tombstones };
+  return { source: source as Source, logs, tombstones, learners };
 }
 
 function packTombstones(tombstones: readonly string[]): Uint8Array {

@@ -6,7 +6,8 @@ import { rosterOf } from '../../paxos/membership/configuration.ts';
 import { remember, sameDisks, sameStart } from '../../paxos/membership/introduction.ts';
 import { FOREIGN_LEARNER, foreignLearner } from '../../paxos/membership/refusals.ts';
 import type { Disks, Remembered } from '../../paxos/membership/introduction.ts';
-import type { Tip, ToLearner } from '../../paxos/messages.ts';
+import { PROBE_ID } from '../../paxos/messages.ts';
+import type { RecordedLearner, Tip, ToLearner } from '../../paxos/messages.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -53,6 +54,8 @@ export interface HeardAcceptor {
   unheard: { said: number; probes: number } | undefined;
   /** Until then another acceptor is asked for values, because this one fell behind the rest. */
   slowUntil: number;
+  /** The learners that it has recorded; undefined until it has answered a probe on this stream, with all logs inherited. */
+  learners: readonly RecordedLearner[] | undefined;
 }
 
 /** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
@@ -62,8 +65,7 @@ const SLOW_FOR_MS = 10_000;
 export const PROBE_MS = 1_000;
 /** After so many probes without any frame, an acceptor is silent. They are counted, not timed, so a pause of this process proves nothing. */
 const UNANSWERED_MAX = 5;
-/** The questions of reads have ids from 1 on, so none of them takes the answer. */
-export const PROBE = { kind: 'tip?', log: 'synod.probe', id: 0 } as const;
+export const PROBE = { kind: 'tip?', log: 'synod.probe', id: PROBE_ID } as const;
 
 /** An acceptor says so once after any short pause, and its next answer can wait behind votes for seconds. */
 const UNHEARD_SAID_MIN = 3;
@@ -93,6 +95,7 @@ export class Acceptors {
       unanswered: 0,
       unheard: undefined,
       slowUntil: -Infinity,
+      learners: undefined,
     }));
   }
 
@@ -185,6 +188,7 @@ export class Acceptors {
     from.state = 'down';
     from.start = undefined;
     from.unheard = undefined;
+    from.learners = undefined;
     setReason(from, reason);
     this.#ports.onDown(acceptor);
     this.#chooseSource();
@@ -208,9 +212,23 @@ export class Acceptors {
       return;
     }
     for (const message of frame.messages)
-      if (message.kind === 'tip') this.#ports.onTip(acceptor, message);
+      if (message.kind === 'tip') this.#onTip(from, message);
       else if (message.kind === 'ended') this.#ports.onEnded(acceptor, message.log);
       else this.#ports.onMessage(acceptor, message);
+  }
+
+  #onTip(from: HeardAcceptor, tip: Tip): void {
+    if (tip.id !== PROBE_ID) this.#ports.onTip(from.position, tip);
+    else if (tip.isIncomplete !== true) from.learners = tip.learners ?? [];
+  }
+
+  /**
+   * The learners that may hold trimmed values (R10), once for each acceptor that has recorded them. Undefined until a phase-1 quorum has
+   * named them: it has an acceptor in common with each quorum that a learner has followed.
+   */
+  recordedLearners(quorum: QuorumSystem): RecordedLearner[] | undefined {
+    const named = this.all.reduce((set, each) => (each.learners === undefined ? set : set | (1 << each.position)), 0);
+    return quorum.isPhase1(named) ? this.all.flatMap(({ learners }) => learners ?? []) : undefined;
   }
 
   /** Gives every acceptor something to answer. It also tells them that this start still runs. */

@@ -57,6 +57,8 @@ export interface LearnerNodeOptions {
   readonly compareMs: number;
   /** Bytes of the entries of each log with a state machine. Default: 128 MiB. */
   readonly keptBytesMax?: number;
+  /** Learners are found by DNS, which does not list one that is away. Whoever is not on a fixed list was taken out on purpose. */
+  readonly hasDns?: boolean;
   readonly machine?: Partial<LearnerOptions>;
   readonly copies?: Partial<CopyLimits>;
 }
@@ -74,8 +76,6 @@ export interface LearnerNodePorts {
   readonly learners: () => readonly number[];
   /** All other learners, also those that are not connected. Default: `learners`. */
   readonly others?: () => readonly number[];
-  /** Whether a learner that is not known here may have more of a log. Default: all learners are known. */
-  readonly absentMayHave?: (log: string) => boolean;
   /** Whether a quorum of acceptors has named its logs since this start. Default: once it is connected. */
   readonly knowsAllLogs?: () => boolean;
   readonly copy: (learner: number, question: CopyQuestion) => Copy;
@@ -293,7 +293,7 @@ export class LearnerNode {
   /** A learner that has not answered, or that DNS does not list, may hold all that acceptors have dropped. */
   #heldElsewhere(log: string, others: readonly number[]): number {
     const floor = this.machine.floor(log);
-    const isAbsent = (others.length === 0 && !this.agreement.isAlone) || this.#ports.absentMayHave?.(log) === true;
+    const isAbsent = (others.length === 0 && !this.agreement.isAlone) || this.whyAbsent() !== undefined;
     // A learner that is not listed may hold more than acceptors have dropped.
     const absent = isAbsent ? Math.max(floor, this.agreement.heldByUnlisted(log)) : 0;
     return Math.max(absent, ...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
@@ -310,12 +310,21 @@ export class LearnerNode {
   }
 
   #isNowhere(log: string, others: readonly number[]): boolean {
-    return this.#isLackedByAll(log, others) && this.#ports.absentMayHave?.(log) !== true;
+    return this.#isLackedByAll(log, others) && this.whyAbsent() === undefined;
   }
 
-  /** Logs of which this learner lacks values that none of these has. */
-  lackedByAll(others: readonly number[]): string[] {
-    return this.lacking().filter((log) => this.#isLackedByAll(log, others));
+  /** R10: why a learner that is not known here may hold trimmed values, for people. Undefined if there is no such learner. */
+  whyAbsent(): string | undefined {
+    if (this.#options.hasDns !== true) return undefined;
+    const recorded = this.acceptors.recordedLearners(this.quorum);
+    if (recorded === undefined) return 'too few acceptors have said which learners hold trimmed values';
+    const known = [this.#options.id, ...(this.#ports.others ?? this.#ports.learners)()];
+    const absent = recorded.find(({ learner }) => !known.includes(learner));
+    if (absent === undefined) return undefined;
+    return (
+      `learner ${String(absent.learner)}, which DNS does not list, may hold what is missing: start it. ` +
+      `Only if its disk is lost for good, give the values up: synodctl learner forget ${absent.disk} --force`
+    );
   }
 
   /** See `Copying.soundSlots`. */

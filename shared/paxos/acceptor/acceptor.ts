@@ -57,8 +57,18 @@ import {
   type Ballot,
   type Owner,
 } from '../ballot.ts';
-import { ENDED_TIP } from '../messages.ts';
-import type { Accept, AcceptorRecord, Any, Fetch, Prepare, RejectReason, TipQuestion, VoteRange } from '../messages.ts';
+import { ENDED_TIP, PROBE_ID } from '../messages.ts';
+import type {
+  Accept,
+  AcceptorRecord,
+  Any,
+  Fetch,
+  Prepare,
+  RecordedLearner,
+  RejectReason,
+  TipQuestion,
+  VoteRange,
+} from '../messages.ts';
 import { dropDisk, whyNeeded } from './holders.ts';
 import type { Weight } from './vote-index.ts';
 import type { Machine, Moment, NoteEffect } from '../step.ts';
@@ -75,6 +85,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   readonly #ended: Tombstones;
   /** When each start of a proposer was last heard from, and on which stream, by owner. */
   readonly #heard = new Map<string, { readonly at: number; readonly stream: string }>();
+  /** The disk of each learner that may hold trimmed values, and the learners of which the journal does not say so yet. */
+  readonly #learners = new Map<number, string>();
+  readonly #unwritten = new Set<number>();
   readonly #forgotten = new Set<string>();
   readonly #oldVotes = new OldVotes();
   readonly #dirty = new Set<string>();
@@ -536,7 +549,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const log = this.#logs.get(question.log);
     const none = this.#isEnded(question.log) ? ENDED_TIP : -1;
     const tip = log === undefined ? none : log.highest;
-    this.#out.push({ kind: 'reply-tip', to, message: { kind: 'tip', log: question.log, id: question.id, tip } });
+    const message = { kind: 'tip', log: question.log, id: question.id, tip } as const;
+    const isProbe = question.id === PROBE_ID;
+    this.#out.push({ kind: 'reply-tip', to, message: isProbe ? { ...message, learners: this.learners } : message });
   }
 
   // ── from one configuration to the next ───────────────────────────────────────────────────────────────────────────────
@@ -553,6 +568,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     for (const record of isStored ? records : []) {
       // Promises and votes may have been given since the records were asked for.
       if ('log' in record && this.isWhole(record.log)) continue;
+      if (record.kind === 'learner' && this.#learners.has(record.learner)) continue;
       this.restore(record, this.#persist(record));
       const whole = record.kind === 'promise' ? this.#logs.get(record.log) : undefined;
       if (whole !== undefined)
@@ -590,6 +606,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   #onTick(): void {
     if (this.#now - this.#trimAt < this.#options.trimMs) return;
     this.#trimAt = this.#now;
+    // R10: before the floors that rise on their word.
+    this.#writeLearners();
     for (const name of this.#dirty) {
       // Floors free a full journal, so they may use the last of its space.
       if (this.#left < RECORD_BYTES) break;
@@ -671,6 +689,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   #forget(disk: string): void {
     this.#forgotten.add(disk);
+    for (const [learner, its] of this.#learners) if (its === disk) this.#learners.delete(learner);
     this.#ended.forget(disk);
     dropDisk(this.#logs.values(), disk);
   }
@@ -679,11 +698,30 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
    * A learner is here, so its disk counts again, and the one before does not. It tells anew what it holds, which may be less than before:
    * an older copy of a folder.
    */
-  #countAnew({ disk, before = disk }: Returned): void {
-    this.#forgotten.delete(disk);
-    for (const each of new Set([disk, before])) {
+  #countAnew({ disk, learner }: Returned): void {
+    const before = learner === undefined ? disk : this.#learners.get(learner);
+    for (const each of new Set([disk, before ?? disk])) {
       this.#ended.forget(each);
       dropDisk(this.#logs.values(), each);
+    }
+    if (learner === undefined || before === disk) return;
+    this.#record({ learner, disk });
+    this.#unwritten.add(learner);
+    this.#writeLearners();
+  }
+
+  #record({ learner, disk }: RecordedLearner): void {
+    this.#learners.set(learner, disk);
+    this.#forgotten.delete(disk);
+  }
+
+  /** Floors need these records, so they too may use the last space of a full journal. */
+  #writeLearners(): void {
+    for (const learner of this.#unwritten) {
+      if (this.#left < RECORD_BYTES) return;
+      this.#unwritten.delete(learner);
+      const disk = this.#learners.get(learner);
+      if (disk !== undefined) this.#persist({ kind: 'learner', learner, disk });
     }
   }
 
@@ -691,6 +729,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** Restores a record from the journal. `position` is undefined for the records at the head of its oldest segment. */
   restore(record: AcceptorRecord, position: number | undefined): void {
+    if (record.kind === 'learner') return this.#record(record);
     if (record.kind === 'forget') return this.#forget(record.learnerDisk);
     if (record.kind === 'tombstones') return this.#ended.restore(record.tombstones);
     if (record.kind === 'ended') return this.#drop(record.log);
@@ -739,6 +778,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         ...(log.openFrom === undefined ? {} : { openFrom: log.openFrom }),
       };
     yield* this.#ended.head();
+    for (const each of this.learners) yield { kind: 'learner', ...each };
     for (const learnerDisk of this.#forgotten) yield { kind: 'forget', learnerDisk };
   }
 
@@ -771,6 +811,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   get logsMax(): number {
     return this.#options.logsMax;
+  }
+
+  /** The learners that have connected, in any start or configuration, and were not forgotten. That says nothing of what they hold now. */
+  get learners(): RecordedLearner[] {
+    return Array.from(this.#learners, ([learner, disk]) => ({ learner, disk }));
   }
 
   /** Whether an operator dropped this learner disk: its reports no longer count. */

@@ -49,8 +49,8 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
 /** A learner that has connected. */
 export interface Returned {
   readonly disk: string;
-  /** Another disk that the same learner had. */
-  readonly before?: string | undefined;
+  /** Its number; undefined if its disk must not count as a holder. */
+  readonly learner?: number | undefined;
 }
 
 /** `from`: the stream or call that the event came from, to which replies are sent. */

@@ -10,6 +10,7 @@ import type {
   Head,
   Held,
   LearnerToAcceptor,
+  RecordedLearner,
   Tip,
   TipQuestion,
   ToLearner,
@@ -264,7 +265,16 @@ function writeToLearner(m: ToLearnerOrTip): wire.ToLearner {
       return { message: { $case: 'fetched', value: writeFetched(m) } };
     case 'tip':
       return {
-        message: { $case: 'tip', value: { log: m.log, id: m.id, tip: writeOrNone(m.tip), incomplete: m.isIncomplete } },
+        message: {
+          $case: 'tip',
+          value: {
+            log: m.log,
+            id: m.id,
+            tip: writeOrNone(m.tip),
+            incomplete: m.isIncomplete,
+            learners: (m.learners ?? []).map(writeRecordedLearner),
+          },
+        },
       };
     default:
       return assertNever(m);
@@ -288,10 +298,19 @@ function readToLearner(frame: wire.ToLearner): ToLearnerOrTip {
         id: whole(m.value.id, 'tip.id'),
         tip: readOrNone(m.value.tip, 'tip.tip'),
         ...(m.value.incomplete === true && { isIncomplete: true }),
+        ...(m.value.learners.length > 0 && { learners: m.value.learners.map(readRecordedLearner) }),
       };
     default:
       return assertNever(m);
   }
+}
+
+export function writeRecordedLearner({ learner, disk }: RecordedLearner): wire.RecordedLearner {
+  return { learner, learnerDisk: bytesOf(disk, ID_BYTES, 'learner_disk') };
+}
+
+export function readRecordedLearner({ learner, learnerDisk }: wire.RecordedLearner): RecordedLearner {
+  return { learner: member(learner, 'learner'), disk: hexOf(learnerDisk, ID_BYTES, 'learner_disk') };
 }
 
 function writeVotes(m: Votes): wire.Votes {

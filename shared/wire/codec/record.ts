@@ -29,6 +29,7 @@ import {
 } from './fields.ts';
 import { lengthTag, withValues } from './framing.ts';
 import type { Nesting } from './framing.ts';
+import { readRecordedLearner, writeRecordedLearner } from './learner.ts';
 
 /** The bytes of one journal entry. The batch of a vote is copied as a whole, never value by value. */
 export function encodeRecord(record: AcceptorRecord): Buffer {
@@ -108,6 +109,8 @@ function write(r: AcceptorRecord): NonNullable<disk.AcceptorRecord['record']> {
       return { $case: 'any', value: { log: r.log, ballot: writeBallot(r.ballot), from: r.from } };
     case 'floor':
       return { $case: 'floor', value: { log: r.log, floor: r.floor } };
+    case 'learner':
+      return { $case: 'learner', value: writeRecordedLearner(r) };
     case 'forget':
       return { $case: 'forget', value: { learnerDisk: bytesOf(r.learnerDisk, ID_BYTES, 'learner_disk') } };
     case 'ended':
@@ -146,6 +149,8 @@ function read(r: disk.AcceptorRecord['record']): AcceptorRecord {
     }
     case 'floor':
       return { kind: 'floor', log: logName(r.value.log), floor: whole(r.value.floor, 'floor') };
+    case 'learner':
+      return { kind: 'learner', ...readRecordedLearner(r.value) };
     case 'forget':
       return { kind: 'forget', learnerDisk: hexOf(r.value.learnerDisk, ID_BYTES, 'learner_disk') };
     case 'ended':

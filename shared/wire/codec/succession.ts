@@ -1,7 +1,7 @@
 /** The messages of ConfigurationService, with which acceptors go from one configuration to the next (R17). */
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
-import type { Promised } from '../../paxos/messages.ts';
+import type { Promised, RecordedLearner } from '../../paxos/messages.ts';
 import { shortened } from '../../base/errors.ts';
 import type * as wire from '../gen/synod/v1/configuration_service.ts';
 import { readPromised, writePromised } from './acceptor.ts';
@@ -19,6 +19,7 @@ import {
   whole,
   writeBallot,
 } from './fields.ts';
+import { readRecordedLearner, writeRecordedLearner } from './learner.ts';
 
 /** Where one acceptor stands. See `Standing` in configuration_service.proto. */
 export interface Standing {
@@ -69,6 +70,7 @@ export interface Listed {
   /** Ascending. */
   readonly names: readonly string[];
   readonly more: boolean;
+  readonly learners: readonly RecordedLearner[];
 }
 
 export interface Wanted {
@@ -142,17 +144,22 @@ function readSource(source: wire.Source | undefined): Source {
 }
 
 export function writeListed(listed: Listed): wire.ListResponse {
-  return { ...listed, source: writeSource(listed.source), names: [...listed.names] };
+  return {
+    ...listed,
+    source: writeSource(listed.source),
+    names: [...listed.names],
+    learners: listed.learners.map(writeRecordedLearner),
+  };
 }
 
 /** Throws INVALID_ARGUMENT unless it continues the list that was asked for. */
-export function readListed({ source, names, more }: wire.ListResponse, asked: Listing): Listed {
+export function readListed({ source, names, more, learners }: wire.ListResponse, asked: Listing): Listed {
   for (const [at, name] of names.entries()) {
     if (asked.tombstones ? !/^[\da-f]{32}$/.test(name) : logName(name) !== name) refuse('names has no tombstone');
     if (name <= (names[at - 1] ?? asked.after)) refuse('names do not ascend from where they were asked for');
   }
   if (more && names.length === 0) refuse('names is empty, and more are said to follow');
-  return { source: readSource(source), names, more };
+  return { source: readSource(source), names, more, learners: learners.map(readRecordedLearner) };
 }
 
 export function readWanted(logs: readonly wire.WantedLog[]): Wanted[] {

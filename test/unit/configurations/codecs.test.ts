@@ -100,7 +100,8 @@ describe('what is written is read again', () => {
 
 test('a list must go on from where it was asked for, or an heir could ask for ever', () => {
   const read = (names: string[], more = false, tombstones = false): unknown =>
-    codec.readListed(codec.writeListed({ source, names, more }), { number: 2, tombstones, after: 'b' }).names;
+    codec.readListed(codec.writeListed({ source, names, more, learners: [] }), { number: 2, tombstones, after: 'b' })
+      .names;
   expect(read(['c', 'd'], true)).toEqual(['c', 'd']);
   expect(() => read(['b'])).toThrow('do not ascend');
   expect(() => read(['d', 'c'])).toThrow('do not ascend');

@@ -59,6 +59,16 @@ describe('a member inherits', () => {
     expect(await cluster.find([2, 3])).toBe('c');
   });
 
+  test('the learners that any source has recorded, and keeps them through a restart', async () => {
+    const cluster = await Cluster.formed();
+    const learners = [1, 2].map((learner) => ({ learner, disk: String(learner).repeat(32) }));
+    for (const each of learners) cluster.own(each.learner).core!.post({ kind: 'learner-joined', from: 'x', ...each });
+    await cluster.vote([1, 2], 'v');
+    await cluster.complete(await cluster.replace(3));
+    await cluster.restart(3);
+    expect(new Set(cluster.own(3).core!.machine.learners)).toEqual(new Set(learners));
+  });
+
   test('more tombstones than one answer names, and keeps them through a restart', async () => {
     const cluster = await Cluster.formed({ bytesMax: 64 * SEGMENT_BYTES });
     await cluster.vote([1, 2], 'v');

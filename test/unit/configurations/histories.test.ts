@@ -623,6 +623,7 @@ test('the tombstones that sources name take 16 bytes each', async () => {
         source: { disk, configuration: first.id },
         names: rest.slice(0, 1_000),
         more: rest.length > 1_000,
+        learners: [],
       };
       return acceptor <= 2 ? Promise.resolve(page) : refuse();
     };
@@ -643,8 +644,9 @@ describe('an acceptor that is slow to name all its logs', () => {
     const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
       const source = { disk, configuration: first.id };
       const list = (): Promise<unknown> => {
-        if (acceptor === 3 && ++pages < 1_000) return Promise.resolve({ source, names: PAGE, more: true });
-        return acceptor <= 2 ? Promise.resolve({ source, names: [], more: false }) : refuse();
+        if (acceptor === 3 && ++pages < 1_000)
+          return Promise.resolve({ source, names: PAGE, more: true, learners: [] });
+        return acceptor <= 2 ? Promise.resolve({ source, names: [], more: false, learners: [] }) : refuse();
       };
       return { list } as unknown as Peer;
     });
@@ -655,7 +657,7 @@ describe('an acceptor that is slow to name all its logs', () => {
 
   test('is not asked any further once enough others have answered', async () => {
     const { list, pages } = await listed();
-    expect(list).toEqual({ logs: [], tombstones: [] });
+    expect(list).toEqual({ logs: [], tombstones: [], learners: [] });
     expect(pages).toBeLessThan(20);
   });
 });

@@ -56,7 +56,6 @@ class Learners {
   readonly warnings: unknown[] = [];
   /** Whether the last report to acceptors called the log stopped. */
   isToldStopped = false;
-  absentMayHave = false;
   /** The slots that proposers were asked to complete. */
   readonly finishes: string[] = [];
   soon: (callback: () => void) => void = queueMicrotask;
@@ -94,7 +93,6 @@ class Learners {
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, question) => this.#copy(other, question),
         finish: (log, from, to) => this.finishes.push(`${log} ${from},${to}`),
-        absentMayHave: () => this.absentMayHave,
         lateBecause: () => '',
         note: () => undefined,
         onTransaction: () => undefined,
@@ -246,7 +244,7 @@ describe('a replaced learner', () => {
     expect([await isHeldBack(), second.agreement.heldBy(1, LOG)]).toEqual([true, 100]);
     await learners.start(1);
     expect(await isHeldBack()).toBe(false);
-    learners.absentMayHave = true;
+    jest.spyOn(second, 'whyAbsent').mockReturnValue('learner 3 is away');
     expect(await isHeldBack()).toBe(true);
   });
 
@@ -260,7 +258,7 @@ describe('a replaced learner', () => {
     second.comparison.forget(1, 'unlisted');
     // The control: the acceptors know no absent disk.
     expect(second.withoutModule([])).toBeUndefined();
-    learners.absentMayHave = true;
+    jest.spyOn(second, 'whyAbsent').mockReturnValue('learner 3 is away');
     expect(second.withoutModule([])).toBeDefined();
   });
 

@@ -1,17 +1,14 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
 import { expect, test } from '@jest/globals';
-import { AbsentDisks } from '../../../services/learner/absent.ts';
 import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
 import { Forgetting } from '../../../services/learner/forgetting.ts';
 import { sparing } from '../../../services/learner/sparing.ts';
 import { Agreement } from '../../../shared/node/learner/agreement.ts';
 import type { Dispute } from '../../../shared/node/learner/agreement.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
-import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import { KeptList } from '../../../shared/platform/kept-list.ts';
-import type { Member } from '../../../shared/platform/member.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
@@ -23,48 +20,6 @@ const header = {
   id: 1,
   incarnation: 'd'.repeat(16),
 };
-
-/** The acceptors know that the other disk holds 100 slots. */
-function absentDisks(): AbsentDisks {
-  const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
-  const acceptor = { connection: { unary: () => Promise.resolve({ logs: [{ holders }] }) } } as unknown as Member;
-  return new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
-}
-
-test('an absent disk is waited for only if it holds more than the sound slots here, also when these become fewer', async () => {
-  const absent = absentDisks();
-  const isAwaited = async (sound: number): Promise<boolean> => {
-    await absent.look(new Map([['x', sound]]), new Set([own]));
-    return absent.mayHave('x');
-  };
-  expect(await isAwaited(100)).toBe(false);
-  expect(await isAwaited(99)).toBe(true);
-});
-
-test.each([
-  ['many lost logs are asked for in few round trips', [], 20_000, 86],
-  [
-    'one question finds an absent disk that holds them all',
-    [{ learnerDisk: Buffer.from(other, 'hex'), held: 1 }],
-    0,
-    1,
-  ],
-])('%s', async (_, holders, lost, tripsMax) => {
-  let trips = 0;
-  let trip: Promise<unknown> | undefined;
-  // Questions that are open together are answered together.
-  const unary = (): Promise<unknown> =>
-    (trip ??= new Promise(setImmediate).then(() => {
-      [trips, trip] = [trips + 1, undefined];
-      return { logs: [{ holders }] };
-    }));
-  const acceptor = { connection: { unary } } as unknown as Member;
-  const absent = new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
-  const logs = Array.from({ length: 20_000 }, (_, i) => `log${i}`);
-  await absent.look(new Map(logs.map((log) => [log, 0])), new Set([own]));
-  expect(logs.filter((log) => !absent.mayHave(log))).toHaveLength(lost);
-  expect(trips).toBeLessThanOrEqual(tripsMax);
-});
 
 test('a pass over the logs that are behind is repeated less often while there are many', () => {
   const [machine, clock] = [{ behind: 999 }, new ManualClock()];
@@ -89,42 +44,26 @@ test('a check that has passed is made again each time, however many logs are beh
 });
 
 test('a disk that may hold what a learner lacks is forgotten only by force', async () => {
-  const forget = (
-    sound: number,
-    { force = false, knows = true, isSilent = false, known = true } = {},
-  ): Promise<unknown> => {
-    const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
-    const answer = { known, lost: [], logs: [{ holders: known ? holders : [] }] };
-    const unary = () => (isSilent ? Promise.reject(new Error('silent')) : Promise.resolve(answer));
+  const forget = (lacking: string[], { force = false, knows = true, known = true } = {}): Promise<unknown> => {
+    const connection = { unary: () => Promise.resolve({ known, lost: [] }) };
     const options = {
-      acceptors: [
-        { id: 1, connection: { unary } },
-        { id: 2, connection: { unary: () => Promise.resolve(answer) } },
-      ],
+      acceptors: [1, 2].map((id) => ({ id, connection })),
       peers: { links: [] },
       header,
       disk: own,
       knowsAllLogs: () => knows,
-      lacking: () => new Map([['x', sound]]),
+      lacking: () => lacking,
+      recorded: () => [{ learner: 2, disk: other }],
     };
-    const request = { header: undefined, learnerDisk: Buffer.from(other, 'hex'), learner: 0, force };
+    const request = { header: undefined, learnerDisk: Buffer.alloc(0), learner: 2, force };
     return new Forgetting(options as never).forget(request);
   };
-  await expect(forget(99)).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
-  await expect(forget(100, { isSilent: true })).rejects.toThrow('once acceptor 1 answers');
-  await expect(forget(99, { known: false })).rejects.toThrow(/nothing to forget.*Keep that disk/);
-  await expect(forget(100, { knows: false })).rejects.toThrow('which logs exist');
-  await expect(forget(99, { force: true })).resolves.toMatchObject({ acceptors: [1, 2] });
-  await expect(forget(100)).resolves.toMatchObject({ acceptors: [1, 2] });
-});
-
-test('a disk that had more of a log while it was present is waited for once it is absent', async () => {
-  const absent = absentDisks();
-  const logs = new Map([['x', 0]]);
-  await absent.look(logs, new Set([own, other]));
-  expect(absent.mayHave('x')).toBe(false);
-  await absent.look(logs, new Set([own]));
-  expect([absent.mayHave('x'), absent.why]).toEqual([true, expect.stringContaining(other)]);
+  const done = { acceptors: [1, 2], learnerDisk: Buffer.from(other, 'hex') };
+  await expect(forget(['x'])).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
+  await expect(forget(['x'], { force: true, known: false })).rejects.toThrow(/nothing to forget.*Keep that disk/);
+  await expect(forget([], { knows: false })).rejects.toThrow('which logs exist');
+  await expect(forget(['x'], { force: true })).resolves.toMatchObject(done);
+  await expect(forget([])).resolves.toMatchObject(done);
 });
 
 test.each([

@@ -480,7 +480,9 @@ describe('R10: floors', () => {
 
   test('a learner counts once: with another disk, what it held on the one before counts no more', () => {
     const once = trimmed();
-    once.step({ kind: 'learner-joined', from: 'x', disk: 'disk-3', before: 'disk-1' });
+    once.machine.restore({ kind: 'learner', learner: 1, disk: 'disk-1' }, 0);
+    once.step({ kind: 'learner-joined', from: 'x', disk: 'disk-3', learner: 1 });
+    expect(once.machine.learners).toEqual([{ learner: 1, disk: 'disk-3' }]);
     once.step({ kind: 'forget', from: 'x', disk: 'disk-2', force: false });
     const refused = once.effects.find((e) => e.kind === 'reply-forget');
     expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('below its floor, slot 6');
@@ -490,7 +492,7 @@ describe('R10: floors', () => {
     const a = trimmed();
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
     expect(a.machine.isForgotten('disk-1')).toBe(true);
-    a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1' });
+    a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1', learner: 1 });
     expect(a.machine.isForgotten('disk-1')).toBe(false);
   });
 

@@ -67,6 +67,7 @@ export interface AcceptorRecord {
     | { $case: "any"; value: AnyRecord }
     | { $case: "ended"; value: EndedRecord }
     | { $case: "tombstones"; value: TombstonesRecord }
+    | { $case: "learner"; value: LearnerRecord }
     | undefined;
 }
 
@@ -119,6 +120,13 @@ export interface EndedRecord {
 export interface TombstonesRecord {
   /** Of each log, the first 16 bytes of the SHA-256 of its name. */
   tombstones: Uint8Array;
+}
+
+/** A learner has come with this disk, which takes the place of any that it had before. It may hold values that are trimmed. */
+export interface LearnerRecord {
+  learner: number;
+  /** 16 bytes. */
+  learnerDisk: Uint8Array;
 }
 
 /** A learner's disk no longer counts as a holder of values. */
@@ -319,6 +327,9 @@ export const AcceptorRecord: MessageFns<AcceptorRecord> = {
       case "tombstones":
         TombstonesRecord.encode(message.record.value, writer.uint32(74).fork()).join();
         break;
+      case "learner":
+        LearnerRecord.encode(message.record.value, writer.uint32(82).fork()).join();
+        break;
     }
     return writer;
   },
@@ -406,6 +417,14 @@ export const AcceptorRecord: MessageFns<AcceptorRecord> = {
             }
 
             message.record = { $case: "tombstones", value: TombstonesRecord.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.record = { $case: "learner", value: LearnerRecord.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -849,6 +868,63 @@ export const TombstonesRecord: MessageFns<TombstonesRecord> = {
             }
 
             message.tombstones = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLearnerRecord(): LearnerRecord {
+  return { learner: 0, learnerDisk: new Uint8Array(0) };
+}
+
+export const LearnerRecord: MessageFns<LearnerRecord> = {
+  encode(message: LearnerRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.learner !== 0) {
+      writer.uint32(8).uint32(message.learner);
+    }
+    if (message.learnerDisk.length !== 0) {
+      writer.uint32(18).bytes(message.learnerDisk);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LearnerRecord {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLearnerRecord();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.learner = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.learnerDisk = reader.bytes();
             continue;
           }
         }

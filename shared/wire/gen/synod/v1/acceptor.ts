@@ -472,7 +472,18 @@ export interface Tip {
     | number
     | undefined;
   /** Only for the id 0, which learners use for probes: the acceptor has not inherited all logs yet, so it has not named them all. */
-  incomplete?: boolean | undefined;
+  incomplete?:
+    | boolean
+    | undefined;
+  /** Only for the id 0: the learners that may hold trimmed values (R10). */
+  learners: RecordedLearner[];
+}
+
+/** A learner that an acceptor has durably recorded, with its latest disk. It stays until that disk is forgotten. */
+export interface RecordedLearner {
+  learner: number;
+  /** 16 bytes. */
+  learnerDisk: Uint8Array;
 }
 
 /** The disk of each acceptor. */
@@ -3095,7 +3106,7 @@ export const Fetched: MessageFns<Fetched> = {
 };
 
 function createBaseTip(): Tip {
-  return { log: "", id: 0, tip: undefined, incomplete: undefined };
+  return { log: "", id: 0, tip: undefined, incomplete: undefined, learners: [] };
 }
 
 export const Tip: MessageFns<Tip> = {
@@ -3111,6 +3122,9 @@ export const Tip: MessageFns<Tip> = {
     }
     if (message.incomplete !== undefined) {
       writer.uint32(32).bool(message.incomplete);
+    }
+    for (const v of message.learners) {
+      RecordedLearner.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -3158,6 +3172,71 @@ export const Tip: MessageFns<Tip> = {
             }
 
             message.incomplete = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.learners.push(RecordedLearner.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRecordedLearner(): RecordedLearner {
+  return { learner: 0, learnerDisk: new Uint8Array(0) };
+}
+
+export const RecordedLearner: MessageFns<RecordedLearner> = {
+  encode(message: RecordedLearner, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.learner !== 0) {
+      writer.uint32(8).uint32(message.learner);
+    }
+    if (message.learnerDisk.length !== 0) {
+      writer.uint32(18).bytes(message.learnerDisk);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RecordedLearner {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRecordedLearner();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.learner = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.learnerDisk = reader.bytes();
             continue;
           }
         }

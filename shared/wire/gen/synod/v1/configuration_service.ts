@@ -18,7 +18,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { Promised } from "./acceptor.ts";
+import { Promised, RecordedLearner } from "./acceptor.ts";
 import { Ballot, Header } from "./common.ts";
 import { Configuration } from "./configuration.ts";
 
@@ -185,6 +185,8 @@ export interface ListResponse {
   source: Source | undefined;
   names: string[];
   more: boolean;
+  /** The learners that the source has recorded. */
+  learners: RecordedLearner[];
 }
 
 export interface HandOverRequest {
@@ -1356,7 +1358,7 @@ export const ListRequest: MessageFns<ListRequest> = {
 };
 
 function createBaseListResponse(): ListResponse {
-  return { source: undefined, names: [], more: false };
+  return { source: undefined, names: [], more: false, learners: [] };
 }
 
 export const ListResponse: MessageFns<ListResponse> = {
@@ -1369,6 +1371,9 @@ export const ListResponse: MessageFns<ListResponse> = {
     }
     if (message.more !== false) {
       writer.uint32(24).bool(message.more);
+    }
+    for (const v of message.learners) {
+      RecordedLearner.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1408,6 +1413,14 @@ export const ListResponse: MessageFns<ListResponse> = {
             }
 
             message.more = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.learners.push(RecordedLearner.decode(reader, reader.uint32()));
             continue;
           }
         }

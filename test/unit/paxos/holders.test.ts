@@ -1,0 +1,84 @@
+// Goal: an acceptor knows durably which learners may hold trimmed values, and trims only on what they report (R10). Method: the machine alone.
+import { expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
+import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
+import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
+import { ballotIn, CLASSIC } from '../../../shared/paxos/ballot.ts';
+import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
+
+const owner = { proposer: 1, incarnation: '1'.repeat(16) };
+const batch = Batch.of([Uint8Array.of(1), Uint8Array.of(2)]);
+const VOTE: AcceptorRecord = {
+  kind: 'vote',
+  log: 'a',
+  ballot: ballotIn(1, owner, CLASSIC),
+  first: 0,
+  batch,
+  watermark: 2,
+};
+const [ONE, TWO] = [1, 2].map((learner) => ({ learner, disk: `disk-${String(learner)}` })) as [Learner, Learner];
+
+interface Learner {
+  readonly learner: number;
+  readonly disk: string;
+}
+
+/** Returns the records that these events have made. Each comes a second after the one before. */
+function run(acceptor: Acceptor, ...events: AcceptorEvent[]): AcceptorRecord[] {
+  return events
+    .flatMap((event) => acceptor.step(event, { now: (now += 1_000), random: 0 }))
+    .flatMap((effect) => (effect.kind === 'persist' ? [effect.record] : []));
+}
+let now = 0;
+
+function started(records: Iterable<AcceptorRecord>): Acceptor {
+  const acceptor = new Acceptor(100);
+  for (const [position, record] of [...records].entries()) acceptor.restore(record, position);
+  return acceptor;
+}
+
+const joins = (learner: Learner): AcceptorEvent => ({ kind: 'learner-joined', from: 'x', ...learner });
+const holds = ({ disk }: Learner): AcceptorEvent => ({
+  kind: 'learner',
+  from: 'x',
+  disk,
+  message: { kind: 'held', log: 'a', held: 2, agreed: 2 },
+});
+const TICK: AcceptorEvent = { kind: 'tick' };
+
+test('a learner is written once, and outlasts a restart and the deletion of old segments', () => {
+  const acceptor = started([]);
+  const records = run(acceptor, joins(ONE), joins(TWO), joins(ONE), TICK);
+  expect(records).toHaveLength(2);
+  expect([started(records).learners, started(acceptor.head()).learners]).toEqual([
+    [ONE, TWO],
+    [ONE, TWO],
+  ]);
+});
+
+test('a learner that is not to count is not recorded', () => {
+  expect(run(started([]), { kind: 'learner-joined', from: 'x', disk: 'stray' }, TICK)).toEqual([]);
+});
+
+test('a record alone raises no floor, and lets no other holder be forgotten', () => {
+  const acceptor = started([VOTE, ...run(started([]), joins(ONE), joins(TWO))]);
+  expect(run(acceptor, joins(ONE), holds(ONE), TICK)).toEqual([]);
+  expect(run(acceptor, joins(TWO), holds(TWO), TICK)).toEqual([{ kind: 'floor', log: 'a', floor: 2 }]);
+  const again = started(acceptor.head());
+  expect(run(again, { kind: 'forget', from: 'x', disk: ONE.disk, force: false })).toEqual([]);
+});
+
+test('learners that came while the journal was full are written before the floor that rises on their word', () => {
+  const acceptor = started([VOTE]);
+  const room = (bytes: number): AcceptorEvent => ({ kind: 'room', hasRoom: false, bytes });
+  expect(run(acceptor, room(0), joins(ONE), joins(TWO), holds(ONE), holds(TWO), TICK)).toEqual([]);
+  expect(run(acceptor, room(10_000), TICK).map(({ kind }) => kind)).toEqual(['learner', 'learner', 'floor']);
+});
+
+test('a forgotten disk is no longer recorded, until its learner is back', () => {
+  const acceptor = started([]);
+  const records = run(acceptor, joins(ONE), joins(TWO), { kind: 'forget', from: 'x', disk: TWO.disk, force: true });
+  expect(started(records).learners).toEqual([ONE]);
+  const back = started([...records, ...run(acceptor, joins(TWO))]);
+  expect([back.learners, back.isForgotten(TWO.disk)]).toEqual([[ONE, TWO], false]);
+});
