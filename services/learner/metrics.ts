@@ -11,7 +11,7 @@ import type {
 
 const READS = { kind: ['local', 'linearizable', 'end', 'sessions'], outcome: ['answered', 'refused', 'late'] } as const;
 const ASKED = { asked: ['acceptors', 'learners', 'finish'] } as const;
-const COPIES = { outcome: ['chosen', 'snapshot', 'mended', 'failed'] } as const;
+const COPIES = { outcome: ['chosen', 'snapshot', 'failed'] } as const;
 const NONE = {} as const;
 
 export type ReadKind = (typeof READS.kind)[number];
@@ -106,7 +106,7 @@ export class LearnerMetrics {
     this.#applySlots.observe({}, slots);
   }
 
-  copied(outcome: 'chosen' | 'snapshot' | 'mended' | 'failed'): void {
+  copied(outcome: 'chosen' | 'snapshot' | 'failed'): void {
     this.#copies.inc({ outcome });
   }
 

@@ -15,17 +15,14 @@ import type { CopiedRow } from './pieces.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, PREFIX_BYTES } from './rows.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
 
-/** In the header of a copy of a damaged log. */
-export const NO_DIGEST = new Uint8Array(0);
-
 /**
  * The layout of the rows in a copy. Raise it when the meaning of a row changes: a learner that does not know the layout gets entries
  * instead, and applies them itself.
  */
 export const COPY_LAYOUT = 1;
 
-/** Rows are written once so many bytes have come together: those that are mended from here may be far larger than their message. */
-const COMMIT_BYTES = 8 * 1024 * 1024;
+/** Rows of so many bytes are written for one copy at a time. */
+const LARGE_ROW_BYTES = 8 * 1024 * 1024;
 /** Rows in one part, however short they are: a message has a limit on its fields. */
 const PART_ROWS_MAX = 10_000;
 
@@ -34,8 +31,8 @@ export interface CopyHeader {
   /** The copy holds the state after all slots below. */
   readonly next: number;
   /**
-   * 32 bytes that cover all entries, all outcomes, the session table and the rows of the state machine at `next`. Empty where damage keeps
-   * the learner from computing them.
+   * 32 bytes that cover all entries, all outcomes, the session table and the rows of the state machine at `next`. Empty where the giver
+   * cannot compute them, as without the module of the state machine.
    */
   readonly digest: Uint8Array;
 }
@@ -49,11 +46,11 @@ export interface CopyOut {
   close(): void;
 }
 
-/** The copy of the log that has this number in the snapshot. With `batch`: only its progress, its digests, and the batches from that slot on. */
-export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapshot, batch?: number): CopyOut {
+/** The copy of the log that has this number in the snapshot. */
+export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapshot): CopyOut {
   return {
     header,
-    rows: rowsOf(log, snapshot, batch),
+    rows: rowsOf(log, snapshot),
     isTooCostly: () => snapshot.isTooCostly?.() === true,
     close: () => {
       snapshot.close();
@@ -61,13 +58,10 @@ export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapsh
   };
 }
 
-function* rowsOf(log: number, snapshot: RowSnapshot, batch: number | undefined): Iterable<CopiedRow> {
-  for (const kind of [KINDS.state, ...(batch === undefined ? CONTENT_KINDS : [KINDS.batch, KINDS.checkpoint])]) {
-    const [first, below] = keys.ofLog(kind, log);
-    const from = kind === KINDS.batch && batch !== undefined ? keys.batch(log, batch) : first;
-    for (const { key, value } of snapshot.range(from, below))
+function* rowsOf(log: number, snapshot: RowSnapshot): Iterable<CopiedRow> {
+  for (const kind of [KINDS.state, ...CONTENT_KINDS])
+    for (const { key, value } of snapshot.range(...keys.ofLog(kind, log)))
       yield { kind, key: partOf(key, PREFIX_BYTES), value, more: false };
-  }
 }
 
 /** Values of any length, in rows that fit into a message. */
@@ -99,8 +93,8 @@ export interface CopyInPorts {
   readonly rows: Rows;
   /** Slots between two digests of a log. */
   readonly block: number;
-  /** The rows of the log that is here. */
-  readonly own: (kind: number, key: Uint8Array) => Uint8Array | undefined;
+  /** The stored digest of the log that is here, by the key of its row, if the copy must have the same. */
+  readonly ownDigest: (key: Uint8Array) => Uint8Array | undefined;
   /** Puts the log in the place of the one that is here. Rejects if its digest is not that of the header. */
   readonly adopt: (entry: LogEntry) => Promise<void>;
   /** Checks the keys on disk if the log here is damaged: a misplaced key that caused this would hide rows of the copy, too. */
@@ -133,23 +127,13 @@ export class CopyIn {
     this.#ports = ports;
   }
 
-  /** Checks rows as `add` does, and writes none. After this, the copy cannot be finished. */
-  skip(rows: readonly CopiedRow[]): void {
-    for (const _row of this.#checked(rows));
-  }
-
-  /** Call it after the last rows. Throws as `add` if some are missing at the end. */
-  requireWhole(): void {
-    this.#whole();
-  }
-
   /**
-   * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log. The code is
-   * FAILED_PRECONDITION instead if the other learner knows that its log is damaged, and RESOURCE_EXHAUSTED if the rows do not fit on the disk.
+   * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is damaged, is missing or belongs to no log, with
+   * FAILED_PRECONDITION if the copy has another history than the log here, and with RESOURCE_EXHAUSTED if the rows do not fit on the disk.
    */
   add(rows: readonly CopiedRow[]): Promise<void> {
     // A row takes four times its size while it is joined and written. Only its last piece waits for a turn, so that no slow giver holds up other copies.
-    const endsLargeRow = this.#pieces.bytes >= COMMIT_BYTES && rows.some(({ more }) => !more);
+    const endsLargeRow = this.#pieces.bytes >= LARGE_ROW_BYTES && rows.some(({ more }) => !more);
     if (!endsLargeRow) return this.#write(rows);
     const written = Promise.resolve(largeWrites.get(this.#ports.rows)).then(() => this.#write(rows));
     largeWrites.set(
@@ -161,15 +145,8 @@ export class CopyIn {
 
   async #write(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
-    let bytes = 0;
-    for (const row of this.#checked(rows)) {
-      if (row.kind !== KINDS.state)
-        changes.push({ key: keys.content(row.kind, this.#number, row.key), value: row.value });
-      bytes += row.value.length;
-      if (bytes < COMMIT_BYTES) continue;
-      bytes = 0;
-      await this.#ports.rows.commit(changes.splice(0), this.#noSpace);
-    }
+    for (const { kind, key, value } of this.#checked(rows))
+      if (kind !== KINDS.state) changes.push({ key: keys.content(kind, this.#number, key), value });
     await this.#ports.rows.commit(changes, this.#noSpace);
   }
 
@@ -180,14 +157,13 @@ export class CopyIn {
       `the next rows of the copy of log "${this.#header.log}" do not fit on this learner's disk: give the disk more space`,
     );
 
-  /** The whole rows that these pieces complete, mended where they are damaged. */
+  /** The whole rows that these pieces complete. */
   *#checked(pieces: readonly CopiedRow[]): Generator<CopiedRow, void> {
     for (const piece of pieces) {
       if (piece.key.length > KEY_BYTES_MAX)
         throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
-      const sent = this.#pieces.join(piece);
-      if (sent === undefined) continue;
-      const row = sent.value.length === 0 ? this.#fill(sent) : sent;
+      const row = this.#pieces.join(piece);
+      if (row === undefined) continue;
       this.#check(row);
       if (row.kind === KINDS.state) this.#state = row.value;
       yield row;
@@ -223,20 +199,23 @@ export class CopyIn {
     this.#ports.onClosed(this.#entry);
   }
 
-  /**
-   * A row that is damaged at the other learner, as it is here: so two learners mend one another whose disks were damaged in different
-   * places. A session row of another time would go unnoticed; entries never change, and the rest has a fingerprint.
-   */
-  #fill({ kind, key, more }: CopiedRow): CopiedRow {
-    const value = kind === KINDS.state || kind === KINDS.session ? undefined : this.#ports.own(kind, key);
-    if (value !== undefined && value.length > 0) return { kind, key, value, more };
-    throw this.#fault(`has a damaged row (${nameOfKind(kind)}), and none here can take its place`);
+  /** R11: nobody knows which of two histories is right, so neither may take the place of the other. */
+  #requireSameHistory({ key, value }: CopiedRow): void {
+    const own = this.#ports.ownDigest(key);
+    // A damaged digest is empty.
+    if (own?.length === value.length && !bytesEqual(own, value))
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `the copy of log "${this.#header.log}" has other digests than the log here, so it is not taken (R11). See docs/runbooks/digest-mismatch.md`,
+      );
   }
 
   /** Entries and digests are numbered, so a missing one is noticed here. The digest of the log covers the other rows. */
   #check(row: CopiedRow): void {
     const { kind, value } = row;
-    if (value.length === 0 || (kind !== KINDS.state && !CONTENT_KINDS.includes(kind)))
+    if (value.length === 0) throw this.#fault(`has a damaged row (${nameOfKind(kind)})`);
+    if (kind === KINDS.checkpoint) this.#requireSameHistory(row);
+    if (kind !== KINDS.state && !CONTENT_KINDS.includes(kind))
       throw this.#fault(`has a row of kind ${String(kind)} that belongs to no log`);
     const missing = this.#contents.add(kind, row);
     if (missing !== undefined) throw this.#fault(missing);
@@ -248,10 +227,8 @@ export class CopyIn {
   }
 
   #fault(what: string): SynodError {
-    // A log that is known to be damaged will not give a whole copy the next time either. But a learner that names a digest has not noticed its
-    // damage. It may still serve the log, which therefore must not count as lost.
-    const code = this.#header.digest.length === 0 ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
-    return new SynodError(code, `the copy of log "${this.#header.log}" ${what}`);
+    // The giver has not noticed its damage. It may still serve the log, which therefore must not count as lost.
+    return new SynodError('DATA_LOSS', `the copy of log "${this.#header.log}" ${what}`);
   }
 }
 

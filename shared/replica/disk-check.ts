@@ -35,11 +35,6 @@ export function* checkLog(rows: Rows, log: string, number: number, block: number
   if (isTooCostly) yield* checkSums(rows, log, number, block);
 }
 
-/** As `checkLog`, for a log to which nothing is applied: that needs no snapshot, so it finds missing rows on any disk. */
-export function checkAtRest(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
-  return checkSnapshot({ range: (from, below) => inPages(rows, from, below) }, log, number, block);
-}
-
 /** Like `rows.range`, but no cursor stays open between two rows, so the caller may pause. */
 export function* inPages(rows: Pick<Rows, 'range'>, first: Uint8Array, below: Uint8Array): Generator<Row, void> {
   for (let from: Uint8Array | undefined = first; from !== undefined;) {

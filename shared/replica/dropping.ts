@@ -60,8 +60,8 @@ export class Dropping {
    * Drops old entries up to their damage, if the log can do without them: no other learner may have them, and a stopped log would be lost
    * with all its sound rows. Returns the error for whoever wanted them; undefined if the log has to stop.
    */
-  mend(entry: LogEntry, error: unknown): SynodError | undefined {
-    return error instanceof Damage ? this.#mend(entry, error.below) : undefined;
+  dropDamaged(entry: LogEntry, error: unknown): SynodError | undefined {
+    return error instanceof Damage ? this.#dropDamaged(entry, error.below) : undefined;
   }
 
   /**
@@ -82,14 +82,16 @@ export class Dropping {
         const at = numberAt(row.key, 0);
         if (at < (isBatch ? slot : digest)) continue;
         const isSound = row.value.length > 0;
-        const error = isSound ? undefined : this.#mend(entry, isBatch ? batchAfter(rows, entry, at) : (at + 1) * block);
+        const error = isSound
+          ? undefined
+          : this.#dropDamaged(entry, isBatch ? batchAfter(rows, entry, at) : (at + 1) * block);
         if (error !== undefined) throw error;
       }
       yield row;
     }
   }
 
-  #mend(entry: LogEntry, below: number): SynodError | undefined {
+  #dropDamaged(entry: LogEntry, below: number): SynodError | undefined {
     if (below > entry.first) {
       if (entry.stopped?.isDamaged === true || !this.#ports.needsNoEntries(entry) || below > this.#firstMax(entry))
         return undefined;

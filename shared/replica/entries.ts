@@ -67,10 +67,7 @@ export function readEntries(rows: RowBuffer, entry: LogEntry, from: number, limi
   return out;
 }
 
-/**
- * Batches that cover [from, upTo), as far as the log goes. The first is cut to begin at `from`. Errors as `readEntries`. Above the damage
- * that has stopped a log, they go as far as they are sound: another learner may lack only these.
- */
+/** Batches that cover [from, upTo), as far as the log goes. The first is cut to begin at `from`. Errors as `readEntries`. */
 export function readBatches(
   rows: RowBuffer,
   entry: LogEntry,
@@ -79,18 +76,13 @@ export function readBatches(
   bytesMax: number,
 ): ChosenBatch[] {
   const out: ChosenBatch[] = [];
-  const isAboveDamage = entry.stopped?.isDamaged === true && from > entry.stopped.slot;
-  const end = Math.min(upTo, isAboveDamage ? entry.next : progressOf(entry).next);
+  const end = Math.min(upTo, progressOf(entry).next);
   let bytes = 0;
-  try {
-    for (const { first, ballot, batch } of storedBatches(rows, entry, from, end)) {
-      if (bytes > 0 && bytes + batch.bytes.length > bytesMax) break;
-      const cut = batch.slice(Math.max(0, from - first), Math.min(batch.count, end - first));
-      out.push({ log: entry.name, first: Math.max(first, from), ballot, batch: cut });
-      bytes += batch.bytes.length;
-    }
-  } catch (error) {
-    if (!(isAboveDamage && error instanceof Damage)) throw error;
+  for (const { first, ballot, batch } of storedBatches(rows, entry, from, end)) {
+    if (bytes > 0 && bytes + batch.bytes.length > bytesMax) break;
+    const cut = batch.slice(Math.max(0, from - first), Math.min(batch.count, end - first));
+    out.push({ log: entry.name, first: Math.max(first, from), ballot, batch: cut });
+    bytes += batch.bytes.length;
   }
   return out;
 }

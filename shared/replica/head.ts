@@ -30,8 +30,6 @@ export interface LogEntry {
   isBusy: boolean;
   /** The changes of that command. */
   draft: { readonly memoryBytes: number; readonly toSave: Amount | undefined } | undefined;
-  /** How often entries were mended in place since the start. What was found on disk before that may be gone. */
-  mended: number;
   /** Where and why it is stopped. Determined again at every start: a newer version may be able to continue. */
   stopped: Stopped | undefined;
 }
@@ -50,7 +48,6 @@ export function newEntry(name: string, number: number): LogEntry {
     sum: new RowSum(),
     isBusy: false,
     draft: undefined,
-    mended: 0,
     stopped: undefined,
   };
 }
@@ -115,10 +112,16 @@ function parseIdentity(row: Uint8Array): { format: unknown; identity: StoreIdent
   }
 }
 
-/** Slots that can no longer be read are neither applied nor held, even if they were reported before the damage. */
+/** Slots that can no longer be read are not applied. Nothing of a damaged log is held: no other learner could copy it (R16). */
 export function progressOf({ name, first, bytes, next, held, stopped }: LogEntry): LogProgress {
   const end = stopped?.slot ?? Infinity;
-  return { log: name, first, bytes, next: Math.min(next, end), held: Math.min(held, end) };
+  return {
+    log: name,
+    first,
+    bytes,
+    next: Math.min(next, end),
+    held: stopped?.isDamaged === true ? 0 : Math.min(held, end),
+  };
 }
 
 /**

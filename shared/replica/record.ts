@@ -78,13 +78,6 @@ export function encodeRecord(ballot: Ballot, batch: Batch, exceptions: ReadonlyM
   return to.raw(batch.bytes).done();
 }
 
-/** The record of the slots [from, to) of a batch. */
-export function cutRecord({ first, ballot, batch, exceptions }: StoredBatch, from: number, to: number): Uint8Array {
-  const [start, end] = [from - first, to - first];
-  const kept = [...exceptions].filter(([position]) => position >= start && position < end);
-  return encodeRecord(ballot, batch.slice(start, end), new Map(kept.map(([at, applied]) => [at - start, applied])));
-}
-
 /** Throws INVALID_ARGUMENT for a damaged record. */
 export function decodeRecord(first: number, bytes: Uint8Array): StoredBatch {
   const from = new ByteReader(bytes, `the record of slot ${String(first)}`);

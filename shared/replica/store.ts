@@ -18,13 +18,13 @@ import type { Retention } from '../machine/retention.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import { RowBuffer } from './buffer.ts';
-import { CopyIn, NO_DIGEST, openCopyOut, wrongCopyError } from './copies.ts';
+import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, HalfApplied, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
-import { checkAtRest, checkKeys, checkLog } from './disk-check.ts';
+import { checkKeys, checkLog } from './disk-check.ts';
 import { Dropping, UNSAVED_SESSIONS_BYTES } from './dropping.ts';
-import { batchAt, countBytes, readBatches, readEntries, requireKept } from './entries.ts';
+import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
@@ -32,8 +32,7 @@ import { LoadedLogs, REPLAYED_BYTES, saveSessions } from './loaded.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
 import type { LogState } from './log-state.ts';
-import { Mending } from './mending.ts';
-import { keys, lastNumberIn } from './rows.ts';
+import { keys, KINDS, lastNumberIn } from './rows.ts';
 import type { Rows, SpaceLeft } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
@@ -79,7 +78,7 @@ export class LearnerStore {
   onStopped: (stopped: Stopped) => void = () => undefined;
   /** Called when damage has cost a state machine its entries below a slot. The log goes on. One listener. */
   onDropped: (log: string, below: number) => void = () => undefined;
-  /** Called as soon as a copy can be read in the place of a log, which is before it is saved, and when a log is mended. One listener. */
+  /** Called as soon as a copy can be read in the place of a log, which is before it is saved. One listener. */
   onAdopted: (log: string) => void = () => undefined;
   /** Called with the result of every command of a state machine, once it can be read. One listener. */
   onResult: (log: string, slot: number, command: Command, result: Uint8Array) => void = () => undefined;
@@ -434,20 +433,17 @@ export class LearnerStore {
   // ── copies ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * A copy of a log as it is now, also of one that is stopped or damaged. Close it soon. NOT_FOUND for an unknown log, ABORTED while a long
-   * command is being applied. `entriesFrom`: only what mends the entries from this slot on.
+   * A copy of a log as it is now, also of one that is stopped. Close it soon. NOT_FOUND for an unknown log, FAILED_PRECONDITION for a
+   * damaged one, ABORTED while a long command is being applied.
    */
-  copyOut(log: string, entriesFrom?: number): CopyOut {
+  copyOut(log: string): CopyOut {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     if (entry === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
     if (entry.isBusy) throw new SynodError('ABORTED', `log "${log}" is in the middle of a long command; try again`);
-    // What is damaged has no digest. Its rows are as of the last save, and their reader applies the rest.
-    const digest =
-      entry.stopped?.isDamaged === true ? NO_DIGEST : this.#of(entry, () => this.#withSavedSessions(entry).digest());
-    const batch =
-      entriesFrom === undefined ? undefined : this.#of(entry, () => batchAt(this.#buffer, entry, entriesFrom));
-    const copy = openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot(), batch);
+    if (entry.stopped?.isDamaged === true) throw new SynodError('FAILED_PRECONDITION', entry.stopped.reason);
+    const digest = this.#of(entry, () => this.#withSavedSessions(entry).digest());
+    const copy = openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot());
     return { ...copy, rows: this.#dropping.kept(entry, copy.rows) };
   }
 
@@ -470,7 +466,9 @@ export class LearnerStore {
     return new CopyIn(header, number, {
       rows: this.#rows,
       block: this.checkpointSlots,
-      own: (kind, key) => this.#buffer.get(keys.content(kind, here.number, key)),
+      // Damage to the rows of a state machine may have led to other digests.
+      ownDigest: (key) =>
+        this.hasMachine(header.log) ? undefined : this.#buffer.get(keys.content(KINDS.checkpoint, here.number, key)),
       adopt: (entry) => this.#adopt(header, here, entry),
       checkKeys: () => (here.stopped?.isDamaged === true ? this.checkKeys() : []),
       load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
@@ -479,24 +477,6 @@ export class LearnerStore {
         if (this.#logs.get(header.log)?.number !== number) this.#rows.giveUp?.(number);
         if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
       },
-    });
-  }
-
-  /** Begins to mend the entries of a damaged log in place. */
-  mending(log: string): Mending {
-    const entry = this.#logs.get(log) ?? newEntry(log, 0);
-    return new Mending(entry, {
-      rows: this.#buffer,
-      isInStore: () => this.#logs.get(log) === entry && !this.isEnded(log),
-      checkKeys: () => this.checkKeys(),
-      loaded: this.#loaded,
-      block: this.checkpointSlots,
-      check: () => checkAtRest(this.#rows, log, entry.number, this.checkpointSlots),
-      onMended: (isSound) => {
-        if (isSound) this.onAdopted(log);
-        this.onHeld(log, progressOf(entry).held);
-      },
-      onFailed: this.#saver.fail.bind(this.#saver),
     });
   }
 
@@ -570,18 +550,13 @@ export class LearnerStore {
   *check(only?: string): Generator<void, void> {
     for (const entry of only === undefined ? [...this.#logs.values()] : [this.#logs.get(only)]) {
       if (entry === undefined || entry.stopped?.isDamaged === true) continue;
-      // Damage may be why a command failed. But without the module, no copy can mend it.
+      // Damage may be why a command failed. But without the module, no copy can be taken.
       if (entry.stopped !== undefined && this.missingMachine(entry.name) !== undefined) continue;
-      const { mended } = entry;
       try {
         yield* checkLog(this.#rows, entry.name, entry.number, this.checkpointSlots);
       } catch (error) {
-        // The log may have been replaced or mended since the check began.
-        if (
-          this.#logs.get(entry.name) === entry &&
-          entry.mended === mended &&
-          this.#dropping.mend(entry, error) === undefined
-        )
+        // The log may have been replaced since the check began.
+        if (this.#logs.get(entry.name) === entry && this.#dropping.dropDamaged(entry, error) === undefined)
           this.#stopBy(entry, error);
       }
       yield;
@@ -633,7 +608,7 @@ export class LearnerStore {
     try {
       return action();
     } catch (error) {
-      throw this.#dropping.mend(entry, error) ?? stoppedError(this.#stopBy(entry, error));
+      throw this.#dropping.dropDamaged(entry, error) ?? stoppedError(this.#stopBy(entry, error));
     }
   }
 

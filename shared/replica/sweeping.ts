@@ -82,7 +82,7 @@ function sweepEntries(rows: RowBuffer, entry: LogEntry, block: number, budget: B
   const { number, first } = entry;
   const bytes = remove(rows, [keys.batch(number, 0), keys.batch(number, batchAt(rows, entry, first))], budget);
   if (bytes > 0) {
-    // Entries that were mended may be a little longer than those that were counted.
+    // In data of 0.2.0, the count may be a little too low.
     entry.bytes = Math.max(0, entry.bytes - bytes);
     rows.put(keys.state(number), writeState(entry));
   }

@@ -157,7 +157,7 @@ describe('learning', () => {
     await until(() => cluster.acceptors.every((a) => [...a.held.values()].some((logs) => logs.get('x')?.held === 3)));
   });
 
-  test('holds of a damaged log what stands below the damage, says so to the acceptors, and still gives it to readers', async () => {
+  test('holds nothing of a damaged log, says so to the acceptors, and still gives readers what stands below the damage', async () => {
     const disk = new MemoryDisk();
     const identity = { cluster: 'test', learner: '1', disk: 'ab'.repeat(16) };
     const held = (): (number | undefined)[] =>
@@ -178,7 +178,7 @@ describe('learning', () => {
     expect(await refusal(() => read({ from: 2 }))).toMatchObject({
       message: expect.stringContaining('stopped at slot 2') as unknown,
     });
-    await until(() => held().every((slot) => slot === 2));
+    await until(() => held().every((slot) => slot === 0));
   });
 });
 

@@ -304,17 +304,12 @@ export class Applier {
     if (waiting !== undefined) waiting.resumesAtEnd = false;
     let isReplaced = false;
     try {
-      await this.atRest(log);
+      await this.#untilOrShort(log, () => !this.#work.has(log));
       await work();
       isReplaced = true;
     } finally {
       this.#resume(log, isReplaced);
     }
-  }
-
-  /** Resolves once nothing of the log is being applied, or waits for that. Throws as `hasRoom` does. */
-  atRest(log: string): Promise<void> {
-    return this.#untilOrShort(log, () => !this.#work.has(log));
   }
 
   /**

@@ -20,8 +20,6 @@ export interface CopyQuestion {
   readonly from: number;
   /** Its data is damaged: it wants rows, however few slots it is behind. */
   readonly whole: boolean;
-  /** Of those rows it needs only the progress, the digests, and the entries from `from` on. */
-  readonly entriesOnly?: boolean | undefined;
 }
 
 /** A copy on its way here. */

@@ -77,12 +77,12 @@ export class CopySource {
 
   /**
    * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
-   * a log that is stopped here at `from` or below and has no sound batch there, UNAVAILABLE if there is more of it that cannot be given
+   * a log that is stopped here at `from` or below, or damaged and wanted whole, UNAVAILABLE if there is more of it that cannot be given
    * now, OUT_OF_RANGE if it ends below `from`, and the errors of `LearnerStore.copyOut` and `readBatches`.
    */
   *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
     const { log, from } = request;
-    // R11: a state that other learners do not share must not spread. What is damaged here may be sound there.
+    // R11: a state that other learners do not share must not spread.
     const stopped = this.#stopped.of(log);
     // The learner that asks has not heard of the end yet, and lacks nothing.
     if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
@@ -94,11 +94,12 @@ export class CopySource {
         'OUT_OF_RANGE',
         `log "${log}" ends before slot ${String(next)} here, and no learner has what follows`,
       );
-    const isBeyondStop = stopped !== undefined && from >= stopped.slot && !areRows;
-    const to = isBeyondStop ? this.#soundAboveDamage(request) : Math.min(next, stopped?.slot ?? Infinity);
+    if (request.whole && stopped?.isDamaged === true)
+      throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message);
     // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
-    if (isBeyondStop && to === from)
+    if (stopped !== undefined && from >= stopped.slot && !areRows)
       throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message);
+    const to = Math.min(next, stopped?.slot ?? Infinity);
     if (this.#served >= SERVED_MAX)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
@@ -149,16 +150,15 @@ export class CopySource {
     if (layout < COPY_LAYOUT || next === 0 || this.#stopped.isDisputed(log)) return false;
     const stopped = this.#stopped.of(log);
     // A log that stopped at its end has sound rows, which may be all that is left of its commands.
-    if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next))
-      return whole && stopped.isDamaged === true;
+    if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next)) return false;
     if (whole || from < first) return true;
     // The commands need not lead to these rows any more: a restored cluster has others.
     return from === 0 && (!this.#isPlain(log) || next > this.#limits.nearSlots);
   }
 
   *#rows(request: CopyRequest): Generator<CopyPart, void> {
-    const { log, from, entriesOnly } = request;
-    const copy = this.#store.copyOut(log, entriesOnly === true ? from : undefined);
+    const { log, from } = request;
+    const copy = this.#store.copyOut(log);
     const { next } = copy.header;
     // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
     const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
@@ -183,13 +183,6 @@ export class CopySource {
       this.#isTooSlow.delete(request);
       copy.close();
     }
-  }
-
-  /** The end of the next few sound batches of a damaged log, for a learner that has the damaged slot. `from` if there are none. */
-  #soundAboveDamage({ log, from, whole }: CopyRequest): number {
-    if (whole || this.#stopped.of(log)?.isDamaged !== true || this.#stopped.isDisputed(log)) return from;
-    const last = this.#store.readBatches(log, from, Infinity, this.#limits.partBytes).at(-1);
-    return last === undefined ? from : last.first + last.batch.count;
   }
 
   *#batches(log: string, from: number, to: number): Generator<CopyPart, void> {

@@ -1,14 +1,13 @@
 /**
  * Copies logs from other learners. Missing slots arrive as chosen batches, which the machine takes as if they had been voted for. A log
  * that is new here, is damaged, or lacks entries that are gone arrives as rows of the other store: its state and the entries that are kept.
- * Nothing of it can be read before its digest has been checked. Damaged entries are first mended in place, which may be all that it needs.
+ * Nothing of it can be read before its digest has been checked. The old rows stay until then.
  */
 import type { Batch } from '../../base/batch.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Hash } from '../../replica/digest.ts';
 import { endedError } from '../../replica/damage.ts';
-import type { Mending } from '../../replica/mending.ts';
 import { isShort } from '../../replica/rows.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
@@ -46,15 +45,8 @@ const LAST_BYTES = 4 * 1024 * 1024;
 /** The same for rows, of which each running copy may still bring a part of 4 MiB. */
 const FULL_BYTES = LAST_BYTES * (1 + RUNNING_MAX);
 
-/** Why a learner cannot mend a log. */
-const USELESS = {
-  'same damage': 'has damage in the same slots',
-  'other digests':
-    'has other digests than here, so nothing is taken from it (R11). See docs/runbooks/digest-mismatch.md',
-} as const;
-
-/** How a log came: as chosen batches, as rows, or only its damaged entries. */
-export type Outcome = 'chosen' | 'snapshot' | 'mended';
+/** How a log came: as chosen batches, or as rows. */
+export type Outcome = 'chosen' | 'snapshot';
 
 export interface CopyingPorts {
   readonly store: LearnerStore;
@@ -92,7 +84,6 @@ export class Copying {
   readonly #lacking = new Map<string, Map<number, Question>>();
   /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
   readonly #givers = new Map<string, number>();
-  readonly #mendings = new Map<string, Mending>();
   /** Learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
   readonly #slow = new Set<number>();
   #at = 0;
@@ -130,10 +121,7 @@ export class Copying {
     const learner = giver ?? among[turn++ % among.length];
     if (giver === undefined) this.#at++;
     this.#givers.delete(log);
-    if (learner === undefined) {
-      if (this.#questionAbout(log).isWhole) this.#findGapsAlone(log);
-      return;
-    }
+    if (learner === undefined) return;
     this.#running.set(log, undefined);
     this.#fetch(log, learner)
       .finally(() => {
@@ -142,7 +130,6 @@ export class Copying {
       .then(
         (outcome) => {
           this.#failures.delete(log);
-          this.#mendings.delete(log);
           this.#slow.delete(learner);
           onDone(outcome);
         },
@@ -157,115 +144,15 @@ export class Copying {
       );
   }
 
-  /** Nobody can be asked, but `soundSlots` decides which absent disks are waited for. */
-  #findGapsAlone(log: string): void {
-    this.#running.set(log, undefined);
-    this.#findGaps(log)
-      .finally(() => {
-        this.#end(log);
-      })
-      .catch((error: unknown) => {
-        this.#ports.log.warn({ log, error: messageOf(error) }, 'a damaged log could not be searched for gaps');
-      });
-  }
-
-  async #findGaps(log: string): Promise<Mending> {
-    const { store, applier } = this.#ports;
-    // The batch in which the log has stopped is applied to its end.
-    await applier.atRest(log);
-    const mending = this.#mendings.get(log) ?? store.mending(log);
-    this.#mendings.set(log, mending);
-    await this.#inTurns(mending.begin());
-    return mending;
-  }
-
   async #fetch(log: string, learner: number): Promise<Outcome> {
-    const { store } = this.#ports;
-    // The rows of a copy take space, and may add as much to `forDeletion`.
-    const fitsTwice = (): boolean =>
-      !isShort({ ...store.space, left: store.space.left - 2 * (store.progress(log)?.bytes ?? 0) }, 2);
-    let mended = this.#questionAbout(log).isWhole ? await this.#mend(log, learner) : 'nothing';
-    // Each round reads a whole copy, so for large gaps it is quicker to keep one.
-    while (mended === 'some' && !fitsTwice()) mended = await this.#mend(log, learner);
-    if (mended === 'all') return 'mended';
     const question = this.#questionAbout(log);
-    const copy = this.#open(log, learner, question);
+    const copy = this.#ports.open(learner, { log, from: question.next, whole: question.isWhole });
+    this.#running.set(log, copy);
     try {
       return await this.#take(log, question, copy, learner);
     } catch (error) {
-      // One that gave some entries may have more.
-      if (isLacking(error) && mended === 'nothing') this.#lacks(log, learner, copy, question);
+      if (isLacking(error)) this.#lacks(log, learner, copy, question);
       throw error;
-    }
-  }
-
-  /** A log has one copy open at a time. */
-  #open(log: string, learner: number, { next, isWhole }: Question, entriesOnly?: true): Copy {
-    if (this.#isStopped) throw new SynodError('UNAVAILABLE', 'this learner is stopping');
-    const copy = this.#ports.open(learner, { log, from: next, whole: isWhole, entriesOnly });
-    this.#running.set(log, copy);
-    return copy;
-  }
-
-  /** Takes entries that are damaged here from a learner, as far as it has them. */
-  async #mend(log: string, learner: number): Promise<'all' | 'some' | 'nothing'> {
-    const { store, stopped, applier } = this.#ports;
-    const mending = await this.#findGaps(log);
-    try {
-      if (mending.from === undefined || !stopped.mayResume(log)) return 'nothing';
-      const asked = this.#questionAbout(log);
-      const copy = this.#open(log, learner, { next: mending.from, isWhole: true }, true);
-      const found = await this.#findEntries(log, mending.from, copy, mending);
-      if (found === 'nothing') return 'nothing';
-      if (found !== 'some') {
-        // A whole copy would fail at the same damage, or put another history in the place of this one.
-        this.#lacks(log, learner, copy, asked);
-        throw new SynodError('FAILED_PRECONDITION', `log "${log}" at ${copy.from} ${USELESS[found]}`);
-      }
-      this.#lacking.get(log)?.delete(learner);
-      if (store.space.left < LAST_BYTES + 2 * mending.foundBytes) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
-      await this.#inTurns(mending.write());
-    } finally {
-      mending.forget();
-    }
-    await store.save();
-    const left = await this.#inTurns(mending.review());
-    if (left !== undefined) {
-      stopped.move(left);
-      return 'some';
-    }
-    await applier.exclusively(log, () => {
-      this.#requireMendable(log);
-      mending.resume();
-      stopped.resume(log);
-      return Promise.resolve();
-    });
-    return 'all';
-  }
-
-  /** A copy with some of the missing entries is read to its end, because only that has its sum. */
-  async #findEntries(
-    log: string,
-    from: number,
-    copy: Copy,
-    mending: Mending,
-  ): Promise<'some' | 'nothing' | keyof typeof USELESS> {
-    const parts = new Parts(copy, this.#ports.newHash());
-    try {
-      const { layout, digest } = await parts.header(log, from);
-      if (layout === 0) return 'nothing';
-      for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows()) {
-        if (mending.differs(rows)) return 'other digests';
-        if (!mending.add(rows) && mending.foundBytes === 0) break;
-      }
-      if (mending.foundBytes > 0) return 'some';
-      // A learner that names a digest has not noticed its damage, and may still serve the log.
-      return digest.length === 0 && mending.isGapInCopy ? 'same damage' : 'nothing';
-    } catch (error) {
-      if (isLacking(error)) return 'nothing';
-      throw error;
-    } finally {
-      copy.close();
     }
   }
 
@@ -281,9 +168,9 @@ export class Copying {
     }
   }
 
-  #requireMendable(log: string): void {
+  #requireReplaceable(log: string): void {
     if (!this.#ports.stopped.mayResume(log))
-      throw new SynodError('FAILED_PRECONDITION', `log "${log}" was stopped meanwhile, and no copy can mend it`);
+      throw new SynodError('FAILED_PRECONDITION', `log "${log}" was stopped meanwhile, and no copy can make it go on`);
   }
 
   #questionAbout(log: string): Question {
@@ -309,13 +196,10 @@ export class Copying {
     });
   }
 
-  /**
-   * A copy with no more slots than this has nothing that is missing here. For a damaged log that is its first gap, which may lie below its stop;
-   * 0 if no gap is known, because a row of state may be damaged.
-   */
+  /** A copy with no more slots than this has nothing that is missing here. 0 for a damaged log, which is needed whole. */
   soundSlots(log: string): number {
     const { next, isWhole } = this.#questionAbout(log);
-    return isWhole ? Math.min(next, this.#mendings.get(log)?.from ?? 0) : next;
+    return isWhole ? 0 : next;
   }
 
   /**
@@ -337,7 +221,6 @@ export class Copying {
     this.#failures.delete(log);
     this.#lacking.delete(log);
     this.#givers.delete(log);
-    this.#mendings.delete(log);
   }
 
   stop(): void {
@@ -356,11 +239,10 @@ export class Copying {
     const { next } = question;
     const parts = new Parts(copy, this.#ports.newHash());
     const head = await parts.header(log, next);
-    // What is damaged here may be sound there, unless that learner has exactly the slots that can still be read here.
-    const mayMend = question.isWhole && head.digest.length > 0 && head.to !== next;
-    // Its own words decide: what it gives is applied here only later. But rows without a digest may have the same damage as these.
-    const hasMore = head.to > next && (head.layout === 0 || head.digest.length > 0);
-    if (hasMore || mayMend) this.#lacking.get(log)?.delete(learner);
+    // That learner has a sound log, which can replace the damaged one once it has caught up.
+    const mayReplace = question.isWhole && head.digest.length > 0 && head.to !== next;
+    // Its own words decide: what it gives is applied here only later.
+    if (head.to > next || mayReplace) this.#lacking.get(log)?.delete(learner);
     else if (head.layout === 0) this.#lacks(log, learner, copy, question);
     try {
       if (head.to < next)
@@ -371,7 +253,7 @@ export class Copying {
       const code = error instanceof SynodError ? error.code : undefined;
       // Only space is lacking.
       if (code === 'RESOURCE_EXHAUSTED') this.#lacking.get(log)?.delete(learner);
-      throw mayMend && code === 'OUT_OF_RANGE' ? behindError(head, copy) : error;
+      throw mayReplace && code === 'OUT_OF_RANGE' ? behindError(head, copy) : error;
     }
     if (head.to > next) this.#givers.set(log, learner);
     return head.layout === 0 ? 'chosen' : 'snapshot';
@@ -410,28 +292,19 @@ export class Copying {
     const isFull = (): boolean =>
       isBesideOwn ? isShort(store.space, BESIDE_MARGINS) : store.space.left < Math.min(store.space.margin, FULL_BYTES);
     const copy = store.copyIn({ log, next: to, digest });
-    let fits = true;
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
         if (store.isEnded(log)) throw endedError(log);
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (isShort(store.space, BESIDE_MARGINS) && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        if (++taken > SMALL_PARTS && isFull()) fits = false;
-        if (!fits && !isBesideOwn) throw tooLargeError(log);
-        if (fits) await copy.add(rows);
-        // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
-        else if (digest.length === 0) copy.skip(rows);
-        else throw noSpaceError(log);
-      }
-      if (!fits) {
-        copy.requireWhole();
-        throw noSpaceError(log);
+        if (++taken > SMALL_PARTS && isFull()) throw isBesideOwn ? noSpaceError(log) : tooLargeError(log);
+        await copy.add(rows);
       }
       await this.#inTurns(copy.load());
-      this.#requireMendable(log);
+      this.#requireReplaceable(log);
       await copy.finish();
-      this.#requireMendable(log);
+      this.#requireReplaceable(log);
       stopped.resume(log);
       // The copy could be read while it was saved, and a reader may have found it damaged.
       for (const again of store.stopped()) if (again.log === log) store.onStopped(again);

@@ -44,7 +44,7 @@ export class StoppedLogs {
   #stopOf(log: string): Stopped | undefined {
     const [halted, differing] = [this.#halted.get(log), this.#differing.get(log)];
     if (halted === undefined || differing === undefined || halted.slot <= differing.slot) return halted ?? differing;
-    // Damage explains the difference, and must stay visible so that a copy mends it.
+    // Damage explains the difference, and must stay visible so that a copy replaces the log.
     return halted.isDamaged === true ? { ...halted, slot: differing.slot } : differing;
   }
 
@@ -69,7 +69,7 @@ export class StoppedLogs {
     return this.#names.slice(from, to);
   }
 
-  /** The logs that a copy would mend. */
+  /** The logs that are to be copied anew. */
   damaged(): string[] {
     return [...this.#damaged];
   }
@@ -118,7 +118,7 @@ export class StoppedLogs {
     return true;
   }
 
-  /** Whether a copy makes the log go on: only damage is mended by one, not two values in a slot (R9). */
+  /** Whether a copy makes the log go on: it does after damage, but not after two values in a slot (R9). */
   mayResume(log: string): boolean {
     const halted = this.#halted.get(log);
     return halted === undefined || halted.isDamaged === true;
@@ -144,7 +144,7 @@ export class StoppedLogs {
     return this.#differing.has(log);
   }
 
-  /** Whether a log waits for an operator: no copy mends it. */
+  /** Whether a log waits for an operator: no copy makes it go on. */
   isUnmendable(log: string): boolean {
     return this.#differing.has(log) || !this.mayResume(log);
   }
@@ -160,20 +160,12 @@ export class StoppedLogs {
     return logs;
   }
 
-  /** Some of the damage of a log is mended, and this is left. */
-  move(stopped: Stopped): void {
-    if (this.#halted.get(stopped.log)?.isDamaged !== true) return;
-    this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });
-    this.#index(stopped.log);
-    this.#log.error(stopped, 'entries of a log were mended, but more is damaged');
-  }
-
-  /** The log was replaced by a copy, or mended with one, and goes on. */
+  /** The log was replaced by a copy, and goes on. */
   resume(log: string): void {
     this.#broken.delete(log);
     if (!this.#halted.delete(log)) return;
     this.#index(log);
-    this.#log.info({ log }, 'a log goes on: it was copied from another learner, whole or in part');
+    this.#log.info({ log }, 'a log goes on: it was copied from another learner');
   }
 
   /** The log was ended: nobody waits for it any more, whether it was stopped or not. */

@@ -190,7 +190,7 @@ export class LmdbRows implements Rows {
 
   /**
    * A changed key keeps its place in the tree, and so does a changed copy of a key in an inner page. Searches that pass it then miss sound
-   * rows of any log, also rows that are written later. No removal reaches it, so no copy of a log mends that.
+   * rows of any log, also rows that are written later. No removal reaches it, so no copy of a log repairs that.
    */
   *checkKeys(): Generator<void, void> {
     for (let start = this.#checkKeysFrom(keys.identity()); start !== undefined; start = this.#checkKeysFrom(start))

@@ -305,8 +305,8 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     await rows.close();
   });
 
-  test.each([true, false])('a copy mends a damaged log only if all keys are in order (%s)', async (isInOrder) => {
-    const folder = await withRows(`mended-${String(isInOrder)}`);
+  test.each([true, false])('a copy replaces a damaged log only if all keys are in order (%s)', async (isInOrder) => {
+    const folder = await withRows(`replaced-${String(isInOrder)}`);
     const rows = new LmdbRows({ folder });
     await rows.commit([{ key: keys.batch(1, 2_700), value: undefined }]);
     await rows.close();
@@ -319,8 +319,8 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     const taken = store.copyIn(out.header);
     await taken.add([...out.rows]);
     for (const _pause of taken.load());
-    const outcome = await taken.finish().then(() => 'mended', messageOf);
-    expect(outcome).toContain(isInOrder ? 'mended' : 'out of order');
+    const outcome = await taken.finish().then(() => 'replaced', messageOf);
+    expect(outcome).toContain(isInOrder ? 'replaced' : 'out of order');
     out.close();
     await Promise.all([store.close(), other.close()]);
   });

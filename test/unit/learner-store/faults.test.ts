@@ -125,7 +125,7 @@ describe('damage', () => {
     );
   });
 
-  test('what stands below it is read and held, and no more, whatever was held before', async () => {
+  test('what stands below it is read, and nothing is held, whatever was held before', async () => {
     const disk = new MemoryDisk();
     const store = await openMemoryStore(disk, { identity: IDENTITY });
     await applyAll(
@@ -137,7 +137,7 @@ describe('damage', () => {
     const again = await openMemoryStore(disk, { identity: IDENTITY });
     expect(again.progress('x')).toMatchObject({ next: 100, held: 100 });
     expect(again.read('x', 0, EVERYTHING)).toHaveLength(50);
-    expect(again.progress('x')).toMatchObject({ next: 50, held: 50 });
+    expect(again.progress('x')).toMatchObject({ next: 50, held: 0 });
     expect([...again.stopped()]).toMatchObject([
       { log: 'x', slot: 50, reason: expect.stringContaining('damaged record at slot 50') as unknown },
     ]);

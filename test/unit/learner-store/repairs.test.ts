@@ -145,7 +145,7 @@ test('limits for a log that turns out to be damaged stop that log, and say so (R
 });
 
 test.each([
-  ['that a copy has mended meanwhile stops nothing', true, 0],
+  ['that a copy has replaced meanwhile stops nothing', true, 0],
   ['that is still there stops the log (control)', false, 1],
 ] as const)('a check that comes upon damage %s', async (_what, isCopied, stopped) => {
   const [disk, sound] = [new MemoryDisk(), await openOn(new MemoryDisk())];
@@ -196,27 +196,16 @@ describe('two learners whose disks were damaged', () => {
   test.each([
     ['entries', 'plain', entry(50), entry(590)],
     ['rows of a state machine', 'counters', counter('a'), counter('c')],
-  ])('in different places mend one another: %s', async (_, log, one, other) => {
+  ])('give one another nothing, and take the log from a sound one: %s', async (_, log, one, other) => {
     const [first, second] = [await damagedStore(one), await damagedStore(other)];
-    for (const store of [first, second]) expect([...store.stopped()]).toMatchObject([{ log, isDamaged: true }]);
-    await copy(log, second, first);
-    await copy(log, first, second);
-    const sound = await damagedStore(() => false);
-    const { next = 0 } = sound.progress(log) ?? {};
-    for (const store of [first, second]) {
-      expect([...store.stopped()]).toEqual([]);
-      expect(store.progress(log)).toEqual(sound.progress(log));
-      expect(store.digestAt(log, next)).toEqual(sound.digestAt(log, next));
-    }
-  });
-
-  test.each([
-    ['plain', entry(50)],
-    ['counters', counter('b')],
-  ])('in the same place of "%s" have nothing to give one another (control)', async (log, hit) => {
-    const [first, second] = [await damagedStore(hit), await damagedStore(hit)];
     await expect(copy(log, second, first)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' });
-    expect([...first.stopped()]).toMatchObject([{ log }]);
+    expect([...first.stopped()]).toMatchObject([{ log, isDamaged: true }]);
+    const sound = await damagedStore(() => false);
+    await copy(log, sound, first);
+    const { next = 0 } = sound.progress(log) ?? {};
+    expect([...first.stopped()]).toEqual([]);
+    expect(first.progress(log)).toEqual(sound.progress(log));
+    expect(first.digestAt(log, next)).toEqual(sound.digestAt(log, next));
   });
 });
 
@@ -245,17 +234,6 @@ describe('the rows of a copy', () => {
     const copy = (await openOn(new MemoryDisk())).copyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) });
     await copy.add([piece(1, 1_900)]);
     await expect(copy.add([piece(1, 1_901)])).rejects.toThrow('the limit');
-  });
-
-  test('that are mended from here are written a few at a time', async () => {
-    const counts: number[] = [];
-    const ports = {
-      own: () => new Uint8Array(2 ** 22),
-      rows: { commit: ({ length }: unknown[]) => counts.push(length) },
-    };
-    const copy = new CopyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) }, 1, ports as never);
-    await copy.add(Array.from({ length: 5 }, (_, at) => ({ ...piece(0), key: Uint8Array.of(at), more: false })));
-    expect(counts).toEqual([3, 2, 1]);
   });
 
   test('that are large are written for one copy at a time, and neither a slow nor a failed copy holds up the others', async () => {

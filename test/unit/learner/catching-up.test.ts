@@ -14,23 +14,12 @@ import type { Copy, CopyQuestion } from '../../../shared/node/learner/copy-parts
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
-import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
+import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
-import { Prng } from '../../support/prng.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import {
-  BALLOT,
-  EVERYTHING,
-  IDENTITY,
-  batchesOf,
-  clientOf,
-  command,
-  digests,
-  open,
-  someLog,
-} from '../learner-store/support.ts';
+import { BALLOT, EVERYTHING, IDENTITY, clientOf, command, digests, open } from '../learner-store/support.ts';
 
 const LOG = machineLog('rows');
 
@@ -288,7 +277,7 @@ describe('a replaced learner', () => {
   );
 });
 
-test('acceptors hear that a log is stopped, and that it goes on, unless a copy will mend it', async () => {
+test('acceptors hear that a log is stopped, and that it goes on, unless a copy will replace it', async () => {
   const { learners, first } = await withOne();
   const toldAfter = async (change: () => unknown): Promise<boolean> => {
     change();
@@ -632,71 +621,32 @@ test.each([
   expect(damaged.lacking()).toEqual([]);
 });
 
-test.each([
-  ['all of them, and is mended by it', [10], 100, []],
-  ['those below the next damage', [10, 70], 70, ['plain']],
-])('a learner with damage gives one on a backup the slots above it: %s', async (_, slots, reached, lost) => {
+test('a learner holds nothing of a damaged log, and keeps its old rows, until the copy is whole (R16)', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
-  await learners.choose([first], 100, 'plain');
-  for (const slot of slots) damageSlot(disk, slot);
-  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('stopped at slot 10');
-  const second = await learners.start(2);
-  await learners.choose([second], 50, 'plain');
-  dropped(second, 100, 'plain');
-  await learners.pass(30_000);
-  expect([nextOf(second, 'plain'), second.lost([1]), first.lacking()]).toEqual([reached, lost, lost]);
-});
-
-test('a learner on a backup mends the damage below its end, and then the log is lost only above it', async () => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  const first = await learners.start(1, disk);
-  await learners.choose([first], 100, 'plain');
-  for (const slot of [20, 80]) damageSlot(disk, slot);
-  const second = await learners.start(2);
-  await learners.choose([second], 50, 'plain');
-  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('stopped at slot 20');
-  dropped(second, 100, 'plain');
-  await learners.pass(30_000);
-  expect([first.stopped.of('plain')?.slot, nextOf(first, 'plain'), nextOf(second, 'plain')]).toEqual([80, 80, 80]);
-  expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
-});
-
-test('the sound slots of a lost log end at its first gap, wherever a read has stopped it', async () => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  const [first, second] = [await learners.start(1, disk), await learners.start(2)];
-  await learners.choose([first], 100, 'plain');
-  expect(first.soundSlots('plain')).toBe(100);
-  for (const slot of [20, 80]) damageSlot(disk, slot);
-  expect(() => first.store.readBatches('plain', 70, 100, Infinity)).toThrow('stopped at slot 80');
-  // No gap is known before the log was read whole.
-  expect(first.soundSlots('plain')).toBe(0);
-  await learners.pass(30_000);
-  expect([first.lost([2]), first.soundSlots('plain'), second.soundSlots('other')]).toEqual([['plain'], 20, 0]);
-  // Damage that is found later counts at once.
-  damageSlot(disk, 10);
-  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('stopped at slot 10');
-  expect(first.soundSlots('plain')).toBe(10);
-});
-
-test('a learner that knows no other one finds the first gap of a damaged log, too', async () => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  const only = await learners.start(1, disk);
-  await learners.choose([only], 100, 'plain');
-  for (const slot of [20, 80]) damageSlot(disk, slot);
-  expect(() => only.store.readBatches('plain', 70, 100, Infinity)).toThrow('stopped at slot 80');
-  await learners.pass(30_000);
-  expect(only.soundSlots('plain')).toBe(20);
+  await learners.choose([first, await learners.start(2)], 100, 'plain');
+  const state = () => [
+    first.store.progress('plain')?.held,
+    first.soundSlots('plain'),
+    first.store.read('plain', 0, EVERYTHING).length,
+  ];
+  expect(state()).toEqual([100, 100, 100]);
+  let goOn = (): void => undefined;
+  learners.beforePart = (part) => (part === 3 ? new Promise((resolve) => (goOn = resolve)) : undefined);
+  damageSlot(disk, 50);
+  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  await learners.pass(3_000);
+  expect(state()).toEqual([0, 0, 50]);
+  goOn();
+  await learners.pass(1_000);
+  expect([learners.copies, state()]).toEqual([['snapshot'], [100, 100, 100]]);
 });
 
 test.each([
   ['asks for the slots that were chosen meanwhile', 0, []],
   ['lacks those that acceptors have dropped meanwhile', 103, ['plain']],
-])('a log that goes on after it was mended %s', async (_, floor, lacking) => {
+])('a log that goes on after it was copied anew %s', async (_, floor, lacking) => {
   const learners = new Learners();
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
@@ -709,40 +659,7 @@ test.each([
   expect([first.stopped.length, first.lag(), first.lacking()]).toEqual([0, 5, lacking]);
 });
 
-test('a check that began before a mend does not stop the log again', async () => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  const nodes = [await learners.start(1, disk), await learners.start(2)] as const;
-  // Long enough for a pause in the check.
-  const entries = [open(1), ...[1, 2, 3].map((n) => ({ ...command(1, 0, n), payload: new Uint8Array(200_000) }))];
-  for (const node of nodes)
-    for (const batch of batchesOf('plain', entries, () => 1)) node.applier.post({ kind: 'chosen', ...batch });
-  await learners.pass(1_200);
-  const { store } = nodes[0];
-  damageSlot(disk, 0);
-  const check = store.check();
-  check.next();
-  expect(() => store.readBatches('plain', 0, 4, Infinity)).toThrow('slot 0');
-  await learners.pass(3_000);
-  for (const _pause of check);
-  expect([learners.copies, [...store.stopped()]]).toEqual([['mended'], []]);
-});
-
-test.each([1, 10_050])('%d damaged entries are mended on a disk that has no space for the log twice', async (count) => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  await learners.choose([await learners.start(1, disk), await learners.start(2)], count + 100, 'plain');
-  const isHit = (key: Uint8Array): boolean => numberInKey(key) >= 50 && numberInKey(key) < 50 + count;
-  disk.damage((key, value) => (key[0] === KINDS.batch && isHit(key) ? new Uint8Array(0) : value));
-  const damaged = await learners.start(1, disk);
-  Object.defineProperty(damaged.store, 'space', { value: { left: 9e6, pinned: 0, forDeletion: 0, margin: 128e6 } });
-  await learners.pass(3_000);
-  expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
-  await learners.choose([damaged], count + 120, 'plain');
-  expect(damaged.store.progress('plain')?.held).toBe(count + 120);
-});
-
-test('a log that also lacks a row of its state machine does not go on after its entries are mended', async () => {
+test('a log with a damaged entry and a missing row of its state machine is copied once', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();
   await learners.choose([await learners.start(1, disk), await learners.start(2)], 100);
@@ -753,26 +670,7 @@ test('a log that also lacks a row of its state machine does not go on after its 
   expect([learners.copies, damaged.stopped.length, rowsOf(damaged)]).toEqual([['snapshot'], 0, 99]);
 });
 
-test('entries on both sides of the slot of the session rows are mended from one batch of the other learner', async () => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  const [{ store }, other] = [await learners.start(1, disk), await learners.start(2)];
-  for (const batch of batchesOf('plain', someLog(20), () => 5)) {
-    for (const _pause of store.apply(batch));
-    if (batch.first === 5) for (const _pause of store.saveSessions('plain'));
-  }
-  for (const batch of batchesOf('plain', someLog(20), () => 20)) for (const _pause of other.store.apply(batch));
-  await Promise.all([store.save(), other.store.save()]);
-  for (const slot of [5, 10]) damageSlot(disk, slot);
-  const damaged = await learners.start(1, disk);
-  await learners.pass(3_000);
-  expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
-});
-
-test.each([
-  ['at the damage gives nothing, and replaces nothing', 50, 'failed', ['plain']],
-  ['only above the damage mends it', 20, 'mended', []],
-])('a learner whose log differs %s', async (_, slot, outcome, lost) => {
+test.each([50, 20])('a log that is damaged at slot %d is not replaced by one with another history', async (slot) => {
   const learners = new Learners();
   const disk = new MemoryDisk();
   await learners.choose([await learners.start(1, disk)], 100, 'plain');
@@ -786,11 +684,11 @@ test.each([
   const damaged = await learners.start(1, disk);
   expect(() => damaged.store.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
   await learners.pass(3_000);
-  expect([new Set(learners.copies), damaged.lost([2])]).toEqual([new Set([outcome]), lost]);
+  expect([new Set(learners.copies), damaged.lost([2])]).toEqual([new Set(['failed']), ['plain']]);
   expect(digests(damaged.store, 'plain')).not.toEqual(digests(other.store, 'plain'));
 });
 
-test('damage that a reader finds in a copy while that is saved is mended, too', async () => {
+test('damage that a reader finds in a copy while that is saved leads to another copy', async () => {
   const learners = new Learners();
   await learners.choose([await learners.start(1)], 100, 'plain');
   const disk = new MemoryDisk();
@@ -809,7 +707,7 @@ test('damage that a reader finds in a copy while that is saved is mended, too', 
   };
   await learners.copy(second, 100, 'plain');
   await learners.pass(3_000);
-  expect([learners.copies, [...store.stopped()]]).toEqual([['snapshot', 'mended'], []]);
+  expect([learners.copies, [...store.stopped()]]).toEqual([['snapshot', 'snapshot'], []]);
 });
 
 describe.each(['plain', LOG])('a session row of log %s that is missing', (log) => {
@@ -856,69 +754,6 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
   });
 });
 
-test('entries are mended only once the applier says that the log is at rest', async () => {
-  const learners = new Learners();
-  const disk = new MemoryDisk();
-  const first = await learners.start(1, disk);
-  await learners.choose([first, await learners.start(2)], 100, 'plain');
-  let rest = (): void => undefined;
-  jest.spyOn(first.applier, 'atRest').mockReturnValueOnce(new Promise((resolve) => (rest = resolve)));
-  damageSlot(disk, 50);
-  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
-  await learners.pass(3_000);
-  expect(learners.copies).toEqual([]);
-  rest();
-  await learners.pass(200);
-  expect(learners.copies).toEqual(['mended']);
-});
-
-describe.each(['plain', LOG])('two learners that cut log %s into other batches, and lose some of these', (log) => {
-  /** Returns the learner, and the slots that it has lost. */
-  async function damaged(learners: Learners, id: number, prng: Prng) {
-    const disk = new MemoryDisk();
-    const { store } = await learners.start(id, disk);
-    const batches = batchesOf(log, someLog(100), () => 1 + prng.below(12));
-    for (const batch of batches) {
-      for (const _pause of store.apply(batch));
-      if (prng.below(10) === 0) for (const _pause of store.saveSessions(log));
-    }
-    await store.save();
-    const entries = store.read(log, 0, EVERYTHING);
-    // A state machine drops older entries instead.
-    const hit = batches.filter(({ first, batch }) =>
-      log === 'plain' ? prng.below(6) === 0 : first + batch.count > 96 && prng.below(2) === 0,
-    );
-    disk.damage((key, value) => {
-      if (key[0] !== KINDS.batch || !hit.some(({ first }) => first === key.at(-1))) return value;
-      return prng.below(2) === 0 ? undefined : new Uint8Array(0);
-    });
-    const slots = hit.flatMap(({ first, batch }) => Array.from({ length: batch.count }, (_, at) => first + at));
-    return { disk, entries, slots };
-  }
-
-  test('mend one another, unless a slot is lost at both: then they serve the other logs', async () => {
-    const seen = new Set<string>();
-    for (let seed = 0; seed < 30; seed++) {
-      const [learners, prng] = [new Learners(), new Prng(seed)];
-      const [a, b] = [await damaged(learners, 1, prng), await damaged(learners, 2, prng)];
-      const restart = async () => [await learners.start(1, a.disk), await learners.start(2, b.disk)] as const;
-      const nodes = await restart();
-      await learners.pass(8_000);
-      const isLost = a.slots.some((slot) => b.slots.includes(slot));
-      const lacking = isLost ? [log] : [];
-      expect([seed, nodes[0].lost([2]), nodes[1].lost([1])]).toEqual([seed, lacking, lacking]);
-      expect([seed, ...nodes.map((node) => node.lacking())]).toEqual([seed, lacking, lacking]);
-      if (a.slots.length + b.slots.length > 0) seen.add(isLost ? 'lost' : 'mended');
-      if (isLost) continue;
-      const [first, second] = await restart();
-      const from = log === 'plain' ? 0 : 80;
-      for (const { store } of [first, second]) expect(store.read(log, from, EVERYTHING)).toEqual(a.entries.slice(from));
-      expect(first.store.digestAt(log, 100)).toEqual(second.store.digestAt(log, 100) ?? 'a digest');
-    }
-    expect([...seen].sort()).toEqual(['lost', 'mended']);
-  });
-});
-
 test('a damaged plain log is lost if the learner with a sound copy can never catch up', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();
@@ -934,20 +769,6 @@ test('a damaged plain log is lost if the learner with a sound copy can never cat
   dropped(second, 100, 'plain');
   await learners.pass(30_000);
   expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
-});
-
-test('a learner that counts a damaged log as lost still gives the rows that mend the other one', async () => {
-  const learners = new Learners();
-  const disks = [new MemoryDisk(), new MemoryDisk()] as const;
-  const [first, second] = [await learners.start(1, disks[0]), await learners.start(2, disks[1])];
-  await learners.choose([first, second], 100, 'plain');
-  disks[0].damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 80 ? undefined : value));
-  damageSlot(disks[1], 50);
-  jest.spyOn(second, 'lost').mockReturnValue(['plain']);
-  expect(() => second.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
-  expect(() => first.store.readBatches('plain', 80, 100, Infinity)).toThrow('slot 80');
-  await learners.pass(30_000);
-  expect([first.lacking(), second.lacking()]).toEqual([[], []]);
 });
 
 /** Two learners with 100 slots, which have both found this one damaged. */
@@ -994,7 +815,7 @@ test('a log with the same damage at both learners stays lost while they ask one 
 test.each([
   ['is lost if it is the same row', 50, ['plain']],
   ['is lost if both lack the last row', undefined, ['plain']],
-  ['waits for space if they can mend one another', 70, []],
+  ['is lost if the rows differ', 70, ['plain']],
 ])('a log that is damaged at both learners and does not fit twice %s', async (_, slot, lost) => {
   const learners = new Learners();
   const disks = [new MemoryDisk(), new MemoryDisk()] as const;
@@ -1060,7 +881,7 @@ test('a check of the disk ends with its keys, and one that is asked for meanwhil
   expect(checks).toBe(2);
 });
 
-test('a damaged log is mended by a learner at which a command stopped it', async () => {
+test('a damaged log is copied from a learner at which a command stopped it', async () => {
   const { learners, first } = await withOne(100);
   const disk = new MemoryDisk();
   await learners.choose([await learners.start(2, disk)], 100);

@@ -106,7 +106,7 @@ test('a log is lost once every other learner said that it has no more of it, not
   expect(copying.isLost('x', [2, 3])).toBe(true);
 });
 
-test('a learner that sends rows up to the same slot may mend a damaged log, so the log is not lost', async () => {
+test('a learner that sends rows up to the same slot may replace a damaged log, so the log is not lost', async () => {
   let done = 0;
   const copying = new Copying({
     store: { progress: () => ({ next: 5 }) },

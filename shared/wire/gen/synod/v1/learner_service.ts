@@ -292,8 +292,6 @@ export interface CatchUpRequest {
   layout: number;
   /** The requesting learner's data of this log is damaged: it wants rows, however few slots it is behind. */
   whole: boolean;
-  /** With `whole`: it only mends entries from slot `from` on. Earlier entries, sessions and the rows of a state machine are left out. */
-  entriesOnly?: boolean | undefined;
 }
 
 export interface CatchUpResponse {
@@ -2207,7 +2205,7 @@ export const MachineVersion: MessageFns<MachineVersion> = {
 };
 
 function createBaseCatchUpRequest(): CatchUpRequest {
-  return { header: undefined, log: "", from: 0, layout: 0, whole: false, entriesOnly: undefined };
+  return { header: undefined, log: "", from: 0, layout: 0, whole: false };
 }
 
 export const CatchUpRequest: MessageFns<CatchUpRequest> = {
@@ -2226,9 +2224,6 @@ export const CatchUpRequest: MessageFns<CatchUpRequest> = {
     }
     if (message.whole !== false) {
       writer.uint32(48).bool(message.whole);
-    }
-    if (message.entriesOnly !== undefined) {
-      writer.uint32(56).bool(message.entriesOnly);
     }
     return writer;
   },
@@ -2284,14 +2279,6 @@ export const CatchUpRequest: MessageFns<CatchUpRequest> = {
             }
 
             message.whole = reader.bool();
-            continue;
-          }
-          case 7: {
-            if (tag !== 56) {
-              break;
-            }
-
-            message.entriesOnly = reader.bool();
             continue;
           }
         }
