@@ -1,14 +1,19 @@
 /** `synodctl init`: creates a cluster, or adopts one. Every step is skipped if it is done, so it can always be run again. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import type { TlsFiles } from '../../../shared/client/index.ts';
 import { apiOf, ofAccount } from '../../../shared/platform/kubernetes.ts';
+import { initialise } from '../../../shared/view/init.ts';
 import { showLine } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { hostsOf } from '../cert/names.ts';
 import { EXIT } from '../exit.ts';
 import { idFormOf, provideCertificates } from '../init/certificates.ts';
 import { Folder } from '../init/folder.ts';
-import { recordOf } from '../init/record.ts';
+import { recordOf, saveRecord } from '../init/record.ts';
 import { Secrets } from '../init/secrets.ts';
 import { OPERATOR } from '../init/site.ts';
 import type { Files, Site } from '../init/site.ts';
@@ -49,9 +54,24 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   if (hasTls && options.certificates === 'made') await provideCertificates(site, record, say);
   const operator = hasTls ? await operatorOf(site, say, io.signal) : undefined;
   const idForm = operator && idFormOf(operator, cluster);
-  await site.publish({ SYNOD_CLUSTER: cluster, ...(idForm === undefined ? {} : { SYNOD_TLS_ID: idForm }) });
+  const secret = await site.publish({
+    SYNOD_CLUSTER: cluster,
+    ...(idForm === undefined ? {} : { SYNOD_TLS_ID: idForm }),
+  });
   say('Members can start: their settings and keys are there.');
   if (!options.wait) return EXIT.ok;
+  if (record.isFinished === true) say('It was initialised before, and no other disks are given its id.');
+  else {
+    if (record.isAdopted === true)
+      say(`Its data is adopted. For a new cluster instead, name no id, and ${site.reset}.`);
+    await withFiles(operator, (tls) =>
+      initialise(record, {
+        ...{ acceptors: site.acceptors, credentials: { tls, secret }, say, signal: io.signal },
+        save: (next) => saveRecord(site, next),
+      }),
+    );
+    say('It is initialised.');
+  }
   for (const line of ['', 'To connect:', ...site.usage()]) say(line);
   return EXIT.ok;
 }
@@ -78,5 +98,20 @@ async function operatorOf(site: Site, say: (line: string) => void, signal: Abort
     if (['ca.crt', 'tls.crt', 'tls.key'].every((file) => file in files)) return files;
     if (!isSaid) say(`Waiting for ca.crt, tls.crt and tls.key of an operator in ${site.where(OPERATOR)} …`);
     await sleep(LOOK_MS, undefined, { signal });
+  }
+}
+
+/** Connections read certificates from files, and a Secret is none. */
+async function withFiles(files: Files | undefined, use: (tls: TlsFiles | undefined) => Promise<void>): Promise<void> {
+  if (files === undefined) return use(undefined);
+  const folder = mkdtempSync(join(tmpdir(), 'synod-init-'));
+  const put = (name: string): string => {
+    writeFileSync(join(folder, name), files[name] ?? '', { mode: 0o600 });
+    return join(folder, name);
+  };
+  try {
+    await use({ ca: put('ca.crt'), cert: put('tls.crt'), key: put('tls.key') });
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
   }
 }

@@ -2,11 +2,11 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isSignedBy } from '../../../shared/platform/tls/chain.ts';
+import type { InitRecord } from '../../../shared/view/init.ts';
 import { issue, makeAuthority } from '../cert/authority.ts';
 import type { Pair } from '../cert/authority.ts';
 import { domainOf } from '../cert/names.ts';
 import { clusterOf, dayText, factsOf } from '../cert/read.ts';
-import type { InitRecord } from './record.ts';
 import { AUTHORITY } from './site.ts';
 import type { Files, Holder, Site } from './site.ts';
 

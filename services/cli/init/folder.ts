@@ -102,7 +102,7 @@ export class Folder implements Site {
     return Promise.resolve();
   }
 
-  publish(settings: Settings): Promise<void> {
+  publish(settings: Settings): Promise<string | undefined> {
     const hasTls = this.holders.length > 0;
     const secret = hasTls
       ? undefined
@@ -138,7 +138,7 @@ export class Folder implements Site {
       ETCDCTL_KEY: at('client', 'tls.key'),
     }).map(([name, value]) => (value === undefined ? `unset ${name}\n` : `export ${name}=${shellText(value)}\n`));
     this.#put('connect.sh', HEAD + forShell.join(''));
-    return Promise.resolve();
+    return Promise.resolve(secret);
   }
 
   usage(): string[] {

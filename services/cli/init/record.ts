@@ -1,20 +1,13 @@
 /** Which cluster init works for: the one of its record, or a new one. */
 import { randomBytes } from 'node:crypto';
-import { z } from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { initRecord } from '../../../shared/view/init.ts';
+import type { InitRecord } from '../../../shared/view/init.ts';
 import { domainOf } from '../cert/names.ts';
 import { RECORD } from './site.ts';
 import type { Site } from './site.ts';
 
 const FILE = 'init.json';
-
-const stored = z.object({
-  cluster: z.string(),
-  isAdopted: z.literal(true).exactOptional(),
-  disks: z.record(z.string(), z.string()).exactOptional(),
-  isFinished: z.literal(true).exactOptional(),
-});
-export type InitRecord = z.output<typeof stored>;
 
 /** `cluster`: the id of data that exists. Rejects with FAILED_PRECONDITION if the record is damaged, or binds another id. */
 export async function recordOf(
@@ -48,7 +41,7 @@ async function readRecord(site: Site): Promise<InitRecord | undefined> {
   const text = (await site.read(RECORD))[FILE];
   if (text === undefined) return undefined;
   try {
-    return stored.parse(JSON.parse(text));
+    return initRecord.parse(JSON.parse(text));
   } catch (error) {
     throw new SynodError(
       'FAILED_PRECONDITION',

@@ -94,7 +94,7 @@ export class Secrets implements Site {
     return this.#apply(name, { ...this.#seen.get(name)?.data, ...encoded(files) });
   }
 
-  async publish(settings: Settings): Promise<void> {
+  async publish(settings: Settings): Promise<undefined> {
     const names = new Set([...Object.keys(settings), ...Object.keys(this.settings)]);
     if ([...names].some((name) => settings[name] !== this.settings[name]))
       await this.#apply(SETTINGS, encoded(settings));

@@ -36,8 +36,8 @@ export interface Site {
   read(name: string): Promise<Files>;
   /** Adds these files, or replaces them. Rejects if another init has written since `read`. */
   write(name: string, files: Files): Promise<void>;
-  /** Gives these settings to all members, which can start from then on. */
-  publish(settings: Settings): Promise<void>;
+  /** Gives these settings to all members, which can start from then on. Resolves with the secret of a cluster on loopback. */
+  publish(settings: Settings): Promise<string | undefined>;
   /** How clients connect, a line each. */
   usage(): string[];
 }

@@ -3,7 +3,7 @@
  * on a machine of their own (machine.ts).
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -12,11 +12,13 @@ import { parse } from 'yaml';
 import { built, eventually } from '../../e2e/cluster.ts';
 import { ROOT, textOf } from '../../tidy/source.ts';
 import { describeWith } from '../../examples/support.ts';
+import { released } from '../../upgrade/folder.ts';
 import { objectsOf } from '../kustomize.ts';
 import { ROLES } from '../edges.ts';
 import type { Role } from '../edges.ts';
 import { Machine, machineMissing } from '../machine.ts';
 import type { Command } from '../machine.ts';
+import type { Executed } from '../pod.ts';
 import { heapBytes } from '../restricted.ts';
 
 jest.setTimeout(300_000);
@@ -222,6 +224,43 @@ describeWith({ missing: machineMissing }, 'the commands of compose.yaml', () => 
     const args = files.map((each) => each.replace(target, `/var/init/${volume!.subpath}`));
     const { out } = await machine.run({ args: ['curl', '-s', ...args, `${scheme}://learner-3:8301/metrics`] });
     expect(out).toContain('synod_learner_');
+  });
+
+  test('leave the roles waiting when the volumes of all members are lost', async () => {
+    await machine.killAll();
+    for (const { name } of members) rmSync(machine.path(`/var/${name}`), { recursive: true, force: true });
+    const record = readFileSync(machine.path('/var/init/cluster/init.json'), 'utf8');
+    expect(await machine.run(commandOf('keys'))).toMatchObject({ code: 0 });
+    for (const { name } of members) machine.start(commandOf(name));
+    const waits = async (id: number): Promise<boolean> => {
+      const { out } = await machine.run({ args: ['curl', '-sk', `https://acceptor-${id}:8101/readyz`] });
+      return out.includes('start the acceptors with their data folders');
+    };
+    for (const id of [1, 2, 3]) await eventually(`acceptor ${id} says why it waits`, () => waits(id), 120_000);
+    expect(await machine.run(commandOf('init'))).toMatchObject({ code: 0, out: expect.stringContaining('before') });
+    expect((await machine.run(commandOf('ctl', ['kv', 'put', 'key', 'again']))).code).not.toBe(0);
+    expect([await waits(1), readFileSync(machine.path('/var/init/cluster/init.json'), 'utf8')]).toEqual([true, record]);
+  });
+
+  test('adopt data of 0.2.0 that ran without TLS, also if its id was forgotten at first', async () => {
+    await machine.killAll();
+    const old = ['acceptor-1', 'acceptor-2', 'acceptor-3', 'learner-1', 'learner-2'];
+    const unpack = `rm -rf /var/*; tar -xzf ${released('0.2.0.tgz')} --no-same-owner`;
+    const move = old.map((name) => `mkdir -m 0700 ${name}; mv data/${name} ${name}/synod`);
+    await machine.run({ args: ['sh', '-ec', [unpack, ...move].join('; ')], cwd: '/var' });
+    const { cluster } = JSON.parse(readFileSync(machine.path('/var/data/cluster.json'), 'utf8')) as { cluster: string };
+    await machine.run(commandOf('keys'));
+    for (const name of ['acceptor-1', 'learner-1']) {
+      const { code, out, err } = await machine.run(commandOf(name));
+      expect([code, out + err]).toEqual([78, expect.stringContaining(cluster)]);
+    }
+    expect(await machine.run(commandOf('keys', undefined, cluster))).toMatchObject({ code: 0 });
+    for (const { name } of members) machine.start(commandOf(name));
+    expect(await machine.run(commandOf('init'))).toMatchObject({ code: 0, out: expect.stringContaining('adopted') });
+    const ctl = (...args: string[]): Promise<Executed> => machine.run(commandOf('ctl', [...args, '--timeout', '120']));
+    await eventually('the new learner is healthy', () => isHealthy('learner-3'), 120_000);
+    expect((await ctl('kv', 'get', 'greeting', '--user', 'root:rootpw')).out).toContain('hallo');
+    expect(await ctl('propose', 'after the upgrade')).toMatchObject({ code: 0 });
   });
 });
 

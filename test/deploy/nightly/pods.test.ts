@@ -4,7 +4,7 @@
  * objects of the overlay for kind.
  */
 import { spawn } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { EXIT } from '../../../shared/platform/lifecycle.ts';
@@ -326,5 +326,25 @@ described('pods', () => {
       await refused(twin);
       expect(sentence(twin.terminationMessage)).toBe('another process uses the data folder /data/synod; stop it first');
     });
+  });
+
+  test('that are all deleted with their volumes wait and say why, also when the Job runs again', async () => {
+    const record = cluster.secrets.files('synod-init');
+    for (const pod of cluster.pods) {
+      pod.signal('SIGKILL');
+      await pod.ended();
+      rmSync(join(cluster.world.folder, `data-${pod.name}`), { recursive: true, force: true });
+    }
+    cluster.startMembers();
+    const waits = async (pod: Pod): Promise<boolean> => {
+      const { status, text } = await pod.probe(pod.container.readinessProbe);
+      return status === 503 && text.includes('start the acceptors with their data folders');
+    };
+    const acceptors = [1, 2, 3].map((id) => cluster.pod('acceptor', id));
+    for (const pod of acceptors) await eventually(`${pod.name} says why it waits`, () => waits(pod));
+    expect(await (await cluster.startInit()).ended()).toBe(EXIT.ok);
+    expect((await cluster.ctl('propose', 'to a second cluster')).code).not.toBe(0);
+    expect(await Promise.all(acceptors.map(waits))).toEqual([true, true, true]);
+    expect(cluster.secrets.files('synod-init')).toEqual(record);
   });
 });
