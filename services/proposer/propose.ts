@@ -6,7 +6,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { Turns } from '../../shared/base/shares.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
+import { RETENTION_LOG, STORES_LOG, sessionOpening } from '../../shared/machine/machines.ts';
 import type { Answer, Chosen } from '../../shared/paxos/peers.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import type { CallContext, StreamContext } from '../../shared/platform/grpc/context.ts';
@@ -165,7 +165,7 @@ export class Propose {
     allowedMs: number,
     protocol: 'multi' | 'fast' = 'multi',
   ): Promise<Chosen> {
-    const entry = encodeEntry({ kind: 'open-session', client });
+    const entry = encodeEntry(sessionOpening(log, client));
     const { source } = origin;
     const { roomFor, newLogs } = this.#ports;
     const room = roomFor(log);

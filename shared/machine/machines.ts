@@ -1,6 +1,7 @@
 /** The state machines of Synod, by name. */
 import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { counters } from './counters.ts';
+import type { OpenSession } from './entry.ts';
 import { retention } from './retention.ts';
 import type { MachineOf, StateMachine } from './state-machine.ts';
 import { stores } from './stores.ts';
@@ -17,6 +18,12 @@ export const MACHINES: ReadonlyMap<string, StateMachine> = new Map([
 /** The log of the state machine with this name. */
 export function machineLog(name: string): string {
   return `${MACHINE_LOG_PREFIX}${name}`;
+}
+
+/** The entry that opens a session in this log. No command comes without one, so it serves every state machine to change its fingerprint. */
+export function sessionOpening(log: string, client: string): OpenSession {
+  const entry = { kind: 'open-session', client } as const;
+  return log.startsWith(MACHINE_LOG_PREFIX) ? { ...entry, beginsFingerprint: true } : entry;
 }
 
 /** Its commands say how much of each log is kept, and which logs are ended. */

@@ -1,20 +1,30 @@
 /**
  * The fingerprint of a set of rows: the sum of the hashes of all rows, 64 bits. Changing a row costs the hashes of its old and its new
- * value, however many rows there are. Equal sets have equal sums; unrelated sets hardly ever do. But some pairs of changed bits in one
- * row cancel one another, such as bit 7 of byte 3 and bit 4 of byte 5. So it finds most bugs and damage, and does not protect against
- * somebody who chooses the rows. Sums are saved and compared between versions, so the function must not change.
+ * value, however many rows there are. It covers key and value as the state machine sees them, not how they are stored. It finds bugs and
+ * damage, and does not protect against somebody who chooses the rows. Sums are saved and compared, so neither function may change.
  */
+import { halfSipHash } from './half-sip-hash.ts';
 import type { Row } from './state-machine.ts';
 
-/** Odd multipliers of the two words. */
+/**
+ * The hash of a row. 2: HalfSipHash. 1: that of 0.2.0, in which some pairs of changed bits cancel one another. A log has it until an entry
+ * begins the other (`OpenSession.beginsFingerprint`), because all learners must change at the same slot.
+ */
+export type SumVersion = 1 | 2;
+
+const hashed = new Int32Array(2);
+
+/** Odd multipliers of the two words of version 1. */
 const A = 0x85ebca6b;
 const B = 0x27d4eb2f;
 
 export class RowSum {
+  readonly version: SumVersion;
   #high: number;
   #low: number;
 
-  constructor(high = 0, low = 0) {
+  constructor(version: SumVersion, high = 0, low = 0) {
+    this.version = version;
     this.#high = high >>> 0;
     this.#low = low >>> 0;
   }
@@ -27,28 +37,38 @@ export class RowSum {
     return this.#low;
   }
 
-  add({ key, value }: Row): void {
-    this.#high = (this.#high + hash(key, value, A)) >>> 0;
-    this.#low = (this.#low + hash(key, value, B)) >>> 0;
+  add(row: Row): void {
+    this.#count(row, 1);
   }
 
-  remove({ key, value }: Row): void {
-    this.#high = (this.#high - hash(key, value, A)) >>> 0;
-    this.#low = (this.#low - hash(key, value, B)) >>> 0;
+  remove(row: Row): void {
+    this.#count(row, -1);
   }
 
-  /** Adds all that was added to another sum, and removes what was removed from it. */
+  #count({ key, value }: Row, sign: 1 | -1): void {
+    if (this.version === 1) {
+      this.#high = (this.#high + sign * hash(key, value, A)) >>> 0;
+      this.#low = (this.#low + sign * hash(key, value, B)) >>> 0;
+      return;
+    }
+    // With the length of the key, so that bytes cannot move between key and value unnoticed.
+    halfSipHash(key.length, key, value, hashed);
+    this.#high = (this.#high + sign * (hashed[0] ?? 0)) >>> 0;
+    this.#low = (this.#low + sign * (hashed[1] ?? 0)) >>> 0;
+  }
+
+  /** Adds all that was added to another sum of the same version, and removes what was removed from it. */
   join(other: RowSum): void {
     this.#high = (this.#high + other.#high) >>> 0;
     this.#low = (this.#low + other.#low) >>> 0;
   }
 
   equals(other: RowSum): boolean {
-    return this.#high === other.#high && this.#low === other.#low;
+    return this.version === other.version && this.#high === other.#high && this.#low === other.#low;
   }
 }
 
-/** 32 bits of both byte strings. The length of the key is hashed too, so that bytes cannot move between key and value unnoticed. */
+/** Version 1: 32 bits of both byte strings. */
 function hash(key: Uint8Array, value: Uint8Array, factor: number): number {
   return finish(mix(mix(Math.imul(key.length + 1, factor), key, factor), value, factor) ^ value.length);
 }

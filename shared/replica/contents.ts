@@ -3,6 +3,7 @@ import { compareBytes } from '../base/batch.ts';
 import { numberAt } from '../base/bytes.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import type { Row } from '../machine/state-machine.ts';
+import { readState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { decodeRecord } from './record.ts';
 import { KINDS } from './rows.ts';
@@ -10,11 +11,13 @@ import { KINDS } from './rows.ts';
 /** Without its row, the commands of a session would be refused, although they were acknowledged. */
 export const SESSIONS_DAMAGED = 'lacks rows of sessions, or has too many';
 
+export const ROWS_DIFFER = 'lacks rows of the state machine, or has too many';
+
 export class Contents {
   /** The slots that have entries, and the numbers of the digests. */
   readonly #slots = new Run();
   readonly #digests = new Run();
-  readonly #sum = new RowSum();
+  #sum = new RowSum(1);
   /** Of the last row of the state machine. */
   #key: Uint8Array | undefined;
   /** The sum does not show a key that is there twice, and a copy would keep only one of its values. */
@@ -23,8 +26,9 @@ export class Contents {
   /** Of all entries. */
   bytes = 0;
 
-  /** Takes the next row; its key lacks kind and log number. Returns what is missing before it. */
+  /** Takes the next row, the state row first; its key lacks kind and log number. Returns what is missing before it. */
   add(kind: number, { key, value }: Row): string | undefined {
+    if (kind === KINDS.state) this.#sum = new RowSum(readState(0, value)?.sum.version ?? 1);
     if (kind === KINDS.machine) {
       this.#sum.add({ key, value });
       if (this.#key !== undefined && compareBytes(this.#key, key) >= 0) this.#isInOrder = false;
@@ -59,7 +63,7 @@ export class Contents {
       return 'lacks a digest';
     if (this.#sessions !== (sessions ?? this.#sessions)) return SESSIONS_DAMAGED;
     if (!this.#isInOrder) return 'has rows of the state machine twice, or out of order';
-    return sum.equals(this.#sum) ? undefined : 'lacks rows of the state machine, or has too many';
+    return sum.equals(this.#sum) ? undefined : ROWS_DIFFER;
   }
 }
 

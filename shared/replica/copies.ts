@@ -19,7 +19,7 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
  * The layout of the rows in a copy. Raise it when the meaning of a row changes: a learner that does not know the layout gets entries
  * instead, and applies them itself.
  */
-export const COPY_LAYOUT = 1;
+export const COPY_LAYOUT = 2;
 
 /** Rows of so many bytes are written for one copy at a time. */
 const LARGE_ROW_BYTES = 8 * 1024 * 1024;

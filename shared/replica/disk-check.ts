@@ -111,6 +111,8 @@ function* checkSnapshot(
   block: number,
 ): Generator<void, void> {
   const contents = new Contents();
+  const states = [...rows.range(...keys.ofLog(KINDS.state, number))];
+  for (const row of states) contents.add(KINDS.state, row);
   let left = CHECKED_AT_ONCE;
   let gap: string | undefined;
   for (const kind of CONTENT_KINDS)
@@ -126,7 +128,7 @@ function* checkSnapshot(
       left = CHECKED_AT_ONCE;
       yield;
     }
-  for (const { value } of rows.range(...keys.ofLog(KINDS.state, number))) {
+  for (const { value } of states) {
     const state = readState(number, value);
     if (state === undefined || state.stopped !== undefined) throw new Damage(log, PROGRESS_DAMAGED, 0);
     const missing = contents.missing(state, block);

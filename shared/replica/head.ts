@@ -45,15 +45,15 @@ export function newEntry(name: string, number: number): LogEntry {
     saved: 0,
     expired: -1,
     sessions: 0,
-    sum: new RowSum(),
+    sum: new RowSum(1),
     isBusy: false,
     draft: undefined,
     stopped: undefined,
   };
 }
 
-/** Format 1 differs only in its checksums, which do not cover keys. */
-const FORMAT = 2;
+/** Format 1 differs only in that its rows have no checksums. */
+export const FORMAT = 2;
 
 /** The identity on disk. If there is none, writes `wanted` durably. FAILED_PRECONDITION if the store belongs to someone else. */
 export async function openIdentity(rows: Rows, wanted: StoreIdentity): Promise<StoreIdentity> {
@@ -166,9 +166,10 @@ export function readState(number: number, row: Uint8Array): LogEntry | undefined
       return entry;
     }
     entry.first = from.varint();
-    entry.sum = new RowSum(from.varint(), from.varint());
+    const [high, low] = [from.varint(), from.varint()];
     entry.bytes = from.varint();
     if (from.at < row.length) entry.sessions = from.varint();
+    entry.sum = new RowSum(from.at < row.length && from.varint() === 2 ? 2 : 1, high, low);
   } catch (error) {
     if (entry === undefined) return undefined;
     const { message } = new Damage(entry.name, `is damaged: ${messageOf(error)}`);
@@ -185,7 +186,8 @@ export function writeState(entry: LogEntry): Uint8Array {
     .varint(entry.saved)
     .varint(entry.expired + 1);
   to.varint(entry.first).varint(entry.sum.high).varint(entry.sum.low).varint(entry.bytes);
-  if (entry.sessions !== undefined) to.varint(entry.sessions);
+  // A log whose sessions are not counted has had no entry applied since an older version wrote it.
+  if (entry.sessions !== undefined) to.varint(entry.sessions).varint(entry.sum.version);
   return to.done();
 }
 

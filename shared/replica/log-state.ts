@@ -59,7 +59,7 @@ export class LogState {
 
   /**
    * Applies a batch up to the first entry that cannot be applied, so that all learners stop a log at the same slot, in the same state.
-   * Returns why the log stops, there or behind a command whose result cannot be handled; otherwise undefined. Yields only while a command of the state machine takes long; what came
+   * Returns why the log stops, there or behind a command whose result cannot be handled; otherwise undefined. Yields only while a command or a new fingerprint of the state machine takes long; what came
    * before it is reported as applied first. Throws `Damage` if the store cannot be read, and `HalfApplied`.
    */
   *apply(chosen: ChosenBatch, sink: ApplySink): Generator<void, string | undefined> {
@@ -96,6 +96,10 @@ export class LogState {
       }
       let applied: Applied;
       try {
+        if (entry.kind === 'open-session' && entry.beginsFingerprint === true && this.machine?.sum.version === 1) {
+          report(slot);
+          yield* this.machine.renewSum();
+        }
         applied = this.sessions.apply(slot, entry);
         if (this.machine !== undefined && entry.kind === 'command' && applied.kind === 'applied') {
           let result = this.machine.step(entry.payload);

@@ -8,6 +8,7 @@ import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/s
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes, Effort } from './changes.ts';
+import { ROWS_DIFFER } from './contents.ts';
 import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
@@ -28,8 +29,6 @@ const READ_ROW_BYTES = 500;
 const COUNTED_STEPS = 5_000;
 
 export class MachineState {
-  /** The fingerprint of all rows. */
-  readonly sum: RowSum;
   readonly #machine: StateMachine;
   readonly #buffer: RowBuffer;
   /** Its number in the store. */
@@ -43,14 +42,37 @@ export class MachineState {
 
   /** `commandBytesMax`: see `StoreOptions`. */
   constructor(machine: StateMachine, buffer: RowBuffer, entry: LogEntry, commandBytesMax = Infinity) {
-    const { name, number, sum } = entry;
+    const { name, number } = entry;
     this.#entry = entry;
     this.#commandBytesMax = commandBytesMax;
     this.#machine = machine;
     this.#buffer = buffer;
     this.#log = number;
     this.#rows = new LogRows(buffer, name, number);
-    this.sum = sum;
+  }
+
+  /** The fingerprint of all rows. */
+  get sum(): RowSum {
+    return this.#entry.sum;
+  }
+
+  /** Gives the rows version 2 of the fingerprint, in its last step. It reads all of them, and throws `Damage` unless they have the old one. */
+  *renewSum(): Generator<void, void> {
+    const [found, renewed] = [new RowSum(this.sum.version), new RowSum(2)];
+    for (let from: Uint8Array | undefined = new Uint8Array(0); from !== undefined;) {
+      const rows = this.#rows.range(from);
+      from = undefined;
+      for (const row of rows) {
+        found.add(row);
+        renewed.add(row);
+        if (!this.#rows.isTimeToPause()) continue;
+        from = after(row.key);
+        break;
+      }
+      if (from !== undefined) yield;
+    }
+    if (!found.equals(this.sum)) throw new Damage(this.#entry.name, ROWS_DIFFER);
+    this.#entry.sum = renewed;
   }
 
   /**
@@ -93,7 +115,7 @@ export class MachineState {
     }
     const result = bytesOfMachine(applied, 'the result of the command');
     // All old values are read first: where one is damaged, the command has changed nothing.
-    const difference = new RowSum();
+    const difference = new RowSum(this.sum.version);
     let left = READ_AT_ONCE;
     const { changes } = draft;
     for (const { key, value, text } of changes) {
@@ -139,9 +161,9 @@ export function requireMachine(log: string, machine: StateMachine | undefined): 
 
 /** Throws `Damage` unless the rows of a log's state machine have its fingerprint. No checksum shows that a row is missing. */
 export function requireWhole(buffer: RowBuffer, { name, number, sum }: LogEntry): void {
-  const found = new RowSum();
+  const found = new RowSum(sum.version);
   for (const row of new LogRows(buffer, name, number).range(new Uint8Array(0))) found.add(row);
-  if (!found.equals(sum)) throw new Damage(name, 'lacks rows of the state machine, or has too many');
+  if (!found.equals(sum)) throw new Damage(name, ROWS_DIFFER);
 }
 
 function isGenerator(given: unknown): given is Generator<void, unknown> {

@@ -2,7 +2,7 @@
  * The rows that the learner's store stands on, in the order of their keys, and the keys themselves.
  *
  *   identity                            → JSON: format, cluster, learner, disk
- *   state      log number               → name, progress, fingerprint of the state machine's rows, number of sessions
+ *   state      log number               → name, progress, fingerprint of the state machine's rows, number of sessions, version of the fingerprint
  *   batch      log number, first slot   → ballot, count, entries without their usual outcome, the batch's bytes
  *   session    log number, client       → one session as it was at `saved`
  *   checkpoint log number, k            → digest over all slots below 256 · k
@@ -45,7 +45,10 @@ export function isShort({ left, forDeletion, margin }: SpaceLeft, margins = 1): 
   return left < forDeletion + margins * margin;
 }
 
-/** Sorted rows. They are never written empty, so an empty value stands for a row that was damaged. */
+/**
+ * Sorted rows. They are never written empty, so an empty value stands for a row that was damaged. A read of a state machine's rows throws
+ * `Damage` instead of missing one whose key was.
+ */
 export interface Rows {
   get(key: Uint8Array): Uint8Array | undefined;
   /** Rows with from ≤ key < below, ascending. Finish or leave the loop before calling anything else. */

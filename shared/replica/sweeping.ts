@@ -1,5 +1,6 @@
 /** Removes rows that nobody needs any more, a few at a time: those of replaced or unfinished copies, and entries that were dropped. */
 import type { RowBuffer } from './buffer.ts';
+import { Damage } from './damage.ts';
 import { batchAt } from './entries.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -70,7 +71,13 @@ export function sweep({ rows, dropped, arriving, block }: Sweeping, count: numbe
   }
   for (const number of leftoversIn(rows)) {
     if (arriving.has(number)) continue;
-    for (const kind of CONTENT_KINDS) remove(rows, keys.ofLog(kind, number), budget);
+    try {
+      for (const kind of CONTENT_KINDS) remove(rows, keys.ofLog(kind, number), budget);
+    } catch (error) {
+      // The disk reports the damage of a log until its removal is saved.
+      if (error instanceof Damage) return true;
+      throw error;
+    }
     if (budget.isSpent()) return true;
     rows.put(keys.leftover(number), undefined);
   }

@@ -19,7 +19,8 @@ export function* hashAt(
   if (wanted > now) throw new Refusal('mvcc: required revision is a future revision');
   const revision = wanted <= 0n ? now : Number(wanted);
   if (revision < compacted) throw new Refusal('mvcc: required revision has been compacted');
-  const sum = new RowSum();
+  // People compare what this answers with what it answered before an upgrade.
+  const sum = new RowSum(1);
   const found: Found[] = [];
   const keys = eachKey(rows, boundsOf(ZERO, ZERO), revision, (each) => found.push(each));
   // A page of them at a time: a store may have more than fit into memory.

@@ -1,5 +1,6 @@
 /** A client that keeps its ids: it retries through any proposer, sometimes twice at once, and remembers what it was told. */
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
+import { sessionOpening } from '../../shared/machine/machines.ts';
 import type { Prng } from '../support/prng.ts';
 import type { Answer, Refused } from '../../shared/paxos/peers.ts';
 import { hex, type World } from './node.ts';
@@ -148,7 +149,7 @@ export class SimClient {
   #open(log: string, state: SessionState): void {
     state.isOpening = true;
     this.#host.onSession(state.client);
-    const entry = encodeEntry({ kind: 'open-session', client: state.client });
+    const entry = encodeEntry(sessionOpening(log, state.client));
     this.#run(log, entry, this.#protocol, state.client, -1, 0, (slot) => {
       state.isOpening = false;
       state.session = slot;

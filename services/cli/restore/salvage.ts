@@ -65,7 +65,7 @@ export class Salvage {
     this.#rows = rows;
     this.#log = number;
     this.#isUpper = isUpperLive(rowsOf(rows, number));
-    const found = new RowSum();
+    const found = new RowSum(sum.version);
     for (const row of rowsOf(rows, number)) {
       const { key, isUpper = this.#isUpper } = bankOf(row.key);
       const isSound = row.value.length > 0;

@@ -235,7 +235,8 @@ async function copyRows({ store, ends }: Source, to: LearnerStore, log: string):
  * these slots get new values, which nobody wants to drop.
  */
 function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number>): CopiedRow[] {
-  const sum = new RowSum();
+  const states = rows.flatMap(({ kind, value }) => (kind === KINDS.state ? (readState(0, value) ?? []) : []));
+  const sum = new RowSum(states[0]?.sum.version ?? 1);
   const limited = rows.map((row) => {
     if (row.kind !== KINDS.machine) return row;
     if (!isLimit(row.key)) {

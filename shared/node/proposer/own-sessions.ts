@@ -10,6 +10,7 @@ import { SESSION_OVER } from '../../base/errors.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../base/limits.ts';
 import { FairQueue } from '../../base/shares.ts';
 import { encodeEntry } from '../../machine/entry.ts';
+import { sessionOpening } from '../../machine/machines.ts';
 import type { Answer, Refused } from '../../paxos/peers.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { BusyLogs, Origin, Place } from './busy-logs.ts';
@@ -168,7 +169,7 @@ class OwnSession {
     this.#owner = owner;
     // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
-    const entry = encodeEntry({ kind: 'open-session', client: this.#client });
+    const entry = encodeEntry(sessionOpening(log, this.#client));
     // The opening counts for the caller that caused it (R14), but others need it too: it neither waits nor ends with that caller.
     const origin = first.origin === undefined ? undefined : { source: first.origin.source, isCancelled: false };
     const demand = { log, entry, protocol: first.protocol, retry: false, timeoutMs: ports.openMs, origin } as const;

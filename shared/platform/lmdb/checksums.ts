@@ -7,7 +7,7 @@ import { keys, KINDS } from '../../replica/rows.ts';
 const SUM_BYTES = 4;
 
 /**
- * Whether the rows of a file have checksums. Those of format 1 have none, and a file keeps its format. `identity`: that row as it is on
+ * Whether the rows of a file have checksums. Those of format 1 have none until a learner starts on it. `identity`: that row as it is on
  * disk; undefined in a new file. `others`: a few rows as they are on disk, in case it is damaged.
  */
 export function hasChecksums(identity: Uint8Array | undefined, others: () => readonly Row[]): boolean {

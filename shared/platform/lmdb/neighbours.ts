@@ -17,6 +17,8 @@ export interface KeyRange {
   readonly reverse?: boolean;
   /** Default: the one that all reads share. */
   readonly transaction?: Transaction;
+  /** Told of the nearest key wherever a check looks beyond a row or a gap. */
+  readonly onEdge?: (key: Uint8Array) => void;
 }
 
 const OUT_OF_ORDER = Symbol('out of order');
@@ -67,11 +69,17 @@ function isBeyond({ end, reverse = false }: KeyRange, key: Uint8Array): boolean 
   return end !== undefined && (reverse ? compareBytes(key, end) < 0 : compareBytes(key, end) >= 0);
 }
 
+function nearest(db: Keys, range: KeyRange, startIs: 'present' | 'absent'): ReturnType<typeof following> {
+  const key = following(db, range, startIs);
+  if (key !== undefined && key !== OUT_OF_ORDER) range.onEdge?.(key);
+  return key;
+}
+
 /**
  * The key that follows `start`, if the one after it is in order, too. Undefined at the end of the file. This search can be misled as
  * well, so it must meet `start` exactly if that is present.
  */
-function nearest(
+function following(
   db: Keys,
   range: KeyRange,
   startIs: 'present' | 'absent',

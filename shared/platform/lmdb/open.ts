@@ -3,6 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
+import { addChecksums } from '../upgrade/checksums.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
 import { LmdbRows } from './rows.ts';
@@ -27,7 +28,7 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
   const { folder } = options;
   if (hasEarlyHead(folder)) await new LmdbRows({ folder, rollsBack: true }).close();
-  const rows = new LmdbRows(options);
+  const rows = await openInPresentFormat(options);
   try {
     requireOwnNumbers(rows, folder);
     const until = performance.now() + KEYS_MS_MAX;
@@ -39,6 +40,16 @@ export async function openLearnerStore(options: LmdbStoreOptions): Promise<Learn
     await rows.close();
     throw error;
   }
+}
+
+async function openInPresentFormat(options: LmdbStoreOptions): Promise<LmdbRows> {
+  const raw = new LmdbRows({ ...options, isRaw: true });
+  try {
+    await addChecksums(raw);
+  } finally {
+    await raw.close();
+  }
+  return new LmdbRows(options);
 }
 
 /** A log whose key changed to the number of another would remove the rows of that one, and LMDB misses keys that are out of order. */

@@ -14,6 +14,8 @@ import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
 import { hasChecksums, sealed, unsealed } from './checksums.ts';
+import { Edges, machineOfKey } from './edges.ts';
+import type { SeenRows } from './edges.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
@@ -33,6 +35,8 @@ export interface LmdbRowsOptions {
   readonly isReadOnly?: boolean;
   /** Takes a store with an early head (`hasEarlyHead`) back to its last synced transaction. Close it again without a write. */
   readonly rollsBack?: boolean;
+  /** Values are read and written as they are on disk, with their checksums if they have any. */
+  readonly isRaw?: boolean;
   /** Told that the disk is full and transactions wait, and with undefined that they go on. Default: none waits, and each fails. */
   readonly onFull?: (why: string | undefined) => void;
 }
@@ -77,7 +81,7 @@ export class WriteFailure extends Error {}
 export class LmdbRows implements Rows {
   readonly #db: RootDatabase<Uint8Array, Uint8Array>;
   readonly #options: LmdbRowsOptions;
-  /** False for a file of format 1. */
+  /** False for a file of format 1, until its learner has started, and with `isRaw`. */
   readonly hasChecksums: boolean;
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
@@ -96,7 +100,8 @@ export class LmdbRows implements Rows {
   /** While one is open, the pages that became free since it began cannot be used again. */
   readonly #snapshots = new Set<Pinned>();
   /** Of the last lookup that found nothing, until the next commit. Every put looks up a new row of history, and these share one gap. */
-  #gap: Gap | undefined;
+  #gap: (Gap & { readonly log: number | undefined }) | undefined;
+  readonly #edges = new Edges();
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
@@ -122,7 +127,7 @@ export class LmdbRows implements Rows {
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
-    this.hasChecksums = hasChecksums(this.#stored(keys.identity()), () => this.#sample());
+    this.hasChecksums = options.isRaw !== true && hasChecksums(this.#stored(keys.identity()), () => this.#sample());
   }
 
   /** The first few rows, with their checksums. */
@@ -140,13 +145,36 @@ export class LmdbRows implements Rows {
   }
 
   #isAbsent(key: Uint8Array): boolean {
-    if (this.#gap === undefined || !isInGap(key, this.#gap)) this.#gap = gapAt(this.#db, { start: key });
+    const log = machineOfKey(key);
+    if (this.#gap !== undefined && this.#gap.log === log && isInGap(key, this.#gap)) return true;
+    const gap = gapAt(this.#db, this.#withEdges({ start: key }));
+    this.#gap = gap === undefined ? undefined : { ...gap, log };
     return this.#gap !== undefined;
   }
 
-  #stored(key: Uint8Array): Uint8Array | undefined {
+  /** A read of a state machine's rows throws `Damage` if one of them may hide at its edges. Offline, all rows are checked first. */
+  #withEdges(range: KeyRange): KeyRange {
+    const log = machineOfKey(range.start);
+    if (log === undefined || !this.hasChecksums || this.#options.isReadOnly === true) return range;
+    const within = range.transaction === undefined ? {} : { transaction: range.transaction };
+    const rows: SeenRows = {
+      get: (key) => {
+        const value = key.length === 0 || key.length > LMDB_KEY_BYTES_MAX ? undefined : this.#stored(key, within);
+        return value === undefined ? undefined : this.#checked(key, value);
+      },
+      range: (start, end) => this.#read({ start, end, ...within }, false),
+    };
+    return {
+      ...range,
+      onEdge: (key) => {
+        this.#edges.check(rows, log, key);
+      },
+    };
+  }
+
+  #stored(key: Uint8Array, within?: Pick<KeyRange, 'transaction'>): Uint8Array | undefined {
     try {
-      return this.#db.get(key);
+      return this.#db.get(key, within);
     } catch (error) {
       throw this.#readError(error);
     }
@@ -231,8 +259,9 @@ export class LmdbRows implements Rows {
     }
   }
 
-  /** No checksum is read here, so the keys at both ends must be in order with their neighbours. */
-  #pass(range: KeyRange, most: number): Passed {
+  /** No checksum is read between the edges, so the keys there must be in order with their neighbours. */
+  #pass(given: KeyRange, most: number): Passed {
+    const range = this.#withEdges(given);
     // LMDB skips rows without looking at them. Its own counting cannot be used: it ends the transaction of a snapshot.
     const keysAt = (offset: number, limit: number): Uint8Array[] =>
       this.#reading(() => [...this.#db.getKeys({ offset, limit, ...range })]);
@@ -248,6 +277,7 @@ export class LmdbRows implements Rows {
           areInOrder(begin) &&
           areInOrder(near),
       );
+      range.onEdge?.(first);
       const next = near[before];
       if (next !== undefined) return { count: most, next };
     }
@@ -255,15 +285,16 @@ export class LmdbRows implements Rows {
     let last: Uint8Array | undefined;
     for (last of this.#db.getKeys(range)) count++;
     this.#requireOrder(() => endsAt(this.#db, range, last));
+    if (last !== undefined) range.onEdge?.(last);
     return { count, next: undefined };
   }
 
-  *#read(options: KeyRange & RangeOptions): Generator<Row, void> {
+  *#read(options: KeyRange & RangeOptions, checksEdges = true): Generator<Row, void> {
     const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
     // The range may be read over several turns, and its end must be checked against the same rows.
     const transaction = options.transaction ?? this.#db.useReadTransaction();
     if (options.transaction !== undefined) (transaction as Counted).use();
-    const range = { ...options, transaction };
+    const range = checksEdges ? this.#withEdges({ ...options, transaction }) : { ...options, transaction };
     let last: Uint8Array | undefined;
     try {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
@@ -363,7 +394,8 @@ export class LmdbRows implements Rows {
 
   /** Removes some rows that were given up. False if there are none, or there is no space even for that. */
   async #makeSpace(): Promise<boolean> {
-    const next = this.#snapshots.size === 0 ? this.#givenUp.next(this) : undefined;
+    const range = (start: Uint8Array, end: Uint8Array): Iterable<Row> => this.#read({ start, end }, false);
+    const next = this.#snapshots.size === 0 ? this.#givenUp.next({ range }) : undefined;
     if (next === undefined) return false;
     const { log, removals } = next;
     // This may use the reserve, and the tail of the file: nothing else gives space back.

@@ -416,7 +416,7 @@ test('checksums never change, because files hold them (R16)', () => {
   expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value')).subarray(-4)).toString('hex')).toBe('458584a5');
 });
 
-test('a file of format 1 has no checksums, and gets none', async () => {
+test('a file of format 1 gets checksums when its learner starts', async () => {
   const folder = join(root, 'format 1');
   const db = open<Uint8Array, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
   await db.put(keys.identity(), Buffer.from(JSON.stringify({ format: 1, ...IDENTITY })));
@@ -428,7 +428,7 @@ test('a file of format 1 has no checksums, and gets none', async () => {
   );
   await store.close();
   const rows = new LmdbRows({ folder });
-  expect(rows.hasChecksums).toBe(false);
+  expect(rows.hasChecksums).toBe(true);
   await rows.close();
   const again = await openLearnerStore({ folder, identity: IDENTITY });
   expect(again.read('x', 0, EVERYTHING)).toHaveLength(10);

@@ -22,6 +22,11 @@ export const EntryKind = {
   ENTRY_KIND_COMMAND: 3,
   /** ENTRY_KIND_DECREE - The value of a decree, that is, of a log that uses only slot 0. It needs no session. */
   ENTRY_KIND_DECREE: 4,
+  /**
+   * ENTRY_KIND_OPEN_MACHINE_SESSION - OPEN_SESSION in the log of a state machine. The first one also begins the present fingerprint of the machine's rows (R16). Readers
+   * of the log get it as OPEN_SESSION.
+   */
+  ENTRY_KIND_OPEN_MACHINE_SESSION: 5,
 } as const;
 
 export type EntryKind = typeof EntryKind[keyof typeof EntryKind];
@@ -32,6 +37,7 @@ export namespace EntryKind {
   export type ENTRY_KIND_OPEN_SESSION = typeof EntryKind.ENTRY_KIND_OPEN_SESSION;
   export type ENTRY_KIND_COMMAND = typeof EntryKind.ENTRY_KIND_COMMAND;
   export type ENTRY_KIND_DECREE = typeof EntryKind.ENTRY_KIND_DECREE;
+  export type ENTRY_KIND_OPEN_MACHINE_SESSION = typeof EntryKind.ENTRY_KIND_OPEN_MACHINE_SESSION;
 }
 
 /** Values of consecutive slots. Acceptors store and forward exactly this encoding. */
