@@ -6,6 +6,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Cluster } from '../../deploy/local/cluster.ts';
+import { toHex } from '../../shared/machine/bytes.ts';
+import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
+import { readLogs } from '../../shared/replica/head.ts';
+import { keys } from '../../shared/replica/rows.ts';
+import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { built } from '../e2e/cluster.ts';
 import { Folder } from './folder.ts';
@@ -58,4 +63,24 @@ describe('opened by this build', () => {
     cluster = await folder.start();
     for (const learner of [1, 2]) expect(await statesAt(cluster, learner)).toEqual(before);
   });
+
+  test('both learners change to the present fingerprint at one slot, and store the same digests (R11)', async () => {
+    const ann = await (await Gateway.of(cluster, 1)).as('ann', 'annpw');
+    for (let count = 0; count < CHECKPOINT_SLOTS; count++) await ann.put('ann/new', String(count));
+    // A read at each, so that both have applied the writes.
+    for (const learner of [1, 2]) await statesAt(cluster, learner);
+    await cluster.stop();
+    const [first, second] = [await lastDigestOf(1), await lastDigestOf(2)];
+    expect(first).toEqual({ version: 2, digest: expect.stringMatching(/^[0-9a-f]{64}$/) as unknown });
+    expect(second).toEqual(first);
+  });
 });
+
+/** Of the first store, on the disk of a learner that does not run. */
+async function lastDigestOf(learner: number): Promise<{ version: number; digest: string }> {
+  const rows = new LmdbRows({ folder: join(folder.data, `learner-${String(learner)}`), isReadOnly: true });
+  const { number, next, sum } = readLogs(rows).logs.get(storeLog(1))!;
+  const digest = toHex(rows.get(keys.checkpoint(number, Math.floor(next / CHECKPOINT_SLOTS)))!);
+  await rows.close();
+  return { version: sum.version, digest };
+}

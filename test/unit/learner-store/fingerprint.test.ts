@@ -30,7 +30,7 @@ const machine: StateMachine = {
 const ENTRIES = Array.from({ length: END }, (_, slot): Entry => {
   if (slot === 0) return open(1);
   if (slot === BEGINS || slot === 30) return sessionOpening(LOG, clientOf(slot));
-  return { ...command(1, 0, slot), payload: Uint8Array.of(slot) };
+  return { ...command(1, 0, slot), payload: Uint8Array.of(slot) } as Entry;
 });
 
 const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
