@@ -449,9 +449,9 @@ export class LearnerStore {
 
   /**
    * Begins to take a copy of a log, which replaces what is here when it is complete. Nothing may be applied to the log meanwhile. Throws
-   * OUT_OF_RANGE if the copy ends before the log here does.
+   * OUT_OF_RANGE if the copy ends before the log here does. `isOfMajority`: it may have another history.
    */
-  copyIn(header: CopyHeader): CopyIn {
+  copyIn(header: CopyHeader, isOfMajority = false): CopyIn {
     this.#saver.assertSound();
     if (this.isEnded(header.log)) throw endedError(header.log);
     const here = this.#entryOf(header.log);
@@ -468,7 +468,9 @@ export class LearnerStore {
       block: this.checkpointSlots,
       // Damage to the rows of a state machine may have led to other digests.
       ownDigest: (key) =>
-        this.hasMachine(header.log) ? undefined : this.#buffer.get(keys.content(KINDS.checkpoint, here.number, key)),
+        isOfMajority || this.hasMachine(header.log)
+          ? undefined
+          : this.#buffer.get(keys.content(KINDS.checkpoint, here.number, key)),
       adopt: (entry) => this.#adopt(header, here, entry),
       checkKeys: () => (here.stopped?.isDamaged === true ? this.checkKeys() : []),
       load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
@@ -478,6 +480,12 @@ export class LearnerStore {
         if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
       },
     });
+  }
+
+  /** The state of a log is known to be wrong. It counts as damaged until a copy has replaced it. */
+  distrust(log: string, reason: string): void {
+    const entry = this.#logs.get(log);
+    if (entry !== undefined) this.#stop(entry, reason, progressOf(entry).next, true);
   }
 
   /** Puts a log that was copied in the place of the one that was here. */

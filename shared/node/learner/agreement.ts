@@ -3,7 +3,7 @@
  * idle logs.
  *
  * The state is *agreed* up to the greatest slot where another learner had the same digest, and only that much may be trimmed. If digests
- * differ, a majority of all learners decides: a learner whose state differs from the majority's stops the log. Without a majority it is
+ * differ, a majority of all learners decides: a learner whose state differs from the majority's copies that. Without a majority it is
  * unknown which state is right, so every learner that differs stops the log. Other logs continue.
  */
 import { toHex } from '../../machine/bytes.ts';
@@ -243,6 +243,19 @@ export class Agreement {
     return new Map([...this.#disputes].map(([log, dispute]) => [log, this.#judge(log, dispute)]));
   }
 
+  /** The learners that share another state of the log than this one, if they are a majority; otherwise none. */
+  majorityAgainst(log: string): number[] {
+    const dispute = this.#disputes.get(log);
+    if (dispute === undefined || this.#isUpheld(dispute)) return [];
+    const right = this.#majorityOf(dispute);
+    return [...dispute.theirs].flatMap(([learner, digest]) => (toHex(digest) === right ? learner : []));
+  }
+
+  /** The state of the majority is on disk here, in the place of the one that differed. */
+  settle(log: string): void {
+    this.#disputes.delete(log);
+  }
+
   /** The logs that this learner must stop, and up to which slot other learners agreed. */
   stopped(): Stopped[] {
     const stopped: Stopped[] = [];
@@ -274,7 +287,7 @@ export class Agreement {
     if (right !== undefined && right !== own)
       return {
         kind: 'outvoted',
-        text: `R11: ${where}, and a majority has another: ${said}. To have the log here again, stop this learner, move its data folder away and start it: it takes all logs from the others`,
+        text: `R11: ${where}, and a majority has another: ${said}. This learner copies the log from the majority, once after each start. If the log stays stopped, see docs/runbooks/digest-mismatch.md`,
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };

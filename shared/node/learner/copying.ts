@@ -1,6 +1,6 @@
 /**
  * Copies logs from other learners. Missing slots arrive as chosen batches, which the machine takes as if they had been voted for. A log
- * that is new here, is damaged, or lacks entries that are gone arrives as rows of the other store: its state and the entries that are kept.
+ * that is new here, is damaged or outvoted, or lacks entries that are gone arrives as rows of the other store: its state and the entries that are kept.
  * Nothing of it can be read before its digest has been checked. The old rows stay until then.
  */
 import type { Batch } from '../../base/batch.ts';
@@ -63,6 +63,8 @@ export interface CopyingPorts {
   readonly soon: (callback: () => void) => void;
   /** Acceptors have dropped the slots of a log below this one. */
   readonly floor: (log: string) => number;
+  /** A log that was outvoted has the state of the majority on disk. */
+  readonly onSettled: (log: string) => void;
   readonly onDone: (outcome: Outcome | 'failed') => void;
 }
 
@@ -84,6 +86,8 @@ export class Copying {
   readonly #lacking = new Map<string, Map<number, Question>>();
   /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
   readonly #givers = new Map<string, number>();
+  /** For a log that was outvoted: the learners that share the state of the majority. No other one is asked (R11). */
+  readonly #majorities = new Map<string, readonly number[]>();
   /** Learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
   readonly #slow = new Set<number>();
   #at = 0;
@@ -100,6 +104,11 @@ export class Copying {
     else this.#queued.add(log);
   }
 
+  /** The next copy of the log comes from one of these learners, and may have another history than the log here. */
+  takeFrom(log: string, majority: readonly number[]): void {
+    this.#majorities.set(log, majority);
+  }
+
   /** Every learner is asked at once. If none could help, the next round comes later each time: a copy that breaks off leaves work behind. */
   #waits(log: string): boolean {
     const failures = this.#failures.get(log);
@@ -112,9 +121,10 @@ export class Copying {
 
   #start(log: string): void {
     this.#queued.delete(log);
-    const { learners, onDone } = this.#ports;
-    const quick = this.#failures.has(log) ? [] : learners().filter((each) => !this.#slow.has(each));
-    const among = quick.length > 0 ? quick : learners();
+    const { onDone } = this.#ports;
+    const learners = this.#ports.learners().filter((each) => this.#majorities.get(log)?.includes(each) ?? true);
+    const quick = this.#failures.has(log) ? [] : learners.filter((each) => !this.#slow.has(each));
+    const among = quick.length > 0 ? quick : learners;
     const giver = among.find((each) => each === this.#givers.get(log));
     // Otherwise a different one each time. Logs that fail in step would always get the same one from a common counter.
     let turn = this.#failures.get(log)?.turn ?? this.#at;
@@ -221,6 +231,7 @@ export class Copying {
     this.#failures.delete(log);
     this.#lacking.delete(log);
     this.#givers.delete(log);
+    this.#majorities.delete(log);
   }
 
   stop(): void {
@@ -248,7 +259,7 @@ export class Copying {
       if (head.to < next)
         throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${String(head.to)} at ${copy.from}`);
       if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
-      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
+      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts, learner));
     } catch (error) {
       const code = error instanceof SynodError ? error.code : undefined;
       // Only space is lacking.
@@ -285,13 +296,14 @@ export class Copying {
     return store.space.left >= LAST_BYTES + 2 * batch.bytes.length;
   }
 
-  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
+  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts, learner: number): Promise<void> {
     const { store, stopped } = this.#ports;
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     // A first copy may use nearly all the space: the disks of the others may be nearly full with the same log.
     const isFull = (): boolean =>
       isBesideOwn ? isShort(store.space, BESIDE_MARGINS) : store.space.left < Math.min(store.space.margin, FULL_BYTES);
-    const copy = store.copyIn({ log, next: to, digest });
+    const isOfMajority = this.#majorities.get(log)?.includes(learner) === true;
+    const copy = store.copyIn({ log, next: to, digest }, isOfMajority);
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
         if (store.isEnded(log)) throw endedError(log);
@@ -305,6 +317,8 @@ export class Copying {
       this.#requireReplaceable(log);
       await copy.finish();
       this.#requireReplaceable(log);
+      this.#majorities.delete(log);
+      if (isOfMajority) this.#ports.onSettled(log);
       stopped.resume(log);
       // The copy could be read while it was saved, and a reader may have found it damaged.
       for (const again of store.stopped()) if (again.log === log) store.onStopped(again);

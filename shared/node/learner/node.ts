@@ -125,6 +125,8 @@ export class LearnerNode {
   readonly #copying: Copying;
   /** Logs of which other learners have given slots, or shall, that acceptors no longer hold: all below the one given here. */
   readonly #copied = new Map<string, number>();
+  /** Logs that were outvoted and copied since the start. One that differs again has a cause that no copy removes, and stays stopped. */
+  readonly #settled = new Set<string>();
   readonly #floors: Floors;
   readonly #held: HeldReports;
   readonly #keeping: Keeping;
@@ -184,6 +186,11 @@ export class LearnerNode {
       stopped: this.stopped,
       soon: ports.soon,
       floor: (name) => this.machine.floor(name),
+      onSettled: (name) => {
+        this.#settled.add(name);
+        this.agreement.settle(name);
+        this.stopped.differ(this.agreement.stopped());
+      },
       onDone: ports.onCopied,
     });
     this.barrier = new Barrier({
@@ -399,6 +406,7 @@ export class LearnerNode {
       this.#keeping.dropEntries();
       this.#discardUnnamed();
       this.#floors.askForFloors();
+      for (const log of this.stopped.disputed()) this.#yieldToMajority(log);
       for (const log of this.stopped.damaged()) this.#copying.ask(log);
       // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
       for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);
@@ -486,6 +494,14 @@ export class LearnerNode {
     await this.applier.stop(msMax);
   }
 
+  /** R11: a log that a majority of the learners has in another state is copied from one of them. */
+  #yieldToMajority(log: string): void {
+    const majority = this.agreement.majorityAgainst(log);
+    if (majority.length === 0 || this.#settled.has(log) || !this.stopped.mayResume(log)) return;
+    this.#copying.takeFrom(log, majority);
+    if (!this.stopped.isDamaged(log)) this.store.distrust(log, this.stopped.of(log)?.reason ?? '');
+  }
+
   /** R9, R11: a fault in one log stops only that log at this learner. */
   #halt(stopped: Stopped): void {
     this.agreement.doubt(stopped.log);
@@ -571,6 +587,7 @@ export class LearnerNode {
         for (const other of this.stopped.resumeFull()) this.applier.post({ kind: 'replaced', log: other, next: 0 });
         this.#copying.forget(log);
         this.#copied.delete(log);
+        this.#settled.delete(log);
       },
     });
   }

@@ -688,6 +688,65 @@ test.each([50, 20])('a log that is damaged at slot %d is not replaced by one wit
   expect(digests(damaged.store, 'plain')).not.toEqual(digests(other.store, 'plain'));
 });
 
+describe.each(['plain', LOG])('a learner whose log %s differs (R11)', (log) => {
+  /** The others learn the usual slots up to `to`. The wrong one gets another entry in the first of them. */
+  async function diverge(learners: Learners, wrong: LearnerNode, others: readonly LearnerNode[], to: number) {
+    const first = nextOf(wrong, log)!;
+    const batch = Batch.of([encodeEntry({ kind: 'no-op' })]);
+    wrong.applier.post({ kind: 'chosen', log, first, batch, ballot: BALLOT });
+    await learners.pass(200);
+    await learners.choose([wrong, ...others], to, log);
+    for (let round = 0; round < 5; round++) {
+      for (const node of [wrong, ...others]) node.comparison.tick();
+      await learners.pass(1_000);
+    }
+  }
+
+  async function started(count: number) {
+    const learners = new Learners();
+    const nodes: LearnerNode[] = [];
+    for (let id = 1; id <= count; id++) nodes.push(await learners.start(id));
+    for (const [at, node] of nodes.entries()) {
+      node.agreement.setLearners(count, true);
+      for (let id = 1; id <= count; id++) if (id !== at + 1) node.onLearnerUp(id);
+    }
+    await learners.choose(nodes, 50, log);
+    return { learners, wrong: nodes[0]!, others: nodes.slice(1) };
+  }
+
+  const digestsOf = (nodes: readonly LearnerNode[], slot: number): number =>
+    new Set(nodes.map(({ store }) => Buffer.from(store.digestAt(log, slot)!).toString('hex'))).size;
+
+  test('from a majority copies that state and goes on, but stays stopped if it differs again', async () => {
+    const { learners, wrong, others } = await started(3);
+    const all = [wrong, ...others];
+    await diverge(learners, wrong, others, 70);
+    expect([learners.copies, digestsOf(all, 70), all.map(({ stopped }) => stopped.length)]).toEqual([
+      ['snapshot'],
+      1,
+      [0, 0, 0],
+    ]);
+    await diverge(learners, wrong, others, 90);
+    expect([learners.copies, all.map(({ stopped }) => stopped.length)]).toEqual([['snapshot'], [1, 0, 0]]);
+  });
+
+  test('from the only other one copies nothing, and the log stops at both', async () => {
+    const { learners, wrong, others } = await started(2);
+    const all = [wrong, ...others];
+    await diverge(learners, wrong, others, 70);
+    expect([learners.copies, digestsOf(all, 70), all.map(({ stopped }) => stopped.length)]).toEqual([[], 2, [1, 1]]);
+  });
+
+  test('from a majority asks no learner outside of it', async () => {
+    const { learners, wrong, others } = await started(5);
+    // Learner 2 compares nothing, so nobody knows its state.
+    others[0]!.comparison.answer = () => ({ digests: [], learned: [] });
+    const asked = jest.spyOn(others[0]!.copies, 'parts');
+    await diverge(learners, wrong, others, 70);
+    expect([learners.copies, asked.mock.calls.length]).toEqual([['snapshot'], 0]);
+  });
+});
+
 test('damage that a reader finds in a copy while that is saved leads to another copy', async () => {
   const learners = new Learners();
   await learners.choose([await learners.start(1)], 100, 'plain');
