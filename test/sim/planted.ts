@@ -247,8 +247,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a copy lacks the rows of the state machine',
-    find: 'batch === undefined ? CONTENT_KINDS :',
-    replace: 'batch === undefined ? CONTENT_KINDS.slice(0, 3) :',
+    find: '[KINDS.state, ...CONTENT_KINDS])\n    for (const { key, value } of snapshot',
+    replace: '[KINDS.state, ...CONTENT_KINDS.slice(0, 3)])\n    for (const { key, value } of snapshot',
   },
   {
     name: 'entries are dropped that the learner needs to load the log',
