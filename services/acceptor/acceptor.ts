@@ -51,8 +51,6 @@ const SPACE_MS = 1_000;
 /** Milliseconds of a stop for messages already received, and for reporting the journal's end to the other acceptors. */
 const DRAIN_MS = 500;
 const ANNOUNCE_MS = 300;
-/** How long a restarted acceptor waits for its learners (R5). They dial about once a second. Milliseconds. */
-const LEARNERS_WAIT_MS = 2_000;
 /** An acceptor whose disk has not completed a sync for this long takes no part: its promises and votes wait for it. Milliseconds. */
 const SYNC_MS_MAX = 5_000;
 /** An acceptor whose event loop is this late is not ready. Milliseconds. */
@@ -292,7 +290,6 @@ class AcceptorProcess implements RunningAcceptor {
       },
       {
         newId,
-        newKey: newId,
         onOpened: ({ journal: { newest, first }, verdict }) => {
           log[verdict.kind === 'torn' ? 'warn' : 'info'](
             { verdict, newest, first },
@@ -322,8 +319,7 @@ class AcceptorProcess implements RunningAcceptor {
         incarnation: newIncarnation(),
         replaceAfterMs: config['replace.after'],
         queueBytesMax: config['journal.queue.bytes'],
-        holders: config['trim.holders'],
-        learnersWaitMs: LEARNERS_WAIT_MS,
+        isListed: (learner) => this.#learners.doubt(learner) === undefined,
       },
       this.#ownPorts(),
     );

@@ -9,7 +9,6 @@ import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { assertNever } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
-import type { Membership } from '../../shared/node/acceptor/membership.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import { originOf } from '../../shared/paxos/membership/configuration.ts';
@@ -25,7 +24,7 @@ import {
   encodeFollowWelcome,
   encodeToLearner,
 } from '../../shared/wire/codec/learner.ts';
-import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
+import type { FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
 import { DirtyLogs } from './dirty-logs.ts';
 import { Echo } from './echo.ts';
 import { inTurns, isLater, receiveFrames } from './frames.ts';
@@ -48,8 +47,6 @@ interface Follower {
   greeted: Greeted | undefined;
   /** The id of the configuration that its hello named. */
   configuration?: string;
-  /** The acceptor's membership in that configuration, which seals the positions of frames. */
-  membership?: Membership;
   /** Known after the hello, if the learner names one. */
   incarnation: string | undefined;
   readonly echo: Echo;
@@ -253,8 +250,8 @@ export class Followers {
     for (const follower of this.#byToken.values()) {
       if (follower.greeted === undefined) continue;
       const frame = follower.values
-        ? (full ??= frameFor(follower, votes, this.#position))
-        : (bare ??= frameFor(follower, withoutValues(votes), this.#position));
+        ? (full ??= encodeToLearner(votes, this.#position))
+        : (bare ??= encodeToLearner(withoutValues(votes), this.#position));
       if (follower.writer.write(frame)) continue;
       for (const { log } of votes) follower.dirty.add(log);
       this.#ports.metrics.dropped(votes.length);
@@ -281,7 +278,7 @@ export class Followers {
       case 'tip':
         // The answer to a probe tells the learner that it has heard of all logs. If it is not sent, or does not fit, the learner asks again.
         if (message.id !== PROBE.id || follower.dirty.size === 0)
-          follower.writer.write(frameFor(follower, [message], position));
+          follower.writer.write(encodeToLearner([message], position));
         return;
       default:
         assertNever(message);
@@ -293,13 +290,13 @@ export class Followers {
     const votes = follower.answer;
     follower.answer = [];
     follower.fetches--;
-    if (follower.writer.write(frameFor(follower, [...votes, fetched], position))) return;
+    if (follower.writer.write(encodeToLearner([...votes, fetched], position))) return;
     follower.dirty.onLost(fetched);
     this.#ports.metrics.dropped(votes.length + 1);
   }
 
   #write(follower: Follower, head: Head | Ended, position: number): void {
-    if (follower.writer.write(frameFor(follower, [head], position))) return;
+    if (follower.writer.write(encodeToLearner([head], position))) return;
     follower.dirty.onLost(head);
     this.#ports.metrics.dropped(1);
   }
@@ -336,12 +333,11 @@ export class Followers {
         'FAILED_PRECONDITION',
         `this is acceptor ${String(own)}, and learner ${String(id)} has its address for acceptor ${String(acceptor)}. DNS may be late. If this lasts, correct --acceptors there`,
       );
-    core.membership.admitLearner(String(id), remembered, hello.roster);
     const greeted = { learner: id, disk: learnerDisk };
     this.#requireOneDisk(greeted);
+    core.membership.admitLearner({ learner: id, remembered, roster: hello.roster });
     this.#endOtherStarts(id, incarnation);
     follower.greeted = greeted;
-    follower.membership = core.membership;
     follower.configuration = header.configuration;
     follower.incarnation = incarnation;
     follower.values = values;
@@ -430,8 +426,4 @@ export class Followers {
     if (follower.greeted !== undefined)
       this.#ports.log.info({ learner: follower.greeted.learner }, 'a learner is gone');
   }
-}
-
-function frameFor({ membership }: Follower, messages: readonly ToLearnerOrTip[], position: number): Buffer {
-  return encodeToLearner(messages, position, membership?.recordAt(position).seal);
 }

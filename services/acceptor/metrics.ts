@@ -115,7 +115,17 @@ export function acceptorActivity(metrics: Metrics): Promise<ActivityNow> {
 
 /** Unary calls by what came of them. */
 export function callMetrics(metrics: Metrics): (method: string, code: number, ms: number) => void {
-  const methods = ['Prepare', 'Accept', 'Tip', 'Initialise', 'Introduce', 'Forget', 'Status', 'Logs'] as const;
+  const methods = [
+    'Prepare',
+    'Accept',
+    'Tip',
+    'Initialise',
+    'Introduce',
+    'Forget',
+    'Excuse',
+    'Status',
+    'Logs',
+  ] as const;
   const results = ['ok', 'failed'] as const;
   const seconds = metrics.histogram('synod_acceptor_call_seconds', 'Time to answer a unary call', {
     method: methods,

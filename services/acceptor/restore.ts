@@ -29,7 +29,6 @@ import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
 import { diskErrorCode } from '../../shared/ports/disk.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
-import { sealer } from '../../shared/platform/seal.ts';
 
 export interface RestoreOptions {
   readonly cluster: string;
@@ -47,7 +46,6 @@ export interface RestorePorts {
   /** Generates the id of a new disk: 32 hex digits. */
   readonly newId: () => string;
   /** Generates the key of a new disk, which nobody must be able to guess. */
-  readonly newKey: () => string;
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
   readonly onSpoiledReserve?: (configuration: number) => void;
@@ -70,7 +68,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
   const { configuration } = (isChanged ? await readStamp(disk) : undefined) ?? options;
   const owner = { cluster, configuration, role: 'acceptor', id };
-  let stamp = await withRoom(disk, () => openStamp(disk, owner, ports.newId, ports.newKey, ports.onUnmended));
+  let stamp = await withRoom(disk, () => openStamp(disk, owner, ports.newId, ports.onUnmended));
   if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
   if (isChanged) stamp = await withRoom(disk, () => markChanged(disk, stamp));
   let saved = state;
@@ -86,7 +84,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
         });
-      const part = await open().catch(async (error: unknown) => {
+      return open().catch(async (error: unknown) => {
         if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
@@ -95,8 +93,6 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
         await removePart(disk, number);
         return open();
       });
-      const { key } = stamp;
-      return key === undefined ? part : { ...part, seal: sealer(key, number) };
     },
     async sweep(known) {
       for (const number of await journalsOn(disk)) if (isObsolete(known, number)) await removePart(disk, number);

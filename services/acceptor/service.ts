@@ -102,6 +102,12 @@ export function acceptorService(parts: ServiceParts): ServedService {
       anybody(request.header, call);
       return onForget(parts, request, call);
     },
+    excuse: ({ header, learner, learnerDisk }, call) => {
+      anybody(header, call);
+      const who = learnerDisk.length > 0 ? hexOf(learnerDisk, ID_BYTES, 'learner_disk') : learner;
+      const disk = present.core().membership.excuse(who);
+      return { learnerDisk: disk === undefined ? new Uint8Array(0) : bytesOf(disk, ID_BYTES, 'learner_disk') };
+    },
     status: async (request, call) => {
       const header = readClientHeader(request.header);
       // An acceptor that confirms an introduction may be ahead of this one, or ask about a configuration that is closed.

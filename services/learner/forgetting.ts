@@ -44,10 +44,32 @@ export class Forgetting {
     if (this.#isBusy) throw new SynodError('UNAVAILABLE', 'this learner is forgetting another disk: try again');
     this.#isBusy = true;
     try {
-      return await this.#forget(request);
+      return await this.#excuseAndForget(request);
     } finally {
       this.#isBusy = false;
     }
+  }
+
+  /** R5: acceptors that wait for the learner after a restart are freed first, because all else needs a quorum of them. */
+  async #excuseAndForget(request: ForgetLearnerRequest): Promise<ForgetLearnerResponse> {
+    const { acceptors, header } = this.#options;
+    const asked = { header: writeHeader(header), learnerDisk: request.learnerDisk, learner: request.learner };
+    const answers = await Promise.all(
+      acceptors.map(({ id, connection }) =>
+        connection.unary(AcceptorServiceService.excuse, asked, { timeoutMs: TIMEOUT_MS }).then(
+          ({ learnerDisk }) => (learnerDisk.length > 0 ? [{ id, learnerDisk }] : []),
+          () => [], // the next step reports an acceptor that does not answer
+        ),
+      ),
+    );
+    const excused = answers.flat();
+    if (excused[0] === undefined) return this.#forget(request);
+    const [{ learnerDisk }, freed] = [excused[0], excused.map(({ id }) => id)];
+    const answer = await this.#forget({ ...request, learnerDisk }).catch((error: unknown) => {
+      if (!(error instanceof SynodError)) throw error;
+      return { learnerDisk, acceptors: [], missing: [], lost: [], keptBecause: error.message };
+    });
+    return { ...answer, freed };
   }
 
   async #forget(request: ForgetLearnerRequest): Promise<ForgetLearnerResponse> {
@@ -78,7 +100,8 @@ export class Forgetting {
         'unknown',
       );
     if (changed.length === 0) throw unknownDisk(disk, missing, this.#options.lacking());
-    return { learnerDisk: bytesOf(disk, ID_BYTES, 'learner_disk'), acceptors, missing, lost: [...lost] };
+    const learnerDisk = bytesOf(disk, ID_BYTES, 'learner_disk');
+    return { learnerDisk, acceptors, missing, lost: [...lost], freed: [], keptBecause: '' };
   }
 
   async #ask(connection: Connection, disk: string, force: boolean): Promise<ForgetResponse> {

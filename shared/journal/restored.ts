@@ -24,8 +24,6 @@ export interface RestoredAcceptor {
   readonly ended: readonly string[];
   /** 64 random bits as 16 hex digits, never used by any start of a proposer. */
   readonly incarnation: string;
-  /** The key of its stamp. */
-  readonly key: string;
 }
 
 /** One segment is large enough for everything written here. The acceptor continues with segments of its own size. */
@@ -47,7 +45,7 @@ const AT_ONCE = 1_000;
  * must keep about this acceptor.
  */
 export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Promise<Remembered> {
-  const { owner, disks, ends, ended, incarnation, key } = acceptor;
+  const { owner, disks, ends, ended, incarnation } = acceptor;
   const id = disks.get(owner.id);
   assert(id !== undefined, 'R5', () => `acceptor ${String(owner.id)} is not on the roster that is restored`);
   await requireUnused(disk, owner.role);
@@ -72,7 +70,7 @@ export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Pro
   });
   await Promise.race([failed, append(journal, records)]);
   await writeRoster(disk, { roster: { kind: 'pending', disks }, start: STARTS, remembered: new Map() });
-  await stampRestored(disk, owner, { disk: id, key });
+  await stampRestored(disk, owner, id);
   return { start: STARTS, draw: DRAW, position: records.length - 1 };
 }
 

@@ -26,14 +26,9 @@ export interface Stamp extends StampOwner {
   readonly format: number;
   /** 32 hex digits, generated when the folder was first used. */
   readonly disk: string;
-  /** The acceptor's key for seals (R5), generated with the id of the disk. Undefined if an earlier version wrote the stamp. */
-  readonly key?: string | undefined;
   /** True once the folder contains data. From then on, missing data is a loss, not a new folder. */
   readonly begun: boolean;
 }
-
-/** What is generated for a new disk. */
-type Drawn = Pick<Stamp, 'disk' | 'key'>;
 
 const FORMAT = 1;
 /** Of a folder that knows a later configuration. */
@@ -46,15 +41,14 @@ export const INCOMPLETE = 'restore.incomplete';
 const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
 
 /**
- * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns, and the key
- * from `drawKey`. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
+ * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns.
+ * Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
  * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space to write both again.
  */
 export async function openStamp(
   disk: Disk,
   owner: StampOwner,
   draw: () => string,
-  drawKey?: () => string,
   onUnmended?: () => void,
 ): Promise<Stamp> {
   const names = await disk.list();
@@ -64,7 +58,7 @@ export async function openStamp(
   if (one === undefined) {
     if (copies.includes('damaged'))
       throw new SynodError('DATA_LOSS', `both ${STAMP_NAMES.join(' and ')} are damaged; restore one of them`);
-    return firstStamp(disk, owner, () => ({ disk: draw(), key: drawKey?.() }), names);
+    return firstStamp(disk, owner, draw, names);
   }
   for (const copy of whole) compare(copy, owner);
   requireOneDisk(whole);
@@ -147,9 +141,9 @@ function requireOneDisk([one, two]: readonly Stamp[]): void {
 }
 
 /** Stamps a folder whose data was created without its process. Call it when all of the data is durable. */
-export async function stampRestored(disk: Disk, owner: StampOwner, drawn: Drawn): Promise<void> {
+export async function stampRestored(disk: Disk, owner: StampOwner, id: string): Promise<void> {
   const { cluster, configuration, role } = owner;
-  await write(disk, { format: FORMAT, cluster, configuration, role, id: owner.id, ...drawn, begun: true });
+  await write(disk, { format: FORMAT, cluster, configuration, role, id: owner.id, disk: id, begun: true });
 }
 
 /** Rejects with FAILED_PRECONDITION if the folder contains anything unexpected for a restore. */
@@ -175,11 +169,11 @@ function refuseUsed(names: readonly string[], role: string): void {
     );
 }
 
-async function firstStamp(disk: Disk, owner: StampOwner, draw: () => Drawn, names: string[]): Promise<Stamp> {
+async function firstStamp(disk: Disk, owner: StampOwner, draw: () => string, names: string[]): Promise<Stamp> {
   if (names.some((name) => journalOf(name) !== undefined)) throw lostStampError();
   refuseUsed(names, owner.role);
   const { cluster, configuration, role, id } = owner;
-  const stamp: Stamp = { format: FORMAT, cluster, configuration, role, id, ...draw(), begun: false };
+  const stamp: Stamp = { format: FORMAT, cluster, configuration, role, id, disk: draw(), begun: false };
   await write(disk, stamp);
   return stamp;
 }
@@ -225,11 +219,11 @@ function parse(text: string): Stamp | 'damaged' {
   if (typeof value !== 'object' || value === null) return 'damaged';
   const { check, ...v } = value as Partial<Record<keyof Stamp | 'check', unknown>>;
   if (check !== checkOf(v)) return 'damaged';
-  const { format, cluster, configuration, role, id, disk, key, begun } = v;
+  const { format, cluster, configuration, role, id, disk, begun } = v;
   if (typeof format !== 'number' || typeof cluster !== 'string' || typeof configuration !== 'string') return 'damaged';
   if (typeof role !== 'string' || typeof id !== 'number' || typeof disk !== 'string') return 'damaged';
-  if (typeof begun !== 'boolean' || (key !== undefined && typeof key !== 'string')) return 'damaged';
-  return { format, cluster, configuration, role, id, disk, key, begun };
+  if (typeof begun !== 'boolean') return 'damaged';
+  return { format, cluster, configuration, role, id, disk, begun };
 }
 
 /** Covers all fields except itself, in their order, whatever they are, so that newer formats are checked in the same way. */

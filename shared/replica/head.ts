@@ -204,8 +204,8 @@ export function readAcceptors(rows: Rows): Map<number, Remembered> {
 function readAcceptor(row: Uint8Array): Remembered | undefined {
   const from = new ByteReader(row, 'the memory of an acceptor');
   try {
-    const record = { start: from.varint(), draw: from.varint(), position: from.varint() - 1 };
-    return from.ended ? record : { ...record, seal: from.varint() };
+    // The row of a release may hold a fourth number.
+    return { start: from.varint(), draw: from.varint(), position: from.varint() - 1 };
   } catch {
     return undefined;
   }
@@ -216,7 +216,6 @@ export function writeAcceptor(id: number, memory: Remembered): Change {
     .varint(memory.start)
     .varint(memory.draw)
     .varint(memory.position + 1);
-  if (memory.seal !== undefined) to.varint(memory.seal);
   return { key: keys.acceptor(id), value: to.done() };
 }
 

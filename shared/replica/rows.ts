@@ -6,7 +6,7 @@
  *   batch      log number, first slot   → ballot, count, entries without their usual outcome, the batch's bytes
  *   session    log number, client       → one session as it was at `saved`
  *   checkpoint log number, k            → digest over all slots below 256 · k
- *   acceptor   id                       → start, draw, position, seal (if it has one)
+ *   acceptor   id                       → start, draw, position
  *   machine    log number, key          → a row of the log's state machine
  *   leftover   log number               → nothing of this number is needed any more: its rows are being removed
  *   roster                              → the disks of the acceptors that the logs were learned from

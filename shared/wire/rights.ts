@@ -37,6 +37,7 @@ export const RIGHTS: Rights = new Map([
     tip: READ,
     // Operators ask a learner, which tells all acceptors.
     forget: ['learner'],
+    excuse: ['learner'],
     status: READ,
     logs: READ,
   }),

@@ -192,8 +192,6 @@ export class Builder {
     if (type === 'synod.v1.ProposeStreamHello' || type === 'synod.v1.OpenSessionRequest') set('protocol', number(2));
     if (type === 'synod.v1.PlanRequest')
       for (const name of [/^replace$/, /^add$/, /^remove$/]) if (this.#prng.chance(0.7)) leaveOut(name);
-    // A made-up seal marks the learner as one of another cluster, and the rest of its stream would go unread.
-    if (type === 'synod.v1.Remembered' && this.#prng.chance(0.8)) leaveOut(/^seal$/);
     if (type === 'synod.v1.BallotRequest' && this.#prng.chance(0.5)) leaveOut(/^successor$/);
     if (type === 'synod.v1.ExchangeRequest' && this.#prng.chance(0.7)) {
       const told = parts.find(({ name }) => name === 'history')!;

@@ -109,11 +109,11 @@ describe('an introduction', () => {
   test('of a second process on a copy of a disk is not stored, whether the listed one runs or not', async () => {
     const { second, config, disk, introduce } = await two();
     const { present } = second.acceptor.core.membership;
-    const { start: number, draw, position, seal } = present;
+    const { start: number, draw, position } = present;
     const copy = { ...present, start: number + 1, draw: draw + 1 };
-    expect(await introduce(copy)).toEqual({ start: number, draw, position, seal });
+    expect(await introduce(copy)).toEqual({ start: number, draw, position });
     await second.acceptor.stop(100);
-    expect(await introduce(copy)).toEqual({ start: number, draw, position, seal });
+    expect(await introduce(copy)).toEqual({ start: number, draw, position });
     const again = await start(config, disk);
     await until(() => speaks(again));
   });

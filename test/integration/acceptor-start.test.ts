@@ -163,20 +163,15 @@ describe('a disk that is not what it was', () => {
     expect(honest.errors).toHaveLength(1);
   });
 
-  test('an invented record stops no acceptor, and a sealed one stops the copy that lacks its vote for good', async () => {
+  test('the record of a learner stops the copy that lacks its vote for good', async () => {
     const disk = new MemoryDisk();
     const first = await start(configOf(), disk);
-    const before = Buffer.from(disk.bytesOf('roster'));
     const honest = follow(to(first.acceptor));
-    follow(to(first.acceptor), { learnerDisk: 'dd'.repeat(16) }, 2);
-    await until(() => !before.equals(disk.bytesOf('roster')));
+    await until(() => honest.welcomes.length === 1);
     const copy = disk.clone();
     await callAccept(to(first.acceptor), accept(1, 0, ['a']));
     await until(() => honest.received.some(({ kind }) => kind === 'votes'));
     const remembered = honest.remembered!;
-    const liar = follow(to(first.acceptor), { remembered: { ...remembered, start: 1_000_000 } });
-    await until(() => liar.welcomes.length + liar.errors.length === 1);
-    expect(first.refusals).toEqual([]);
     await first.acceptor.stop(100);
     const older = await start(configOf(), copy);
     follow(to(older.acceptor), { remembered });
@@ -190,16 +185,8 @@ describe('a disk that is not what it was', () => {
 
   const EARLIER = { roster: new Map([[1, 'ee'.repeat(16)]]), remembered: { start: 7, draw: 1, position: 3 } };
 
-  test('a learner of an earlier cluster with the same id is refused alone, also after a restart', async () => {
-    const disk = new MemoryDisk();
-    const first = await start(configOf(), disk);
-    const before = Buffer.from(disk.bytesOf('roster'));
-    const healthy = follow(to(first.acceptor));
-    follow(to(first.acceptor), { learnerDisk: 'dd'.repeat(16) }, 2);
-    await until(() => healthy.welcomes.length === 1);
-    await until(() => !before.equals(disk.bytesOf('roster')));
-    await first.acceptor.stop(100);
-    const started = await start(configOf(), disk);
+  test('a learner of another roster is refused alone', async () => {
+    const started = await start();
     const foreign = follow(to(started.acceptor), EARLIER);
     await until(() => foreign.errors.length === 1);
     expect(foreign.errors[0]).toMatchObject({
@@ -208,18 +195,8 @@ describe('a disk that is not what it was', () => {
     });
     expect([foreign.welcomes, started.refusals]).toEqual([[], []]);
     // The control: with the right roster it is welcome.
-    const right = follow(to(started.acceptor), { roster: healthy.welcomes[0]?.roster });
+    const right = follow(to(started.acceptor), { roster: started.acceptor.core.welcome().roster });
     await until(() => right.welcomes.length === 1);
-  });
-
-  test('a learner of another roster ends an acceptor that too few have followed: all acceptors may have been wiped', async () => {
-    const started = await start();
-    const empty = follow(to(started.acceptor), { learnerDisk: 'dd'.repeat(16) }, 2);
-    await until(() => empty.welcomes.length === 1);
-    const foreign = follow(to(started.acceptor), EARLIER);
-    await until(() => foreign.errors.length === 1 && started.refusals.length === 1);
-    expect(started.refusals[0]).toMatch(/learner 1 has learned from other disks .* fewer learners than trim.holders/);
-    expect(foreign.welcomes).toEqual([]);
   });
 
   test('what a learner remembers of another acceptor, whose address it has wrong, refuses that learner alone', async () => {

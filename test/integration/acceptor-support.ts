@@ -96,12 +96,12 @@ export async function start(
   return started;
 }
 
-/** Makes a cluster of these acceptors, unless they are one. Resolves when they speak. */
+/** Makes a cluster of these acceptors, unless they are one. Resolves when they speak, or wait for their learners. */
 export async function create(all: readonly Started[], cluster = CLUSTER): Promise<void> {
   const acceptors = all.map(({ acceptor }) => acceptor);
   if (!acceptors.every(({ configurations }) => configurations.initialise().hasRoster))
     await createCluster(cluster, new Map(acceptors.map((each) => [each.configurations.acceptor, each.address])));
-  await until(() => acceptors.every(({ core }) => core.membership.silentBecause === undefined));
+  await until(() => acceptors.every(({ core }) => core.membership.silentBecause?.includes('its learners') ?? true));
 }
 
 export function to(acceptor: { readonly address: string }, tuning: ChannelTuning = {}): Connection {
@@ -225,9 +225,9 @@ export function follow(connection: Connection, change: Partial<FollowHello> = {}
     },
   };
   stream.on('data', (bytes: Buffer) => {
-    const { welcome, position, seal, messages, configuration } = decodeFollowResponse(bytes);
+    const { welcome, position, messages, configuration } = decodeFollowResponse(bytes);
     if (configuration !== undefined) follower.configurations.push(configuration);
-    if (position >= 0) follower.remembered = { ...follower.welcomes[0]!, position, seal };
+    if (position >= 0) follower.remembered = { ...follower.welcomes[0]!, position };
     if (welcome !== undefined) follower.welcomes.push(welcome);
     if (messages.length > 0) follower.positions.push(position);
     follower.received.push(...messages);

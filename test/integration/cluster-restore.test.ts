@@ -310,7 +310,7 @@ describe('a restore', () => {
     for (const id of [2, 5, 9]) {
       const { start, roster } = await readRoster(readFolder(join(into, `acceptor-${id}`)));
       expect(roster.kind).toBe('pending');
-      expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 1, seal: expect.any(Number) });
+      expect(store.known.remembered(id)).toEqual({ start, draw: 0, position: 1 });
     }
     expect(store.known.remembered(1)).toBeUndefined();
     await store.close();

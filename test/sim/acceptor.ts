@@ -101,19 +101,10 @@ export class SimAcceptor extends SimNode {
     return `${this.name}: ${this.isUp ? (this.own?.silentBecause ?? 'is starting') : 'is down'}`;
   }
 
-  #newKey(): string {
-    return `${this.name}, start ${String(this.startNumber)}`;
-  }
-
   /** Puts a stamp and a complete roster on the disk, as if the cluster had been made long ago. */
   async prepare(disks: ReadonlyMap<number, string>): Promise<void> {
     const { memory } = this.disk;
-    await openStamp(
-      memory,
-      this.#owner(),
-      () => disks.get(this.id) ?? '',
-      () => this.#newKey(),
-    );
+    await openStamp(memory, this.#owner(), () => disks.get(this.id) ?? '');
     await writeRoster(memory, { ...EMPTY_ROSTER_STATE, roster: { kind: 'complete', disks } });
     // All of it is durable.
     this.disk.memory = memory.image();
@@ -211,7 +202,6 @@ export class SimAcceptor extends SimNode {
       },
       {
         newId: () => hex(this.prng, 32),
-        newKey: () => this.#newKey(),
         onOpened: (opened) => {
           if (this.lives(start)) this.#judgeOpened(opened);
         },
@@ -240,7 +230,6 @@ export class SimAcceptor extends SimNode {
         incarnation: hex(world.stream(`${this.name} start ${String(start)}`), 16),
         replaceAfterMs: world.setup.changes?.replaceAfterMs,
         queueBytesMax: Infinity,
-        holders: world.holders,
       },
       this.#ports(start),
     );
@@ -508,7 +497,7 @@ export class SimAcceptor extends SimNode {
     if (core === undefined) return;
     this.world.stir();
     try {
-      core.membership.admitLearner(learner.name, remembered, roster);
+      core.membership.admitLearner({ learner: learner.id, remembered, roster });
     } catch (error) {
       if (error instanceof SynodError) return;
       throw error;
@@ -535,10 +524,10 @@ export class SimAcceptor extends SimNode {
 
   #tell({ learner, core }: Follower, message: ToLearnerOrTip): void {
     const [start, number] = [this.startNumber, this.#streamsOf];
-    const { position, seal } = core.membership.recordAt(core.journal.synced);
+    const position = core.journal.synced;
     const from = this.#positionIn(number);
     this.send(learner, () => {
-      learner.hear(number, from, start, { welcome: undefined, position, seal, messages: [message] });
+      learner.hear(number, from, start, { welcome: undefined, position, messages: [message] });
     });
   }
 

@@ -1,4 +1,4 @@
-// Goal: lost disks never become a new cluster under the old id (R5). Method: histories in a whole simulated cluster, with controls.
+// Goal: lost disks never become a new cluster under the old id, and an older copy of a disk does not vote (R5). Method: histories in a whole simulated cluster, with controls.
 import { expect, test } from '@jest/globals';
 import { drawPlan } from './plan.ts';
 import type { Part, Setup } from './plan.ts';
@@ -51,4 +51,26 @@ test.each(['kept', 'adopted'] as const)(
 
 test('control: if the old id were given to a new record, the cluster would begin again', async () => {
   expect((await allLost('forged')).violation).toContain('the first configuration has formed a second time');
+});
+
+/**
+ * Acceptor 1 comes back on a copy of its disk that lacks the last votes, which no other acceptor has heard of. The learners know of them,
+ * but do not reach it for `silentMs`.
+ */
+function rolledBack(silentMs: number): Promise<SimResult> {
+  const links = [1, 2, 3].map((id) => `learner-${id}>acceptor-1`);
+  return play([
+    propose(1_000, 'in the copy'),
+    { at: 2_000, kind: 'yesterday', acceptor: 1, ms: 2_000, restart: false },
+    propose(2_500, 'not in the copy'),
+    { at: 3_900, kind: 'cut', shape: 'acceptor', links, ms: silentMs, flaps: 1, stagger: 0 },
+    propose(7_000, 'meanwhile'),
+  ]);
+}
+
+test.each([200, 7_000])('an older copy is refused by learners that answer after %i ms', async (silentMs) => {
+  const { violation, answered, coverage } = await rolledBack(silentMs);
+  expect(violation).toBeUndefined();
+  const [refused, spoke] = [coverage['refused disk: yesterday'], coverage['yesterday’s disk that nobody remembers']];
+  expect({ answered, refused, spoke }).toEqual({ answered: 3, refused: 1, spoke: undefined });
 });

@@ -172,6 +172,7 @@ export class FakeAcceptor {
       introduce: refuse,
       status: refuse,
       logs: (request) => logsResponse(this.#machine, request, 2, []),
+      excuse: () => ({ learnerDisk: new Uint8Array(0) }),
       forget: (request) => {
         if (this.forgetRefusal !== undefined) throw this.forgetRefusal;
         const disk = hexOf(request.learnerDisk, 16, 'learner_disk');

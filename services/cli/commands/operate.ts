@@ -53,11 +53,19 @@ export async function forgetLearner(learner: string, force: boolean, context: Co
     repeatable: true,
   });
   const disk = Buffer.from(answer.learnerDisk).toString('hex');
-  const { acceptors, missing, lost } = answer;
-  if (context.json) context.io.out(JSON.stringify({ disk, acceptors, missing, lost }));
+  const { acceptors, missing, lost, freed, keptBecause } = answer;
+  const start = freed.length === 0 ? {} : { freed, keptBecause };
+  if (context.json) context.io.out(JSON.stringify({ disk, acceptors, missing, lost, ...start }));
   else {
     const whose = isDisk ? `disk ${disk}` : `learner ${learner} (disk ${disk})`;
-    context.io.out(`${whose} is forgotten by the acceptors ${acceptors.join(', ') || '–'}`);
+    if (freed.length > 0) context.io.out(`acceptors ${freed.join(', ')} no longer wait for ${whose}`);
+    context.io.out(
+      keptBecause === ''
+        ? `${whose} is forgotten by the acceptors ${acceptors.join(', ') || '–'}`
+        : showLine(
+            `Its disk is not forgotten, so the next restart waits for it again (${keptBecause}). If it is gone for good, run synodctl learner forget ${disk} once the cluster is ready`,
+          ),
+    );
     for (const line of lost) context.io.out(showLine(`lost: ${line}`));
   }
   if (missing.length === 0) return OK;

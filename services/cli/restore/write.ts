@@ -30,7 +30,6 @@ import { isIncomplete } from '../../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../../shared/platform/journal-lock.ts';
 import { makeFolder } from '../../../shared/platform/make-folder.ts';
-import { sealOf } from '../../../shared/platform/seal.ts';
 import { writeWhole } from '../../../shared/platform/whole-file.ts';
 import { reasonOf, WriteFailure } from '../../../shared/platform/lmdb/rows.ts';
 import { asLeftOut, openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -109,9 +108,8 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
-    const key = newId();
-    const record = await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation, key });
-    remembered.set(id, { ...record, seal: sealOf(key, 1, record) });
+    const record = await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation });
+    remembered.set(id, record);
   }
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   await writeLearner(folders.learner, identity, { disks, remembered }, source);

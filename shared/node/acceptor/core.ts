@@ -11,7 +11,7 @@ import type { Owner } from '../../paxos/ballot.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../paxos/membership/introduction.ts';
 import type { Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../paxos/messages.ts';
 import type { Note, Phase } from '../../paxos/notes.ts';
-import type { Finding, RosterSettings } from '../../paxos/membership/roster.ts';
+import type { Finding } from '../../paxos/membership/roster.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Journal } from '../../ports/journal.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -42,13 +42,10 @@ export interface CoreOptions {
   readonly acceptors: readonly number[];
   /** The id of its disk. */
   readonly disk: string;
-  /** Seals what it reports about its start (R5). */
-  readonly seal?: RosterSettings['seal'];
-  readonly learnersWaitMs?: RosterSettings['learnersWaitMs'];
+  /** Whether a learner belongs to the cluster. One that an operator has taken off the list is not waited for (R5). Default: all do. */
+  readonly isListed?: (learner: number) => boolean;
   /** `journal.queue.bytes` */
   readonly queueBytesMax: number;
-  /** `trim.holders` */
-  readonly holders: number;
   readonly journal: Journal;
   /** With the state that the journal held. */
   readonly machine: Acceptor;
@@ -149,7 +146,9 @@ export class Core {
 
   /** Introduces itself. To be called once the server answers introductions. */
   start(): void {
-    this.membership.start(this.#options.roster, this.journal.newest);
+    const { roster, isListed } = this.#options;
+    const learners = this.machine.learners.filter(({ learner }) => isListed?.(learner) ?? true);
+    this.membership.start(roster, this.journal.newest, learners);
   }
 
   tick(): void {
@@ -261,9 +260,9 @@ export class Core {
 
   #makeMembership(): Membership {
     const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
-    const { id, disk, seal, acceptors, holders, learnersWaitMs } = this.#options;
+    const { id, disk, acceptors } = this.#options;
     return new Membership(
-      { acceptor: id, disk, seal, acceptors, holders, learnersWaitMs },
+      { acceptor: id, disk, acceptors },
       {
         clock,
         random,

@@ -12,24 +12,21 @@ import type {
   RosterState,
 } from '../../paxos/membership/introduction.ts';
 import { disksOf, formatDisks, sameDisks } from '../../paxos/membership/introduction.ts';
-import { foreignLearner, FOREIGN_RECORD } from '../../paxos/membership/refusals.ts';
+import { foreignLearner } from '../../paxos/membership/refusals.ts';
 import { RosterKeeper } from '../../paxos/membership/roster.ts';
 import type {
   Finding,
+  Greeting,
   RosterEffect,
   RosterEvent,
   RosterNote,
   RosterSettings,
   Standing,
 } from '../../paxos/membership/roster.ts';
+import type { RecordedLearner } from '../../paxos/messages.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import { isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
-
-export interface MembershipSettings extends RosterSettings {
-  /** `trim.holders`: so many learners must follow a roster before a learner of another one no longer ends the acceptor. */
-  readonly holders: number;
-}
 
 export interface MembershipPorts {
   readonly clock: Clock;
@@ -58,23 +55,23 @@ interface Waiter {
 }
 
 export class Membership {
-  readonly #settings: MembershipSettings;
+  readonly #settings: RosterSettings;
   readonly #ports: MembershipPorts;
   readonly #keeper: RosterKeeper;
   readonly #asked = new Map<number, Waiter>();
   readonly #asking = new Set<Promise<void>>();
   /** Why the last question to an acceptor failed. */
   readonly #failures = new Map<number, string>();
-  /** The learners of this roster that came in this start, and those that were refused for another. */
-  readonly #followers = new Set<string>();
-  readonly #foreign = new Set<string>();
+  /** The learners that were refused for another roster. */
+  readonly #foreign = new Set<number>();
+  #learners: readonly RecordedLearner[] = [];
   #token = 0;
   #stopping = false;
   #isClosed = false;
   /** The write that is under way, or the last one. */
   #saving: Promise<void> = Promise.resolve();
 
-  constructor(settings: MembershipSettings, ports: MembershipPorts) {
+  constructor(settings: RosterSettings, ports: MembershipPorts) {
     this.#settings = settings;
     this.#ports = ports;
     this.#keeper = new RosterKeeper(settings);
@@ -92,11 +89,6 @@ export class Membership {
   /** What others should remember if this start reports `position`. */
   recordAt(position: number): Remembered {
     return this.#keeper.recordAt(position);
-  }
-
-  /** Whether `trim.holders` learners have followed this roster. */
-  get isFollowed(): boolean {
-    return this.#keeper.isFollowed;
   }
 
   /** Why this acceptor must be silent, undefined when it may speak. */
@@ -124,9 +116,10 @@ export class Membership {
       throw new SynodError('UNAVAILABLE', `acceptor ${String(this.#settings.acceptor)} does not take part: ${why}`);
   }
 
-  /** First, once. `position` is the newest one found on the disk. */
-  start(state: RosterState, position: number): void {
-    this.#step({ kind: 'started', state, position });
+  /** First, once. `position` is the newest one found on the disk. A majority of `learners` must answer before it speaks. */
+  start(state: RosterState, position: number, learners: readonly RecordedLearner[] = []): void {
+    this.#learners = learners;
+    this.#step({ kind: 'started', state, position, learners: learners.map(({ learner }) => learner) });
   }
 
   tick(): void {
@@ -153,44 +146,36 @@ export class Membership {
    * R5: lets a learner in. What it remembers may prove that this disk is older than it once was, which ends the process. Throws
    * FAILED_PRECONDITION for a learner of another roster, and UNAVAILABLE as `admit` does.
    */
-  admitLearner(learner: string, remembered: Remembered | undefined, roster: Disks | undefined): void {
+  admitLearner(greeting: Greeting): void {
+    const { learner, roster } = greeting;
     const mine = disksOf(this.present.roster);
-    const hasRosters = roster !== undefined && mine !== undefined;
-    // The record of a foreign learner is about another disk, and says nothing against this one.
-    if (hasRosters && !sameDisks(roster, mine)) return this.#refuseLearner(learner, roster, mine);
-    // Without its roster, only the seal of its record shows where a learner's disk comes from. Until this roster is followed, that record may
-    // show that this disk is the wrong one.
-    const isForeign = roster === undefined && remembered !== undefined && this.#isSealedElsewhere(remembered);
-    if (isForeign && this.isFollowed) this.#turnAway(learner, FOREIGN_RECORD);
-    const isOfOtherDisk = roster !== undefined && roster.get(this.#settings.acceptor) !== this.#settings.disk;
-    if (remembered !== undefined) this.#step({ kind: 'learner-remembers', learner, remembered, isOfOtherDisk });
-    // After its record: this may open the gate.
-    if (hasRosters) this.#follows(learner);
-    this.admit();
-    if (isForeign) this.#turnAway(learner, FOREIGN_RECORD);
-    this.#follows(learner);
-  }
-
-  #isSealedElsewhere(record: Remembered): boolean {
-    const own = this.#settings.seal?.(record);
-    return own !== undefined && record.seal !== undefined && record.seal !== own;
-  }
-
-  #refuseLearner(learner: string, theirs: Disks, mine: Disks): never {
-    this.#step({ kind: 'foreign-learner', learner, disks: theirs });
-    const { standing } = this;
-    this.#turnAway(learner, standing.kind === 'refused' ? standing.reason : foreignLearner(theirs, mine));
-  }
-
-  #turnAway(learner: string, why: string): never {
-    if (!this.#foreign.has(learner)) this.#ports.log.error({ learner, reason: why }, 'a learner is refused');
-    this.#foreign.add(learner);
-    throw new SynodError('FAILED_PRECONDITION', why);
-  }
-
-  #follows(learner: string): void {
+    // The record of such a learner is about another disk, and says nothing against this one.
+    if (roster !== undefined && mine !== undefined && !sameDisks(roster, mine)) {
+      const reason = foreignLearner(roster, mine);
+      if (!this.#foreign.has(learner)) this.#ports.log.error({ learner, reason }, 'a learner is refused');
+      this.#foreign.add(learner);
+      throw new SynodError('FAILED_PRECONDITION', reason);
+    }
     this.#foreign.delete(learner);
-    if (this.#followers.add(learner).size >= this.#settings.holders) this.#step({ kind: 'followed' });
+    this.#step({ kind: 'learner', ...greeting });
+    this.admit();
+  }
+
+  /** No longer waits for a learner, given by its id or its disk. Returns that disk; undefined if it did not wait for it. */
+  excuse(who: number | string): string | undefined {
+    const { missingLearners } = this.#keeper;
+    const found = this.#learners.find(
+      ({ learner, disk }) => missingLearners.includes(learner) && [learner, disk].includes(who),
+    );
+    if (found === undefined) return undefined;
+    this.#ports.log.warn({ ...found }, 'an operator has this start go on without a learner');
+    this.#step({ kind: 'excuse', learner: found.learner });
+    return found.disk;
+  }
+
+  /** R17: its configuration is closed. */
+  onClosed(): void {
+    this.#step({ kind: 'closed' });
   }
 
   /** From now on nothing but introductions is answered. */
@@ -233,10 +218,7 @@ export class Membership {
       case 'persist':
         return this.#save(effect);
       case 'speak':
-        this.#ports.log.info(
-          { ...this.present, roster: undefined, seal: undefined },
-          'this acceptor speaks from now on',
-        );
+        this.#ports.log.info({ ...this.present, roster: undefined }, 'this acceptor speaks from now on');
         return this.#ports.onSpeak();
       case 'refuse':
         this.#failAsked();
@@ -312,12 +294,6 @@ export class Membership {
         return log.warn(
           { acceptor: note.acceptor, disk: note.disk },
           `acceptor ${String(note.acceptor)} introduced itself with a disk or roster that does not belong to this cluster; it does not count`,
-        );
-      case 'unsealed':
-        return log.error(
-          { start: note.record.start, position: note.record.position },
-          `${note.who} claims that this disk was once further than it is, but this disk has not sealed that record, so it is ignored. ` +
-            'Version 0.1.0 stored records without seals. If this disk was restored from a copy, stop this acceptor and replace its disk',
         );
       default:
         assertNever(note);

@@ -44,8 +44,7 @@ import { CALL_MS, pause } from './peer.ts';
 import type { Named, Peer } from './peer.ts';
 import { Sources } from './sources.ts';
 
-export interface ConfigurationsOptions
-  extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs'> {
+export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'isListed'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
 }
@@ -242,13 +241,15 @@ export class Configurations implements Own, Peer {
     if (this.#life !== 'running' || newest === undefined || newest.number <= (known?.number ?? 0)) return;
     const roster = this.#firstRoster === undefined ? undefined : disksOf(this.#firstRoster);
     const origin = known?.origin ?? (roster === undefined ? newest.origin : originOf(roster));
-    if (newest.origin !== origin) return this.#onOtherOrigin(newest);
+    if (newest.origin !== origin) return;
     // R5 decides on a disk that the first configuration names.
     if (newest.number === 1 && positionIn(newest, this) >= 0) return;
-    this.core?.post({ kind: 'close' });
+    const closed = this.core;
+    closed?.post({ kind: 'close' });
     this.#history = withNewer({ ...this.#journals.state, history: this.#history }, told).history;
     if (roster === undefined) this.#dropFirst();
     this.#say(newest);
+    closed?.membership.onClosed();
     this.#follow();
   }
 
@@ -265,11 +266,6 @@ export class Configurations implements Own, Peer {
       this.#ports.onChanged(newest);
       this.#follow();
     });
-  }
-
-  /** As with a learner of another roster (R5), the cluster that learners have followed goes on. */
-  #onOtherOrigin(told: Configuration): void {
-    if (told.number > 1 && this.core?.membership.isFollowed === false) this.#overtaken.byOtherOrigin(told);
   }
 
   /** A learner's hello. Only acceptors are believed about a configuration, so a later one only makes this acceptor pause. */

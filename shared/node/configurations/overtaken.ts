@@ -1,9 +1,8 @@
 /**
- * An acceptor pauses when others know a configuration that it cannot reach (R17). Disks that went back to before a change, or were wiped
- * after it, could otherwise choose values beside the present members.
+ * An acceptor pauses when others know a configuration that it cannot reach (R17). Disks that went back to before a change could
+ * otherwise choose values beside the present members.
  */
-import { ofSecondCluster, overtakenByLearner } from '../../paxos/membership/refusals.ts';
-import type { Configuration } from '../../paxos/membership/configuration.ts';
+import { overtakenByLearner } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 
@@ -23,8 +22,6 @@ interface Claim {
 export class Overtaken {
   readonly #ports: { readonly clock: Clock; readonly log: Log };
   #claim: Claim | undefined;
-  /** It holds for this start. */
-  #ofOtherOrigin: string | undefined;
 
   constructor(ports: { readonly clock: Clock; readonly log: Log }) {
     this.#ports = ports;
@@ -34,7 +31,7 @@ export class Overtaken {
   because(number: number): string | undefined {
     const claim = this.#claim;
     const holds = claim !== undefined && claim.number > number && this.#ports.clock.now() - claim.at < SAID_MS;
-    return this.#ofOtherOrigin ?? (holds ? overtakenByLearner(claim.learner, claim.number, number) : undefined);
+    return holds ? overtakenByLearner(claim.learner, claim.number, number) : undefined;
   }
 
   /** A learner of this cluster is in configuration `number`, and this acceptor in the earlier one `own`. */
@@ -46,12 +43,5 @@ export class Overtaken {
     if (isLogged || at - since < USUAL_MS) return;
     this.#claim.isLogged = true;
     this.#ports.log.error({ learner, number }, overtakenByLearner(learner, number, own));
-  }
-
-  /** An acceptor knows a later configuration that began with other disks than this one's first. */
-  byOtherOrigin(told: Configuration): void {
-    if (this.#ofOtherOrigin !== undefined) return;
-    this.#ofOtherOrigin = ofSecondCluster(told);
-    this.#ports.log.error({ number: told.number }, this.#ofOtherOrigin);
   }
 }

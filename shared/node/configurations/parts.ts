@@ -8,7 +8,7 @@ import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { RosterState } from '../../paxos/membership/introduction.ts';
 import type { ConfigurationState } from '../../paxos/membership/successor.ts';
 import type { Journal } from '../../ports/journal.ts';
-import type { Core, CoreOptions, CorePorts } from '../acceptor/core.ts';
+import type { Core, CorePorts } from '../acceptor/core.ts';
 import type { Place } from './contacts.ts';
 import type { HandOver } from './hand-over.ts';
 import type { Heir } from './heir.ts';
@@ -18,8 +18,6 @@ export interface Opened {
   readonly journal: Journal;
   readonly machine: Acceptor;
   readonly roster: RosterState;
-  /** Seals what the acceptor reports about its starts in this configuration (R5). Undefined for a disk without a key. */
-  readonly seal?: CoreOptions['seal'];
 }
 
 /** An acceptor's data folder. */
@@ -50,9 +48,9 @@ export interface Part {
   isHeard: boolean;
 }
 
-/** From the second configuration on, the configuration is the roster (R5). Learners follow it by its id. */
+/** From the second configuration on, the configuration is the roster (R5). */
 export function withRoster(stored: RosterState, configuration: Configuration): RosterState {
-  return { ...stored, roster: { kind: 'complete', disks: rosterOf(configuration) }, isFollowed: true };
+  return { ...stored, roster: { kind: 'complete', disks: rosterOf(configuration) } };
 }
 
 /** The streams of proposers and learners, for as long as `isHeard` holds. After that, they are of another configuration. */
@@ -81,8 +79,9 @@ export function streamsWhile(
   };
 }
 
-export function startPart({ core, heir }: Part): void {
+export function startPart({ core, heir, isHeard }: Part): void {
   core.start();
+  if (!isHeard) core.membership.onClosed();
   heir?.start();
 }
 

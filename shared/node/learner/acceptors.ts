@@ -204,7 +204,7 @@ export class Acceptors {
       if (frame.welcome !== undefined) this.#onWelcome(from, frame.welcome);
       if (from.state !== 'heard' || from.start === undefined) return;
       if (frame.position > from.start.position) {
-        from.start = { ...from.start, position: frame.position, seal: frame.seal };
+        from.start = { ...from.start, position: frame.position };
         this.#ports.store.known.remember(from.id, from.start);
       }
     } catch (error) {

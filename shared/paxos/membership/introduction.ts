@@ -20,8 +20,6 @@ export interface Remembered {
   readonly start: number;
   readonly draw: number;
   readonly position: number;
-  /** Proves to the acceptor that it reported these three numbers. Undefined if it does not seal. */
-  readonly seal?: number | undefined;
 }
 
 /** The data that an acceptor's disk keeps for R5. */
@@ -33,8 +31,6 @@ export interface RosterState {
   readonly starts?: readonly Remembered[];
   /** By acceptor id. Contains only acceptors on the stored roster, and only starts that had the same roster. */
   readonly remembered: ReadonlyMap<number, Remembered>;
-  /** Enough learners have followed this roster (`trim.holders`), so a learner of another roster is the one that does not belong. */
-  readonly isFollowed?: true;
 }
 
 /** A disk that was never used. */
@@ -60,11 +56,10 @@ export interface IntroductionAnswer {
  * was reported before: the record is the evidence against that start and must be kept (R5).
  */
 export function remember(before: Remembered | undefined, told: Remembered): Remembered {
-  const { start, draw, position, seal } = told;
-  const record = { start, draw, position, seal };
+  const { start, draw, position } = told;
+  const record = { start, draw, position };
   if (before === undefined) return record;
-  const bringsSeal = position === before.position && seal !== undefined && seal !== before.seal;
-  if (sameStart(before, told)) return position > before.position || bringsSeal ? record : before;
+  if (sameStart(before, told)) return position > before.position ? record : before;
   if (start <= before.start || position < before.position) return before;
   return record;
 }

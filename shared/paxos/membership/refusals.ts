@@ -54,28 +54,25 @@ export function lostRoster(own: Own, who: string, start: number | undefined): st
   return (
     `${name(own)}: ${who} ${known} the roster of the cluster, and it held none when this start began. ` +
     `It is empty, foreign or older than it once was, and cannot take the place of the right one. ` +
-    `Bring back its latest state if you have it. ${REPLACE_DISK}` +
-    leftOverLearner(who)
+    `Bring back its latest state if you have it. ${REPLACE_DISK}`
   );
 }
 
-/** `isProven`: the record has this disk's seal, so it is about this disk. */
-export function olderThanItWas(own: Own, who: string, why: string, isProven = false): string {
+export function olderThanItWas(own: Own, who: string, why: string): string {
   return (
     `${name(own)}: ${who} ${why}. The disk was restored or copied, or a second process runs on a copy of it. ` +
     `Stop the other process, or bring back the latest state of the disk. ${REPLACE_DISK} ` +
-    `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead.` +
-    (isProven
-      ? ' Only if its data was certainly the copy, and no acceptor was rolled back, also remove the file refused from their data folders.'
-      : leftOverLearner(who))
+    `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead. ` +
+    'Only if its data was certainly the copy, and no acceptor was rolled back, also remove the file refused from their data folders.'
   );
 }
 
-export function onlyForeignLearners(own: Own, learner: string, theirs: Disks): string {
+/** Why a restarted acceptor waits. `missing`: those of the `recorded` learners that have not answered. */
+export function tooFewLearners(recorded: readonly number[], missing: readonly number[]): string {
   return (
-    `${name(own)}: learner ${learner} has learned from other disks (${formatDisks(theirs)}), and fewer learners than trim.holders have followed this one. ` +
-    `If the acceptors have lost their disks, bring those back, or restore the cluster from a learner (synodctl cluster restore).` +
-    leftOverLearner(`learner ${learner}`)
+    `waiting until a majority of its learners (${list(recorded)}) has answered, for only they can tell whether this disk is an older copy. ` +
+    `Missing: ${list(missing)}. Start such a learner, with an empty data folder if its disk is lost, ` +
+    `or go on without it: synodctl learner forget ${String(missing[0])}`
   );
 }
 
@@ -153,17 +150,6 @@ export function foreignLearner(theirs: Disks, mine: Disks): string {
 export const FOREIGN_LEARNER =
   'If it is left over from an earlier cluster with the same id, stop the learner and give it an empty data folder. ' +
   'If all acceptors have lost their disks instead, it may hold the only copy of the logs: restore from it (synodctl cluster restore).';
-
-export const FOREIGN_RECORD = `the learner's disk has lost its roster, and has learned from another disk than this acceptor has. ${FOREIGN_LEARNER}`;
-
-/** An acceptor cannot tell this cause from the loss of its own disk. After such a loss the learner may hold the only copy of the logs. */
-function leftOverLearner(who: string): string {
-  if (!who.startsWith('learner ')) return '';
-  return (
-    ` If no acceptor's disk was lost, replaced or restored, the disk of ${who} may be left over from an earlier cluster with the same id. ` +
-    `In that case stop ${who}, give it an empty data folder (keep the old one until you are sure), and start the acceptors again.`
-  );
-}
 
 export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: Disks): string {
   const found =
@@ -249,16 +235,4 @@ export function overtakenByLearner(learner: number, theirs: number, own: number)
     'It goes on when an acceptor has told it of the change: start the members of the later configuration. ' +
     `If its disk is a copy from before the change, bring back the latest state. ${REPLACE_DISK}`
   );
-}
-
-export function ofSecondCluster(told: Configuration): string {
-  return (
-    `acceptors ${placesOf(told)} are configuration ${String(told.number)} of a cluster with this id. This disk has formed another one, ` +
-    'which fewer learners than trim.holders have followed, so it neither promises nor votes. If those acceptors are the right ones, start ' +
-    'this one with an empty data folder. If they are left over from an earlier cluster, stop them and restart this one.'
-  );
-}
-
-function placesOf({ members }: Configuration): string {
-  return members.map(({ acceptor, address }) => `${String(acceptor)}=${address}`).join(',');
 }

@@ -4,6 +4,7 @@
  * An acceptor never makes a roster {acceptor → disk}: init hands it to the first disks, or a restore writes it. It is stored *pending*
  * at all, and an acceptor calls it *complete* only when it saw the same roster stored at all, so that no two rosters can both be
  * complete. From then on a disk that is not on it is refused, and an acceptor needs one other to start: the one that remembers its start.
+ * It also needs a majority of the learners that have followed it: only they hear of its position with every vote.
  *
  *   init                 1                              2                              3
  *   │ ── roster ───────▶ │ persist pending{1,2,3}       │ the same                     │ the same
@@ -36,15 +37,16 @@ export interface RosterSettings {
   readonly disk: string;
   /** The acceptor ids of the configuration, this one included. */
   readonly acceptors: readonly number[];
-  /** Computes the seal of a record. Every copy of this disk computes the same, and nobody else can. Undefined for a disk without a key. */
-  readonly seal?: ((record: Remembered) => number) | undefined;
-  /** After a restart, how long to wait for `followed` once the start is recorded. It only improves detection. Milliseconds, default 0. */
-  readonly learnersWaitMs?: number | undefined;
 }
 
 export type RosterEvent =
-  /** The first event, sent once. `position`: the newest journal position on the disk. The machine increments the start number itself. */
-  | { readonly kind: 'started'; readonly state: RosterState; readonly position: number }
+  /** The first event, sent once. `position`: the newest journal position on the disk. `learners`: those on record there. */
+  | {
+      readonly kind: 'started';
+      readonly state: RosterState;
+      readonly position: number;
+      readonly learners?: readonly number[];
+    }
   /** Init hands over the first roster. It is taken only by a disk that has none, and that it names. */
   | { readonly kind: 'initialise'; readonly disks: Disks }
   | { readonly kind: 'answered'; readonly from: number; readonly answer: IntroductionAnswer }
@@ -57,20 +59,23 @@ export type RosterEvent =
   | { readonly kind: 'tick'; readonly position: number }
   /** Report start and position to all acceptors now, for example before the process ends. */
   | { readonly kind: 'announce'; readonly position: number }
-  /** A connecting learner reported its durable record about this acceptor. */
-  | {
-      readonly kind: 'learner-remembers';
-      readonly learner: string;
-      readonly remembered: Remembered;
-      /** The learner's roster has another disk for this acceptor. */
-      readonly isOfOtherDisk?: boolean;
-    }
-  /** A connecting learner has learned from `disks`, which is not the roster of this disk. */
-  | { readonly kind: 'foreign-learner'; readonly learner: string; readonly disks: Disks }
-  /** Enough learners follow this roster (`trim.holders`), and have reported their records to this start. */
-  | { readonly kind: 'followed' };
+  /** A learner connects. */
+  | ({ readonly kind: 'learner' } & Greeting)
+  /** An operator has this start go on without a learner. */
+  | { readonly kind: 'excuse'; readonly learner: number }
+  /** The configuration is closed (R17). Learners go on to the next one and drop their records, so none is waited for. */
+  | { readonly kind: 'closed' };
 
-/** What a refusal has found. `behind`: a sealed record names entries or a start that this disk lacks. That stays true, but further starts would hide it. */
+/** What a learner says when it connects. */
+export interface Greeting {
+  readonly learner: number;
+  /** Its record of this acceptor. */
+  readonly remembered: Remembered | undefined;
+  /** The roster that it has learned from. */
+  readonly roster: Disks | undefined;
+}
+
+/** What a refusal has found. `behind`: a record names entries or a start that this disk lacks. That stays true, but further starts would hide it. */
 export type Finding = 'empty' | 'behind';
 
 export type RosterEffect =
@@ -93,9 +98,7 @@ export type RosterNote =
   | { readonly kind: 'roster-complete'; readonly disks: Disks }
   | { readonly kind: 'start-remembered'; readonly by: number; readonly start: number }
   /** An acceptor introduced itself with a disk or a roster that does not belong here. It is ignored. */
-  | { readonly kind: 'stranger'; readonly acceptor: number; readonly disk: string }
-  /** A member's record says that this disk is older than it was, but this disk has not sealed it. It is ignored. */
-  | { readonly kind: 'unsealed'; readonly who: string; readonly record: Remembered };
+  | { readonly kind: 'stranger'; readonly acceptor: number; readonly disk: string };
 
 export type Standing =
   | { readonly kind: 'waiting'; readonly why: string }
@@ -125,8 +128,9 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #position = -1;
   /** The disk had no roster when this start began. */
   #cameBare = false;
-  /** Learners have followed an earlier start, and too few have reached this one. */
-  #awaitsLearners = false;
+  /** The learners that were on record when this start began, and those that have told it their records. */
+  readonly #awaited = new Set<number>();
+  readonly #greeted = new Set<number>();
 
   /** Acceptors that had no roster when they last replied. */
   readonly #bare = new Set<number>();
@@ -157,9 +161,10 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return this.#speaking ? { kind: 'speaking' } : { kind: 'waiting', why: this.#waitsFor() };
   }
 
-  /** Whether `trim.holders` learners have followed its roster. Only after `started`. */
-  get isFollowed(): boolean {
-    return this.#state().isFollowed === true;
+  /** The learners that this start waits for. None once a majority of those on record has answered (R5). */
+  get missingLearners(): number[] {
+    const missing = [...this.#awaited].filter((learner) => !this.#greeted.has(learner));
+    return this.#speaking || 2 * missing.length < this.#awaited.size ? [] : missing;
   }
 
   /** How this start introduces itself. Only after `started`. */
@@ -169,10 +174,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** What others should remember if this start reports `position`. Only after `started`. */
   recordAt(position: number): Remembered {
-    const record = { ...this.#self(), position };
-    // A sealed record also proves that the disk held this start, and the roster.
-    const isStored = this.#durableVersion > 0 && this.#durable?.roster.kind !== 'none';
-    return isStored ? { ...record, seal: this.#own.seal?.(record) } : record;
+    return { ...this.#self(), position };
   }
 
   step(event: RosterEvent, moment: Moment): RosterEffect[] {
@@ -190,6 +192,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #handle(event: RosterEvent, moment: Moment, out: RosterEffect[]): void {
     switch (event.kind) {
       case 'started':
+        for (const learner of event.learners ?? []) this.#awaited.add(learner);
         return this.#onStarted(event.state, event.position, moment, out);
       case 'initialise':
         return this.#onInitialise(event.disks);
@@ -209,14 +212,12 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       case 'tick':
         this.#position = Math.max(this.#position, event.position);
         return;
-      case 'learner-remembers':
-        return this.#object(`learner ${event.learner}`, event.remembered, out, event.isOfOtherDisk);
-      case 'foreign-learner':
-        return this.#onForeignLearner(event.learner, event.disks, out);
-      case 'followed':
-        this.#awaitsLearners = false;
-        if (this.#state().isFollowed !== true) this.#want({ ...this.#state(), isFollowed: true });
-        return;
+      case 'learner':
+        return this.#onLearner(event, out);
+      case 'excuse':
+        return void this.#awaited.delete(event.learner);
+      case 'closed':
+        return this.#awaited.clear();
       default:
         assertNever(event);
     }
@@ -230,7 +231,6 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#cameBare = roster.kind === 'none';
     this.#durable = state;
     this.#witnessedAt = moment.now;
-    this.#awaitsLearners = state.isFollowed === true && state.start > 0;
     this.#want(withStart(state, this.#draw, position));
     if (roster.kind === 'none') return;
     if (roster.disks.get(this.#own.acceptor) !== this.#own.disk)
@@ -247,8 +247,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** Another acceptor introduces itself. It always gets a reply, but its message may also end this process. */
   #onAsked(asker: Introduction, token: number, out: RosterEffect[]): void {
-    const objection =
-      asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker, out) : this.#learnFrom(asker, out);
+    const objection = asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker) : this.#learnFrom(asker, out);
     if (objection === undefined) {
       this.#rememberAsker(asker);
       // R3: the reply contains only durable state, and waits for what this question has changed.
@@ -344,9 +343,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   }
 
   /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
-  #meetNamesake(asker: Introduction, out: RosterEffect[]): string | undefined {
+  #meetNamesake(asker: Introduction): string | undefined {
     if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
-    if (!this.#believes('another process', asker, out)) return undefined;
     const why = `says that it is start ${String(asker.start)} of the same disk, and this is start ${String(this.#self().start)}`;
     return refusals.olderThanItWas(this.#own, 'another process', why);
   }
@@ -367,32 +365,16 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     // Only starts with the roster are recorded. An earlier start had stored it, but this disk came without it.
     const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
     const why = this.contradiction(own, remembered);
-    if ((!hasLostRoster && why === undefined) || !this.#believes(who, remembered, out)) return;
-    const isProven = remembered.seal !== undefined && remembered.seal === this.#own.seal?.(remembered);
-    if (hasLostRoster)
-      this.#refuse(
-        refusals.lostRoster(this.#own, who, remembered.start),
-        out,
-        isOfOtherDisk && isBare ? 'empty' : undefined,
-      );
-    else if (why !== undefined)
-      this.#refuse(refusals.olderThanItWas(this.#own, who, why, isProven), out, isProven ? 'behind' : undefined);
+    const finding = isOfOtherDisk && isBare ? 'empty' : undefined;
+    if (hasLostRoster) this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out, finding);
+    else if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, 'behind');
   }
 
-  /**
-   * One record is enough to end this process, so it counts only if this disk has sealed it. Until enough learners have followed the roster,
-   * every record counts: it may be about a lost disk, whose key is lost too.
-   */
-  #believes(who: string, record: Remembered, out: RosterEffect[]): boolean {
-    const { seal } = this.#own;
-    if (seal === undefined || !this.isFollowed || record.seal === seal(record)) return true;
-    out.push({ kind: 'note', note: { kind: 'unsealed', who, record } });
-    return false;
-  }
-
-  /** A roster that too few learners have followed may have been formed by empty disks after the loss of all, and would decide slots anew. */
-  #onForeignLearner(learner: string, disks: Disks, out: RosterEffect[]): void {
-    if (this.#state().isFollowed !== true) this.#refuse(refusals.onlyForeignLearners(this.#own, learner, disks), out);
+  /** A learner answers by its id, also with a new disk: what its lost one knew cannot be had by waiting. */
+  #onLearner({ learner, remembered, roster }: Greeting, out: RosterEffect[]): void {
+    const isOfOtherDisk = roster !== undefined && roster.get(this.#own.acceptor) !== this.#own.disk;
+    if (remembered !== undefined) this.#object(`learner ${String(learner)}`, remembered, out, isOfOtherDisk);
+    this.#greeted.add(learner);
   }
 
   #advance(moment: Moment, out: RosterEffect[]): void {
@@ -411,11 +393,11 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     out.push({ kind: 'speak' });
   }
 
-  /** R5: at least one other acceptor has recorded this start, and those that can be reached had time to object. */
+  /** R5: at least one other acceptor has recorded this start, most learners have answered, and acceptors that can be reached had time to object. */
   #isWitnessed(now: number): boolean {
     if (this.#others.length > 0 && this.#witnesses.size === 0) return false;
     // Acceptors hear of the position only now and then. Learners hear of it with every vote.
-    if (this.#awaitsLearners && now - this.#witnessedAt < (this.#own.learnersWaitMs ?? 0)) return false;
+    if (this.missingLearners.length > 0) return false;
     return this.#others.every((id) => this.#answered.has(id)) || now - this.#witnessedAt >= OBJECTION_MS;
   }
 
@@ -506,9 +488,10 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       return missing(this.#holders) === ''
         ? 'roster pending: it is being written'
         : `roster pending: waiting until acceptors ${missing(this.#holders)} have stored it`;
-    if (this.#witnesses.size > 0 || this.#others.length === 0)
-      return 'waiting a moment for acceptors and learners that may object to this start';
-    return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${String(this.#self().start)}`;
+    if (this.#witnesses.size === 0 && this.#others.length > 0)
+      return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${String(this.#self().start)}`;
+    if (this.missingLearners.length > 0) return refusals.tooFewLearners([...this.#awaited], this.missingLearners);
+    return 'waiting a moment for acceptors that may object to this start';
   }
 
   /** The rule that makes a roster complete. Tests replace it to check that the fault is found. */

@@ -38,7 +38,7 @@ export function readWelcome(w: wire.Welcome): Welcome {
 }
 
 export function writeRemembered(r: Remembered): WireRemembered {
-  return { start: r.start, draw: r.draw, position: writeOrNone(r.position), seal: r.seal };
+  return { start: r.start, draw: r.draw, position: writeOrNone(r.position) };
 }
 
 export function readRemembered(r: WireRemembered, field: string): Remembered {
@@ -46,12 +46,7 @@ export function readRemembered(r: WireRemembered, field: string): Remembered {
     start: readStart(r.start, `${field}.start`),
     draw: whole(r.draw, `${field}.draw`),
     position: readPosition(r.position, `${field}.position`),
-    ...readSeal(r, `${field}.seal`),
   };
-}
-
-export function readSeal({ seal }: Pick<Remembered, 'seal'>, field: string): Pick<Remembered, 'seal'> {
-  return seal === undefined ? {} : { seal: whole(seal, field) };
 }
 
 function readStart(start: number, field: string): number {
@@ -100,9 +95,9 @@ export function encodeRosterState(state: RosterState): Buffer {
   const remembered = [...state.remembered]
     .sort(([a], [b]) => a - b)
     .map(([acceptor, r]) => ({ acceptor, ...writeRemembered(r) }));
-  const { roster, start, isFollowed: followed = false } = state;
+  const { roster, start } = state;
   const starts = (state.starts ?? []).map(writeRemembered);
-  const record = { state: stateOf(roster), members: writeDisks(disksOf(roster)), start, starts, remembered, followed };
+  const record = { state: stateOf(roster), members: writeDisks(disksOf(roster)), start, starts, remembered };
   return Buffer.from(RosterRecord.encode(record).finish());
 }
 
@@ -120,7 +115,6 @@ export function decodeRosterState(bytes: Uint8Array): RosterState {
     start: whole(record.start, 'start'),
     remembered,
     ...(record.starts.length > 0 && { starts: record.starts.map((each) => readRemembered(each, 'starts')) }),
-    ...(record.followed && { isFollowed: true }),
   };
 }
 

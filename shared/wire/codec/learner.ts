@@ -44,15 +44,7 @@ import { joinFrames, lengthTag, withValues } from './framing.ts';
 import type { Nesting } from './framing.ts';
 import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
-import {
-  readDisks,
-  readRemembered,
-  readSeal,
-  readWelcome,
-  writeDisks,
-  writeRemembered,
-  writeWelcome,
-} from './introduction.ts';
+import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
 import { readPulse } from './pulse.ts';
 import type { Pulsed } from './pulse.ts';
@@ -81,8 +73,6 @@ export interface FollowFrame extends Pulsed {
   readonly welcome: Welcome | undefined;
   /** The newest journal position that the messages depend on, −1 for none (R3). */
   readonly position: number;
-  /** The acceptor's seal for its start and that position (R5). */
-  readonly seal?: number | undefined;
   readonly messages: readonly ToLearnerOrTip[];
   /** In the last frame of a stream whose configuration is closed. */
   readonly configuration?: Configuration;
@@ -131,8 +121,8 @@ export function encodeFollowNotice(newest: Configuration): Buffer {
 }
 
 /** One frame for all learners that want the same. `position`: the newest journal position that it depends on, −1 for none (R3). */
-export function encodeToLearner(messages: readonly ToLearnerOrTip[], position: number, seal?: number): Buffer {
-  let before: Uint8Array = position < 0 ? NOTHING : encodePosition(position, seal);
+export function encodeToLearner(messages: readonly ToLearnerOrTip[], position: number): Buffer {
+  let before: Uint8Array = position < 0 ? NOTHING : encodePosition(position);
   if (messages.length === 0) return asBuffer(before);
   const frames = messages.map((m) => {
     const frame = m.kind === 'votes' && m.batch !== undefined ? encodeVotes(m, m.batch, before) : encodeOne(m, before);
@@ -157,8 +147,8 @@ function encodeOne(m: ToLearnerOrTip, before: Uint8Array): Buffer {
   return before.length === 0 ? frame : Buffer.concat([before, frame]);
 }
 
-function encodePosition(position: number, seal: number | undefined): Uint8Array {
-  return FollowResponse.encode({ welcome: undefined, position, seal, messages: [] }).finish();
+function encodePosition(position: number): Uint8Array {
+  return FollowResponse.encode({ welcome: undefined, position, messages: [] }).finish();
 }
 
 /** Reads an acceptor's frame. Throws INVALID_ARGUMENT. */
@@ -167,7 +157,6 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
   return {
     welcome: frame.welcome === undefined ? undefined : readWelcome(frame.welcome),
     position: readPosition(frame.position, 'position'),
-    ...readSeal(frame, 'seal'),
     messages: frame.messages.map(readToLearner),
     ...readNotice(frame.configuration),
     ...readPulse(frame),

@@ -14,14 +14,14 @@ import { settled } from '../journal/support.ts';
 
 const disk = (id: number): string => String(id).repeat(32);
 
-function rig(ask: MembershipPorts['ask'] = () => new Promise(() => undefined), seal?: () => number) {
+function rig(ask: MembershipPorts['ask'] = () => new Promise(() => undefined)) {
   const said: string[] = [];
   const clock = new ManualClock();
   const saved: RosterState[] = [];
   const fatal: unknown[] = [];
   const disk1 = { error: undefined as Error | undefined, tries: 0 };
   const membership = new Membership(
-    { acceptor: 1, disk: disk(1), acceptors: [1, 2, 3], holders: 2, learnersWaitMs: 2_000, seal },
+    { acceptor: 1, disk: disk(1), acceptors: [1, 2, 3] },
     {
       clock,
       random: { next: () => 0.5 },
@@ -106,32 +106,18 @@ describe('a restarted acceptor whose journal ends at position 5 (R5)', () => {
     const { membership, said } = rig((acceptor, remembered) =>
       Promise.resolve({ introduction: { ...second, acceptor, disk: disk(acceptor) }, remembered }),
     );
-    membership.start({ ...EMPTY_ROSTER_STATE, roster, start: 1, isFollowed: true }, 5);
+    const learners = [1, 2].map((learner) => ({ learner, disk: disk(learner) }));
+    membership.start({ ...EMPTY_ROSTER_STATE, roster, start: 1 }, 5, learners);
     await settled();
-    const greet = (learner: string, sent: number) => (): void => {
-      membership.admitLearner(learner, { start: 1, draw: 1, position: sent }, roster.disks);
+    const greet = (learner: number, sent: number) => (): void => {
+      membership.admitLearner({
+        learner,
+        remembered: { start: 1, draw: 1, position: sent },
+        roster: roster.disks,
+      });
     };
-    expect(greet('1', 3)).toThrow('learners that may object to this start');
-    await Promise.allSettled([Promise.resolve().then(greet('2', position))]);
+    expect(greet(1, 3)).toThrow('a majority of its learners');
+    await Promise.allSettled([Promise.resolve().then(greet(2, position))]);
     expect(said).toEqual([outcome]);
   });
-});
-
-test('a learner that has lost its roster is refused if another disk has sealed its record', async () => {
-  const { membership, clock, said } = rig(
-    (acceptor, remembered) =>
-      Promise.resolve({ introduction: { ...second, acceptor, disk: disk(acceptor) }, remembered }),
-    () => 17,
-  );
-  membership.start({ ...EMPTY_ROSTER_STATE, roster, start: 1, isFollowed: true }, 5);
-  await settled();
-  clock.advance(2_000);
-  membership.tick();
-  const greet = (seal?: number) => (): void => {
-    membership.admitLearner('1', { start: 1, draw: 1, position: 3, seal }, undefined);
-  };
-  expect(greet(18)).toThrow('has lost its roster, and has learned from another disk');
-  expect(greet(17)).not.toThrow();
-  expect(greet()).not.toThrow();
-  expect(said).toEqual(['speaks']);
 });

@@ -29,7 +29,6 @@ test.each([1, 100])(
         acceptors: [1],
         disk: 'd1',
         queueBytesMax: Infinity,
-        holders: 2,
         journal,
         machine,
         roster: EMPTY_ROSTER_STATE,

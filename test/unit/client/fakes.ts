@@ -337,7 +337,15 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
       ) => {
         fake.forgets.push(request);
         if (fake.timesOut) answer({ code: Status.DEADLINE_EXCEEDED });
-        else answer(null, { learnerDisk: request.learnerDisk, acceptors: [1, 2, 3], missing: fake.missing, lost: [] });
+        else
+          answer(null, {
+            learnerDisk: request.learnerDisk,
+            acceptors: [1, 2, 3],
+            missing: fake.missing,
+            lost: [],
+            freed: [],
+            keptBecause: '',
+          });
       },
       read: ({ request }: ServerUnaryCall<ReadRequest, ReadResponse>, answer: sendUnaryData<ReadResponse>) => {
         fake.reads.push(request);

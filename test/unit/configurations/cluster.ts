@@ -122,13 +122,12 @@ export class Cluster {
       { cluster: 'c'.repeat(32), configuration, id, ...journal, machine: { graceMs: 0, ...machine } },
       {
         newId: () => this.#newId(32),
-        newKey: () => `key ${String(id)}`,
         onOpened: NOTHING,
         onJournalFailed: (error) => this.ends.push(error.message),
       },
     );
     const first = { id: configuration, quorum: 'majority', addresses: new Map(listed.map((n) => [n, addressOf(n)])) };
-    const options = { id, first, incarnation: this.#newId(16), replaceAfterMs, queueBytesMax: Infinity, holders: 2 };
+    const options = { id, first, incarnation: this.#newId(16), replaceAfterMs, queueBytesMax: Infinity };
     const soon = (turn: () => void): void => {
       if (process.held === undefined) queueMicrotask(turn);
       else process.held.push(turn);

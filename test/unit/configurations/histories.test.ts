@@ -12,7 +12,6 @@ import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { sealOf } from '../../../shared/platform/seal.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { KnownAcceptors } from '../../../shared/replica/known-acceptors.ts';
 import type { Rows } from '../../../shared/replica/rows.ts';
@@ -354,7 +353,6 @@ describe('12: a dead successor', () => {
 });
 
 describe('13: the new disk is refused', () => {
-  // It gets a seal that the new disk takes, so that only the learner's forgetting protects that disk, as it does one without a key.
   const OLD = { start: 17, draw: 1, position: 5 };
 
   /** A learner that knew start 17 of the lost disk comes to its replacement. */
@@ -362,11 +360,15 @@ describe('13: the new disk is refused', () => {
     const cluster = await Cluster.formed();
     const rows = { get: () => undefined, range: () => [] } as unknown as Rows;
     const known = new KnownAcceptors(rows, new RowBuffer(rows), () => undefined);
-    known.remember(3, { ...OLD, seal: sealOf('key 3', 2, OLD) });
+    known.remember(3, OLD);
     const second = await cluster.replace(3);
     if (doesForget) known.keepLater(second);
     try {
-      cluster.own(3).core!.membership.admitLearner('1', known.remembered(3), rosterOf(second));
+      cluster.own(3).core!.membership.admitLearner({
+        learner: 1,
+        remembered: known.remembered(3),
+        roster: rosterOf(second),
+      });
     } catch {
       // `ends` says why.
     }
@@ -401,119 +403,6 @@ describe('14: a restart with old settings', () => {
   });
 });
 
-describe('a disk that is left over from an earlier cluster with the same id', () => {
-  /** Acceptor 4 runs on such a disk, and is the first to reach acceptor 3, which has lost its own. */
-  async function misled(changes: number, forMs = 1_000): Promise<Cluster> {
-    const cluster = await Cluster.formed();
-    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
-    const leftOver = cluster.stop(4);
-    for (const id of [1, 2, 3]) cluster.stop(id);
-    for (const id of [1, 2, 3]) await cluster.start(id);
-    await cluster.init();
-    for (const id of [1, 2])
-      for (const learner of ['a', 'b']) cluster.own(id).core!.membership.admitLearner(learner, undefined, undefined);
-    for (let i = 0; i < changes; i++) await cluster.complete(await cluster.replace(2));
-    cluster.network = ({ from, to }, send) => ([from, to].includes(3) && Math.min(from, to) < 3 ? refuse() : send());
-    await cluster.wipe(3);
-    await cluster.start(4, leftOver);
-    await cluster.until(() => cluster.own(3).history.at(-1)?.id === cluster.newest(4).id);
-    await cluster.run(forMs);
-    cluster.network = (_, send) => send();
-    return cluster;
-  }
-
-  test.each([0, 1, 2])(
-    'a spare that it has misled goes over to the cluster that works, after %i changes there',
-    async (changes) => {
-      const cluster = await misled(changes);
-      await cluster.until(() => cluster.newest(3).id === cluster.newest(1).id);
-      await cluster.run(100);
-      await cluster.restart(3);
-      expect(cluster.own(3).history).toEqual(cluster.own(1).history);
-      await cluster.complete(await cluster.change({ replace: [{ acceptor: 3 }] }));
-      expect(cluster.ends).toEqual([]);
-    },
-  );
-
-  test('a spare that has gone over no longer says that the cluster which it has left has no quorum', async () => {
-    const cluster = await misled(0, 7_000);
-    expect(cluster.own(3).silentBecause).toContain('has no quorum');
-    await cluster.until(() => cluster.newest(3).number === 1);
-    expect(cluster.own(3).silentBecause).not.toContain('has no quorum');
-  });
-
-  test('the disk itself stays with its cluster, for which no other member answers', async () => {
-    const cluster = await misled(0);
-    await cluster.run(12_000);
-    expect(cluster.newest(4).origin).not.toBe(cluster.newest(1).origin);
-    expect([1, 3, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false, false]);
-  });
-
-  test('control: the spare stays while fewer than a quorum of the other cluster take part', async () => {
-    const cluster = await misled(0);
-    cluster.stop(2);
-    await cluster.run(12_000);
-    expect(cluster.own(1).standing.speaks).toBe(true);
-    expect(cluster.newest(3).id).toBe(cluster.newest(4).id);
-    expect(cluster.own(3).contacts.isAttested).toBe(false);
-  });
-
-  /** A spare of acceptors 1 to 3 has 4 to 6 in its settings, which then form a second cluster. Returns whether it stays. */
-  async function stays(then: (cluster: Cluster) => unknown): Promise<boolean> {
-    const cluster = await Cluster.formed();
-    await cluster.start(7, undefined, [4, 5, 6]);
-    await cluster.wait(cluster.own(1).contacts.exchange({ acceptor: 7, address: addressOf(7), isPinned: false }));
-    const { origin } = cluster.newest(7);
-    await then(cluster);
-    cluster.network = ({ from }, send) => (from === 7 ? refuse() : send());
-    for (const id of [4, 5, 6]) await cluster.start(id, undefined, [4, 5, 6]);
-    await cluster.init([4, 5, 6]);
-    cluster.network = (_, send) => send();
-    await cluster.run(20_000);
-    return cluster.newest(7).origin === origin;
-  }
-  const stopFirst = (cluster: Cluster): unknown => [1, 2, 3].map((id) => cluster.stop(id));
-
-  test('a spare stays with a cluster that works', async () => {
-    expect(await stays(() => undefined)).toBe(true);
-  });
-
-  test('a spare does not vouch for its cluster, even if that works: it may have been misled', async () => {
-    const cluster = await Cluster.formed();
-    await cluster.newcomers(4);
-    await cluster.run(3_000);
-    expect(cluster.newest(4).id).toBe(cluster.newest(1).id);
-    expect([1, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false]);
-  });
-
-  test('a spare leaves a cluster in which fewer than a quorum take part', async () => {
-    expect(await stays((cluster) => [2, 3].map((id) => cluster.stop(id)))).toBe(false);
-  });
-
-  test('a spare stays once it has made a journal for a change', async () => {
-    const reserve = async (cluster: Cluster): Promise<void> => {
-      const place = { acceptor: 7, address: addressOf(7), isPinned: false };
-      await cluster.wait(cluster.own(1).contacts.exchange(place, true));
-      stopFirst(cluster);
-    };
-    expect(await stays(reserve)).toBe(true);
-  });
-
-  test('a spare does not follow acceptors that its cluster has removed', async () => {
-    const remove = async (cluster: Cluster): Promise<void> => {
-      await cluster.complete(await cluster.change({ add: await cluster.newcomers(4, 5, 6) }));
-      await cluster.complete(await cluster.change({ remove: [4, 5, 6] }));
-      await cluster.until(() => cluster.newest(7).number === 3);
-      for (const id of [1, 2, 3, 4, 5, 6]) cluster.stop(id);
-    };
-    expect(await stays(remove)).toBe(true);
-  });
-
-  test('control: otherwise it leaves a cluster whose members are gone', async () => {
-    expect(await stays(stopFirst)).toBe(false);
-  });
-});
-
 describe('15: the retired acceptors come back with empty disks and the first settings', () => {
   async function retired(): Promise<Cluster> {
     const cluster = await Cluster.formed();
@@ -540,6 +429,24 @@ describe('15: the retired acceptors come back with empty disks and the first set
     await cluster.init();
     expect(standings(cluster)).toEqual(new Array(3).fill([1, true]));
   });
+});
+
+test('a closed part waits for no learner after a restart, or nobody could inherit from it', async () => {
+  const cluster = await Cluster.formed();
+  const joined = { kind: 'learner-joined', from: 'f', learner: 1, disk: 'a'.repeat(32) } as const;
+  await cluster.vote([1, 2], 'v');
+  for (const id of [1, 2, 3]) cluster.own(id).core!.post(joined);
+  await cluster.run(100);
+  const away = cluster.stop(3);
+  cluster.network = (call, send) => (isInheriting(call) ? refuse() : send());
+  const second = await cluster.change({ remove: [1, 2], add: await cluster.newcomers(4, 5) });
+  // Acceptor 2 starts with the configuration closed, and 3 hears of that only later.
+  cluster.stop(1);
+  await cluster.restart(2);
+  await cluster.start(3, away);
+  cluster.network = (_, send) => send();
+  await cluster.complete(second);
+  expect(await cluster.find([4, 5])).toBe('v');
 });
 
 describe('16: a forgotten learner disk', () => {

@@ -26,7 +26,6 @@ const plan = (ends: Record<string, number>, ended: readonly string[] = []): Rest
   owner: OWNER,
   disks: DISKS,
   incarnation: INCARNATION,
-  key: 'key',
   ends: new Map(Object.entries(ends)),
   ended: ended.map(tombstoneOf),
 });

@@ -97,7 +97,7 @@ describe('the stamp of a data folder', () => {
     const disk = await failing('ENOSPC', 'identity.new');
     disk.put('identity.copy.json', new Uint8Array(3));
     let told = 0;
-    const stamp = await openStamp(disk, owner, never, undefined, () => told++);
+    const stamp = await openStamp(disk, owner, never, () => told++);
     expect(stamp).toMatchObject(owner);
     expect(told).toBe(1);
     // The control: what is new must be durable.

@@ -601,12 +601,12 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
 
   test('keeps what it is told to remember of an acceptor', async () => {
     store.known.remember(2, { start: 3, draw: 7, position: 100 });
-    store.known.remember(2, { start: 4, draw: 8, position: 200, seal: 2 ** 48 - 1 });
+    store.known.remember(2, { start: 4, draw: 8, position: 200 });
     store.known.remember(5, { start: 1, draw: 9, position: -1 });
     await store.save();
     await store.close();
     store = await home.open();
-    expect(store.known.remembered(2)).toEqual({ start: 4, draw: 8, position: 200, seal: 2 ** 48 - 1 });
+    expect(store.known.remembered(2)).toEqual({ start: 4, draw: 8, position: 200 });
     expect(store.known.remembered(5)).toEqual({ start: 1, draw: 9, position: -1 });
     expect(store.known.remembered(1)).toBeUndefined();
   });

@@ -807,7 +807,7 @@ describe('learners and readers', () => {
         .step({ kind: 'learner', from: 'l', disk: 'd', message: { kind: 'fetch', log, from: 0, to, values } })
         .flatMap((e) => (e.kind === 'reply-learner' ? [e.message] : []));
       // The other half is for values.
-      expect(encodeToLearner(answer, 0, undefined).length).toBeLessThan(LIMITS.messageBytesMax / 2);
+      expect(encodeToLearner(answer, 0).length).toBeLessThan(LIMITS.messageBytesMax / 2);
       expect(answer.at(-1)).toMatchObject({ kind: 'fetched', until: answer.length - 1, highest: to - 1 });
     }
   });

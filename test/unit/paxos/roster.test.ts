@@ -1,6 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
 import { decodeRosterState, encodeRosterState } from '../../../shared/wire/codec/introduction.ts';
-import { sealOf } from '../../../shared/platform/seal.ts';
 import type {
   Disks,
   Introduction,
@@ -23,7 +22,6 @@ const DISKS: Disks = new Map([
   [2, 'd2'],
   [3, 'd3'],
 ]);
-const LEARNERS_WAIT_MS = 2_000;
 const NONE: Roster = { kind: 'none' };
 const PENDING: Roster = { kind: 'pending', disks: DISKS };
 const COMPLETE: Roster = { kind: 'complete', disks: DISKS };
@@ -42,9 +40,12 @@ class Bench {
   now = 1_000;
   effects: RosterEffect[] = [];
 
-  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3], key?: string) {
-    const seal = key === undefined ? undefined : (record: Remembered): number => sealOf(key, 1, record);
-    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal, learnersWaitMs: LEARNERS_WAIT_MS });
+  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3]) {
+    this.keeper = new RosterKeeper({ acceptor, disk, acceptors });
+  }
+
+  greet(learner: number, remembered?: Remembered): this {
+    return this.feed({ kind: 'learner', learner, remembered, roster: undefined });
   }
 
   feed(event: RosterEvent): this {
@@ -276,10 +277,10 @@ describe('starts', () => {
     expect(a.reason).toContain(text);
     expect(a.after(60_000).effects).toEqual([]);
     // A learner's memory counts as much.
-    const b = new Bench(1).start(stored(COMPLETE)).feed({ kind: 'learner-remembers', learner: 'l1', remembered });
-    expect(b.reason).toContain('learner l1');
-    expect(b.reason).toContain('the disk of learner l1 may be left over from an earlier cluster with the same id');
-    expect(a.reason).not.toContain('left over');
+    const b = new Bench(1).start(stored(COMPLETE)).greet(1, remembered);
+    expect(b.reason).toContain('learner 1');
+    // A further start would hide it, so the refusal must last.
+    expect(b.of('refuse')).toMatchObject([{ finding: 'behind' }]);
   });
 
   test('one that already speaks stops when it hears of a later start of its own disk', () => {
@@ -318,23 +319,7 @@ describe('starts', () => {
     const first = new Bench(1).feed({ kind: 'started', state: stored(COMPLETE), position: 50 });
     const read = decodeRosterState(encodeRosterState({ ...first.of('persist')[0]!.state, roster: NONE }));
     const second = new Bench(1).start({ ...read, roster: COMPLETE }, 900);
-    expect(second.feed({ kind: 'learner-remembers', learner: 'l1', remembered }).reason).toContain(text);
-  });
-
-  test('after a restart it takes part once its learners have come, or had time to', () => {
-    const restarted = (): Bench => {
-      const a = new Bench(1).start({ ...stored(COMPLETE), isFollowed: true });
-      return a.answer(2, COMPLETE, a.mine()).answer(3, COMPLETE, a.mine());
-    };
-    expect(restarted().after(LEARNERS_WAIT_MS - 1).speaks).toBe(false);
-    expect(restarted().after(LEARNERS_WAIT_MS).speaks).toBe(true);
-    expect(restarted().feed({ kind: 'followed' }).speaks).toBe(true);
-  });
-
-  test('the only acceptor of a cluster waits for its learners, too', () => {
-    const roster: Roster = { kind: 'complete', disks: new Map([[1, 'd1']]) };
-    const a = new Bench(1, 'd1', [1]).start({ ...stored(roster), isFollowed: true });
-    expect([a.speaks, a.after(LEARNERS_WAIT_MS).speaks]).toEqual([false, true]);
+    expect(second.greet(1, remembered).reason).toContain(text);
   });
 
   test('start and position are told again every ten seconds, and on demand', () => {
@@ -408,85 +393,37 @@ describe('what is remembered of an acceptor', () => {
   });
 });
 
-describe('a record against a disk with a key', () => {
-  const FOLLOWED: RosterState = { ...stored(COMPLETE), isFollowed: true };
-  const LATER = { start: 6, draw: 1, position: 60 };
-  const keyed = (state = FOLLOWED): Bench => new Bench(1, 'd1', [1, 2, 3], 'key').start(state);
-  const sealed = (record: Remembered, key = 'key', configuration = 1): Remembered => ({
-    ...record,
-    seal: sealOf(key, configuration, record),
-  });
-  /** The standing after a learner, an acceptor or a process with its own id has shown the record. */
-  const standings = (remembered: Remembered, state?: RosterState): string[] =>
-    [
-      keyed(state).feed({ kind: 'learner-remembers', learner: 'l1', remembered }),
-      keyed(state).answer(2, COMPLETE, remembered),
-      keyed(state).feed({ kind: 'asked', introduction: intro(1, COMPLETE, remembered), token: 1 }),
-    ].map(({ keeper }) => keeper.standing.kind);
+describe('the learners of a restarted acceptor', () => {
+  /** The other acceptors have stored its start. */
+  function restarted(learners: readonly number[]): Bench {
+    const a = new Bench(1).feed({ kind: 'started', state: stored(COMPLETE), position: 50, learners }).persist();
+    return a.answer(2, COMPLETE, a.mine()).answer(3, COMPLETE, a.mine());
+  }
 
   test.each([
-    ['has no seal', LATER],
-    ['has the seal of an earlier start', { ...sealed({ ...LATER, start: 4 }), start: 6 }],
-    ['has the seal of an earlier position', { ...sealed({ start: 4, draw: 1, position: 50 }), position: 51 }],
-    ['has the seal of another disk', sealed(LATER, 'other key')],
-    ['is from another configuration', sealed(LATER, 'key', 2)],
-  ])('stops nobody if it %s', (_, remembered) => {
-    expect(standings(remembered)).toEqual(['waiting', 'waiting', 'waiting']);
+    [1, 1],
+    [2, 2],
+    [3, 2],
+    [4, 3],
+  ])('of %i on record, %i must answer, however long that takes', (recorded, needed) => {
+    const a = restarted([1, 2, 3, 4].slice(0, recorded));
+    for (let id = 1; id < needed; id++) a.greet(id).greet(id);
+    expect(a.after(86_400_000).speaks).toBe(false);
+    expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining(`synodctl learner forget ${needed}`) });
+    expect(a.greet(needed).speaks).toBe(true);
   });
 
-  test('stops the acceptor if a later state of the disk has sealed it (the control)', () => {
-    const [ask] = keyed({ ...FOLLOWED, start: 5 }).of('ask');
-    expect(standings(remember(undefined, ask!.introduction))).toEqual(['refused', 'refused', 'refused']);
+  test('it never speaks if the last one that it waits for objects', () => {
+    const a = restarted([1, 2, 3]).greet(1).greet(2, { start: 4, draw: 1, position: 51 });
+    expect(a.effects.map(({ kind }) => kind)).toEqual(['refuse']);
   });
 
-  test.each([
-    ['a later position', { start: 4, draw: 1, position: 51 }],
-    ['a later start, which may have voted without reporting it', { start: 6, draw: 1, position: 50 }],
-    ['another process with the same start', { start: 5, draw: 1, position: 50 }],
-  ])('refuses the disk for good if it proves %s, and only for now without a seal', (_, record) => {
-    const findings = [sealed(record), record].flatMap((each) =>
-      keyed(stored(COMPLETE))
-        .answer(2, COMPLETE, each)
-        .of('refuse')
-        .map(({ finding }) => finding),
-    );
-    expect(findings).toEqual(['behind', undefined]);
+  test('one that is not on record stands in for none', () => {
+    expect(restarted([1, 2]).greet(1).greet(3).speaks).toBe(false);
   });
 
-  test('casts doubt on the learner that shows it only if it has no seal', () => {
-    const blames = [sealed(LATER), LATER].map((remembered) => {
-      const bench = keyed(stored(COMPLETE)).feed({ kind: 'learner-remembers', learner: 'l1', remembered });
-      return bench.of('refuse').map((refusal) => JSON.stringify(refusal).includes('may be left over'));
-    });
-    expect(blames).toEqual([[false], [true]]);
-  });
-
-  test('needs no seal until enough learners have followed: it may be about a lost disk', () => {
-    expect(standings(LATER, stored(COMPLETE))).toEqual(['refused', 'refused', 'refused']);
-  });
-
-  test('that is ignored is reported, and its owner is no witness', () => {
-    const a = keyed().answer(2, COMPLETE, LATER);
-    expect(a.of('note')).toEqual([{ kind: 'note', note: { kind: 'unsealed', who: 'acceptor 2', record: LATER } }]);
-    expect(a.feed({ kind: 'followed' }).after(OBJECTION_MS).speaks).toBe(false);
-    expect(a.answer(3, COMPLETE, a.mine()).speaks).toBe(true);
-  });
-
-  test('cannot be made of a start that is not durable: its number may be used again', () => {
-    const a = new Bench(1, 'd1', [1, 2, 3], 'key').feed({ kind: 'started', state: FOLLOWED, position: 50 });
-    expect(a.keeper.present.seal).toBeUndefined();
-    expect(a.persist().keeper.present.seal).toBeDefined();
-  });
-
-  test('gets its seal when the same position is reported again', () => {
-    expect(remember(LATER, sealed(LATER))).toEqual(sealed(LATER));
-  });
-
-  test('cannot be made of a start without the roster, which seals nothing', () => {
-    expect(
-      keyed(EMPTY_ROSTER_STATE)
-        .of('ask')
-        .map(({ introduction }) => introduction.seal),
-    ).toEqual([undefined, undefined]);
+  test('without one that is excused, a majority of the others must answer', () => {
+    const a = restarted([1, 2, 3]).greet(1).feed({ kind: 'excuse', learner: 2 });
+    expect([a.speaks, a.feed({ kind: 'excuse', learner: 3 }).speaks]).toEqual([false, true]);
   });
 });

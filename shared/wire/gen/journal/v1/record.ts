@@ -161,8 +161,6 @@ export interface RosterRecord {
   start: number;
   /** Its records of the other acceptors, in their order. */
   remembered: RememberedAcceptor[];
-  /** Enough learners have followed this roster (trim.holders). */
-  followed: boolean;
   /** This disk's latest starts, oldest first. */
   starts: OwnStart[];
 }
@@ -185,11 +183,7 @@ export interface RememberedAcceptor {
   start: number;
   draw: number;
   /** Absent: no position was received. */
-  position?:
-    | number
-    | undefined;
-  /** As synod.v1.Remembered.seal. */
-  seal?: number | undefined;
+  position?: number | undefined;
 }
 
 /** What an acceptor stores about configurations (R17), once a change has been proposed. */
@@ -1119,7 +1113,7 @@ export const LogRecord: MessageFns<LogRecord> = {
 };
 
 function createBaseRosterRecord(): RosterRecord {
-  return { state: 0, members: [], start: 0, remembered: [], followed: false, starts: [] };
+  return { state: 0, members: [], start: 0, remembered: [], starts: [] };
 }
 
 export const RosterRecord: MessageFns<RosterRecord> = {
@@ -1135,9 +1129,6 @@ export const RosterRecord: MessageFns<RosterRecord> = {
     }
     for (const v of message.remembered) {
       RememberedAcceptor.encode(v!, writer.uint32(34).fork()).join();
-    }
-    if (message.followed !== false) {
-      writer.uint32(40).bool(message.followed);
     }
     for (const v of message.starts) {
       OwnStart.encode(v!, writer.uint32(50).fork()).join();
@@ -1188,14 +1179,6 @@ export const RosterRecord: MessageFns<RosterRecord> = {
             }
 
             message.remembered.push(RememberedAcceptor.decode(reader, reader.uint32()));
-            continue;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.followed = reader.bool();
             continue;
           }
           case 6: {
@@ -1345,7 +1328,7 @@ export const RosterMember: MessageFns<RosterMember> = {
 };
 
 function createBaseRememberedAcceptor(): RememberedAcceptor {
-  return { acceptor: 0, start: 0, draw: 0, position: undefined, seal: undefined };
+  return { acceptor: 0, start: 0, draw: 0, position: undefined };
 }
 
 export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
@@ -1361,9 +1344,6 @@ export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
     }
     if (message.position !== undefined) {
       writer.uint32(32).uint64(message.position);
-    }
-    if (message.seal !== undefined) {
-      writer.uint32(40).uint64(message.seal);
     }
     return writer;
   },
@@ -1411,14 +1391,6 @@ export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
             }
 
             message.position = longToNumber(reader.uint64());
-            continue;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.seal = longToNumber(reader.uint64());
             continue;
           }
         }

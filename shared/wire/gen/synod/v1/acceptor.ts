@@ -404,10 +404,6 @@ export interface FollowResponse {
   configuration?:
     | Configuration
     | undefined;
-  /** Remembered.seal for this start and `position`. */
-  seal?:
-    | number
-    | undefined;
   /** As SessionResponse.pulse. */
   pulse?: number | undefined;
 }
@@ -2614,14 +2610,7 @@ export const TipQuestion: MessageFns<TipQuestion> = {
 };
 
 function createBaseFollowResponse(): FollowResponse {
-  return {
-    welcome: undefined,
-    position: undefined,
-    messages: [],
-    configuration: undefined,
-    seal: undefined,
-    pulse: undefined,
-  };
+  return { welcome: undefined, position: undefined, messages: [], configuration: undefined, pulse: undefined };
 }
 
 export const FollowResponse: MessageFns<FollowResponse> = {
@@ -2637,9 +2626,6 @@ export const FollowResponse: MessageFns<FollowResponse> = {
     }
     if (message.configuration !== undefined) {
       Configuration.encode(message.configuration, writer.uint32(34).fork()).join();
-    }
-    if (message.seal !== undefined) {
-      writer.uint32(40).uint64(message.seal);
     }
     if (message.pulse !== undefined) {
       writer.uint32(120).uint64(message.pulse);
@@ -2690,14 +2676,6 @@ export const FollowResponse: MessageFns<FollowResponse> = {
             }
 
             message.configuration = Configuration.decode(reader, reader.uint32());
-            continue;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.seal = longToNumber(reader.uint64());
             continue;
           }
           case 15: {

@@ -129,6 +129,20 @@ export interface ForgetResponse {
   lost: string[];
 }
 
+export interface ExcuseRequest {
+  header:
+    | Header
+    | undefined;
+  /** 16 bytes. Alternatively, the learner's number. */
+  learnerDisk: Uint8Array;
+  learner: number;
+}
+
+export interface ExcuseResponse {
+  /** The disk that the acceptor had on record for that learner. Empty: it did not wait for it. */
+  learnerDisk: Uint8Array;
+}
+
 export interface AcceptorServiceStatusRequest {
   header: Header | undefined;
 }
@@ -948,6 +962,120 @@ export const ForgetResponse: MessageFns<ForgetResponse> = {
   },
 };
 
+function createBaseExcuseRequest(): ExcuseRequest {
+  return { header: undefined, learnerDisk: new Uint8Array(0), learner: 0 };
+}
+
+export const ExcuseRequest: MessageFns<ExcuseRequest> = {
+  encode(message: ExcuseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.learnerDisk.length !== 0) {
+      writer.uint32(18).bytes(message.learnerDisk);
+    }
+    if (message.learner !== 0) {
+      writer.uint32(24).uint32(message.learner);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExcuseRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExcuseRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.learnerDisk = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.learner = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseExcuseResponse(): ExcuseResponse {
+  return { learnerDisk: new Uint8Array(0) };
+}
+
+export const ExcuseResponse: MessageFns<ExcuseResponse> = {
+  encode(message: ExcuseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.learnerDisk.length !== 0) {
+      writer.uint32(10).bytes(message.learnerDisk);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExcuseResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExcuseResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.learnerDisk = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseAcceptorServiceStatusRequest(): AcceptorServiceStatusRequest {
   return { header: undefined };
 }
@@ -1333,7 +1461,7 @@ export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse
 
 /**
  * An acceptor. Its votes and promises are durable before it sends them (R3). After a start, until it is ready, it answers only
- * Initialise, Introduce and Status (R5), and everything else with UNAVAILABLE and the reason.
+ * Initialise, Introduce, Excuse and Status (R5), and everything else with UNAVAILABLE and the reason.
  *
  * The unary calls do the same as the streams, one message at a time, so that any language can take part. They are meant for
  * people and tools; the roles use the streams.
@@ -1424,6 +1552,19 @@ export const AcceptorServiceService = {
     responseSerialize: (value: ForgetResponse): Buffer => Buffer.from(ForgetResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ForgetResponse => ForgetResponse.decode(value),
   },
+  /**
+   * An acceptor that waits for its learners after a restart no longer waits for this one (R5). It needs no quorum,
+   * and holds for this start.
+   */
+  excuse: {
+    path: "/synod.v1.AcceptorService/Excuse" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ExcuseRequest): Buffer => Buffer.from(ExcuseRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ExcuseRequest => ExcuseRequest.decode(value),
+    responseSerialize: (value: ExcuseResponse): Buffer => Buffer.from(ExcuseResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ExcuseResponse => ExcuseResponse.decode(value),
+  },
   /** The state of the process and its journal. */
   status: {
     path: "/synod.v1.AcceptorService/Status" as const,
@@ -1467,6 +1608,11 @@ export interface AcceptorServiceServer extends UntypedServiceImplementation {
   introduce: handleUnaryCall<IntroduceRequest, IntroduceResponse>;
   /** Stops counting a learner's disk as a holder of values. */
   forget: handleUnaryCall<ForgetRequest, ForgetResponse>;
+  /**
+   * An acceptor that waits for its learners after a restart no longer waits for this one (R5). It needs no quorum,
+   * and holds for this start.
+   */
+  excuse: handleUnaryCall<ExcuseRequest, ExcuseResponse>;
   /** The state of the process and its journal. */
   status: handleUnaryCall<AcceptorServiceStatusRequest, AcceptorServiceStatusResponse>;
   /** The logs that it knows, by name, in pages. */
@@ -1574,6 +1720,25 @@ export interface AcceptorServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ForgetResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * An acceptor that waits for its learners after a restart no longer waits for this one (R5). It needs no quorum,
+   * and holds for this start.
+   */
+  excuse(
+    request: ExcuseRequest,
+    callback: (error: ServiceError | null, response: ExcuseResponse) => void,
+  ): ClientUnaryCall;
+  excuse(
+    request: ExcuseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ExcuseResponse) => void,
+  ): ClientUnaryCall;
+  excuse(
+    request: ExcuseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ExcuseResponse) => void,
   ): ClientUnaryCall;
   /** The state of the process and its journal. */
   status(

@@ -148,14 +148,7 @@ export interface Remembered {
    */
   draw: number;
   /** Entries are counted from 0. Absent: no position was received. */
-  position?:
-    | number
-    | undefined;
-  /**
-   * The acceptor's seal over these three numbers, at most 2^53. Keep it with them, and hand it back unchanged: an acceptor that seals
-   * ignores a record without the right seal. Absent: it does not seal.
-   */
-  seal?: number | undefined;
+  position?: number | undefined;
 }
 
 /** General information about a process, the same in every status. */
@@ -437,7 +430,7 @@ export const Header: MessageFns<Header> = {
 };
 
 function createBaseRemembered(): Remembered {
-  return { start: 0, draw: 0, position: undefined, seal: undefined };
+  return { start: 0, draw: 0, position: undefined };
 }
 
 export const Remembered: MessageFns<Remembered> = {
@@ -450,9 +443,6 @@ export const Remembered: MessageFns<Remembered> = {
     }
     if (message.position !== undefined) {
       writer.uint32(24).uint64(message.position);
-    }
-    if (message.seal !== undefined) {
-      writer.uint32(32).uint64(message.seal);
     }
     return writer;
   },
@@ -492,14 +482,6 @@ export const Remembered: MessageFns<Remembered> = {
             }
 
             message.position = longToNumber(reader.uint64());
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.seal = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -236,6 +236,10 @@ export interface ForgetLearnerResponse {
   missing: number[];
   /** For people: what only that disk held, one line per log. */
   lost: string[];
+  /** The acceptors that waited for this learner after a restart, and no longer do. */
+  freed: number[];
+  /** For people: why the disk is not forgotten, although acceptors were freed. Empty: it is. */
+  keptBecause: string;
 }
 
 export interface SessionsRequest {
@@ -1714,7 +1718,7 @@ export const ForgetLearnerRequest: MessageFns<ForgetLearnerRequest> = {
 };
 
 function createBaseForgetLearnerResponse(): ForgetLearnerResponse {
-  return { learnerDisk: new Uint8Array(0), acceptors: [], missing: [], lost: [] };
+  return { learnerDisk: new Uint8Array(0), acceptors: [], missing: [], lost: [], freed: [], keptBecause: "" };
 }
 
 export const ForgetLearnerResponse: MessageFns<ForgetLearnerResponse> = {
@@ -1738,6 +1742,16 @@ export const ForgetLearnerResponse: MessageFns<ForgetLearnerResponse> = {
     }
     for (const v of message.lost) {
       writer.uint32(34).string(v!);
+    }
+    if (message.freed.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.freed) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.keptBecause !== "") {
+      writer.uint32(50).string(message.keptBecause);
     }
     return writer;
   },
@@ -1805,6 +1819,32 @@ export const ForgetLearnerResponse: MessageFns<ForgetLearnerResponse> = {
             }
 
             message.lost.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag === 40) {
+              message.freed.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.freed.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.keptBecause = reader.string();
             continue;
           }
         }
