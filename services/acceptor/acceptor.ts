@@ -139,8 +139,6 @@ class AcceptorProcess implements RunningAcceptor {
         return { cluster, configuration: later()?.id ?? configuration };
       },
       later,
-      origin: () => this.#own?.history.at(-1)?.origin,
-      isAttested: () => this.#own?.contacts.isAttested === true || this.#own?.standing.speaks === true,
       onOvertaken: (hello) => this.#own?.heardLearner(hello),
       isAtAddress: (owner) => this.#proposers.isAtAddress(owner),
       core: () => this.core,

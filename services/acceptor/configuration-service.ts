@@ -61,8 +61,8 @@ export function configurationService(own: Configurations, cluster: string, hasLe
       return { chosen: writeConfiguration(chosen) };
     },
     exchange: async ({ header, number, history, reserve }, call) => {
-      const from = acceptor(header, call);
-      return writeExchanged(await own.exchange({ from, number, history: readHistory(history), reserve }));
+      acceptor(header, call);
+      return writeExchanged(await own.exchange({ number, history: readHistory(history), reserve }));
     },
     ballot: (request, call) => onBallot(own, request, acceptor(request.header, call)),
     list: async ({ header, ...listing }, call) => {

@@ -11,7 +11,6 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import { originOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
 import { FETCHES_MAX } from '../../shared/paxos/places.ts';
@@ -312,11 +311,7 @@ export class Followers {
   }
 
   #newerThan(hello: FollowHello, { context }: Follower): Configuration | undefined {
-    // In the first configuration a learner names only its roster. While this acceptor is in that one too, `#greet` compares the disks.
-    const isBehind = (hello.header.configurationNumber ?? 1) === 1 && this.#ports.later?.() !== undefined;
-    const roster = isBehind ? hello.roster : undefined;
-    const origin = hello.header.origin ?? (roster && originOf(roster));
-    return newerThan({ ...hello.header, origin }, this.#ports, 'learner', context, () => {
+    return newerThan(hello.header, this.#ports, 'learner', context, () => {
       if (this.#learners.doubt(hello.header.id) === undefined) this.#ports.onOvertaken?.(hello.header);
     });
   }

@@ -9,7 +9,6 @@ import type { Core } from '../../shared/node/acceptor/core.ts';
 import { BALLOT_ZERO, formatBallot, isFast, ownedBy, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
-import { FOREIGN_LEARNER } from '../../shared/paxos/membership/refusals.ts';
 import type { Accept, Accepted, FromAcceptor, Rejected, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { CallContext, StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
@@ -21,7 +20,7 @@ import {
   encodeSessionNotice,
   encodeSessionWelcome,
 } from '../../shared/wire/codec/acceptor.ts';
-import { checkHeader, OTHER_ORIGIN } from '../../shared/wire/codec/header.ts';
+import { checkHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
 import { Echo } from './echo.ts';
 import { isLater, receiveFrames } from './frames.ts';
@@ -35,10 +34,6 @@ export interface StreamPorts {
   readonly core: () => Core;
   /** That configuration; undefined while it is the first. */
   readonly later?: () => Configuration | undefined;
-  /** Whether this acceptor may give its origin to a caller that has none. Default: yes. */
-  readonly isAttested?: () => boolean;
-  /** `Configuration.origin`; undefined before the roster is complete. */
-  readonly origin?: () => string | undefined;
   /** The hello of a listed learner names a later one. */
   readonly onOvertaken?: (hello: Header) => void;
   /** Whether this start of a proposer answers at its listed address. Asked only if another start runs. Default: it is not known. */
@@ -244,11 +239,11 @@ export class Sessions {
 
 /**
  * The newest configuration, if the hello of a stream names an earlier one (R17). Throws UNAVAILABLE if it names a later one, of which this
- * acceptor is about to hear, and FAILED_PRECONDITION if its sender has another origin.
+ * acceptor is about to hear.
  */
 export function newerThan(
   hello: Header | undefined,
-  { expected, later, origin, isAttested }: Pick<StreamPorts, 'expected' | 'later' | 'origin' | 'isAttested'>,
+  { expected, later }: Pick<StreamPorts, 'expected' | 'later'>,
   role: Header['role'],
   call: Pick<CallContext, 'caller'>,
   onAhead?: () => void,
@@ -256,19 +251,7 @@ export function newerThan(
   if (hello === undefined) return undefined;
   const newest = later?.();
   const { configurationNumber: number = 1 } = checkHeader(hello, { ...expected, hasChanged: true }, [role], call);
-  // Numbers of another cluster say nothing: its member would wait for ever for this acceptor to catch up.
-  if (hello.origin !== undefined && (origin?.() ?? hello.origin) !== hello.origin)
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `${role} ${String(hello.id)} ${OTHER_ORIGIN}: its acceptors began with other disks than these${role === 'learner' ? `. ${FOREIGN_LEARNER}` : ''}`,
-    );
   const own = newest?.number ?? 1;
-  // A caller without an origin takes that of the first configuration that it is told, and keeps it.
-  if (number < own && hello.origin === undefined && isAttested?.() === false)
-    throw new SynodError(
-      'UNAVAILABLE',
-      `this acceptor knows configuration ${String(own)}, but cannot vouch for it: its disk was never a member, or no other member has answered since this start. If no learner names the present acceptors either, list them in --acceptors of the caller`,
-    );
   if (number <= own) return number < own ? newest : undefined;
   onAhead?.();
   throw new SynodError('UNAVAILABLE', `this acceptor has not heard of configuration ${String(number)} yet`);

@@ -33,7 +33,7 @@ export interface StatusParts {
 
 export function statusResponse(
   host: Host,
-  { acceptor, disk, core, contacts }: Configurations,
+  { acceptor, disk, core }: Configurations,
   { journalBytesMax, holders, queues, links, syncMs, silentBecause }: StatusParts,
 ): AcceptorServiceStatusResponse {
   // A spare has no part in the configuration, and no starts are counted for it.
@@ -43,7 +43,6 @@ export function statusResponse(
     introduction: writeIntroduction(core?.membership.present ?? spare),
     speaks: silentBecause === undefined,
     silentBecause: silentBecause ?? '',
-    unbelieved: contacts.unbelieved,
     journal: core && {
       first: core.journal.first,
       synced: writeOrNone(core.journal.synced),

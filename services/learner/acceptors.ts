@@ -3,7 +3,6 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { Acceptors } from '../../shared/node/learner/acceptors.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
-import { FOREIGN_LEARNER } from '../../shared/paxos/membership/refusals.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
@@ -13,7 +12,7 @@ import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../.
 import type { FollowFrame, FromLearner } from '../../shared/wire/codec/learner.ts';
 import { pulseOf } from '../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { DISOWNED } from '../../shared/wire/status.ts';
+import { NO_SUBSCRIBERS } from '../../shared/wire/status.ts';
 import { raw } from '../../shared/wire/raw.ts';
 
 export interface AcceptorStreamsPorts {
@@ -22,8 +21,6 @@ export interface AcceptorStreamsPorts {
   readonly acceptors: () => Acceptors;
   /** Counts the slots of votes that came from an acceptor. */
   readonly onVotes: (acceptor: number, slots: number) => void;
-  /** Called once, when the first acceptor has welcomed this start. */
-  readonly onWelcomed: () => void;
   /** Whether the learner would go on in a configuration that an acceptor names (R17). */
   readonly isNewer: (told: Configuration) => boolean;
   /** It is to go on in this one now. */
@@ -46,7 +43,6 @@ export class AcceptorStreams {
   links: readonly AcceptorStream[];
   /** The acceptors that have closed the configuration, as a set of positions, and the end of the wait for the others. */
   #closing: { acceptors: number; readonly cancel: () => void } | undefined;
-  #isWelcomed = false;
   /** The acceptors that have named their logs since this start, as a set of positions. */
   #named = 0;
   #hasKnown = false;
@@ -88,45 +84,14 @@ export class AcceptorStreams {
     return this.links[acceptor]?.member.trouble;
   }
 
-  /**
-   * Throws UNAVAILABLE until an acceptor has welcomed this start. Only a welcome shows that the disk is not left over from an earlier
-   * cluster with the same id. Other members would take its slots for chosen ones.
-   */
-  requireWelcome(): void {
-    if (this.#isWelcomed) return;
-    throw new SynodError(
-      'UNAVAILABLE',
-      `no acceptor has welcomed learner ${String(this.#host.header.id)} since its start, so it tells other members nothing of its logs. ` +
-        'If this lasts, see its /readyz and the logs of the acceptors',
-    );
-  }
-
-  /** Throws UNAVAILABLE if the acceptors are of another cluster with the same id. Clients would take this disk's values for theirs. */
-  requireOwnCluster(quorum: QuorumSystem): void {
-    if (!this.#ports.acceptors().isDisowned(quorum)) return;
-    throw new SynodError(
-      'UNAVAILABLE',
-      `learner ${String(this.#host.header.id)} ${DISOWNED}, so it serves no values. ${FOREIGN_LEARNER}`,
-    );
-  }
-
-  /**
-   * Throws UNAVAILABLE unless this start has heard a quorum. A subscription goes on at other learners, so it must not begin with the values of a
-   * disk that may be left over from an earlier cluster. One welcome is not enough: that acceptor may be left over, too.
-   */
+  /** Throws UNAVAILABLE unless this start has heard a quorum. A subscriber keeps to the cluster id that it is told, and this one may be mistyped. */
   requireConfirmed(quorum: QuorumSystem): void {
-    this.requireOwnCluster(quorum);
     const hears = this.#ports.acceptors().hears(quorum, (acceptor) => this.trouble(acceptor));
     if (hears === true || this.knowsAllLogs(quorum)) return;
     throw new SynodError(
       'UNAVAILABLE',
-      `learner ${String(this.#host.header.id)} has heard no quorum of acceptors since its start, so it takes no subscribers yet: ${hears}`,
+      `learner ${String(this.#host.header.id)} has heard no quorum of acceptors since its start, so it ${NO_SUBSCRIBERS}: ${hears}`,
     );
-  }
-
-  /** Whether it takes subscribers even while it hears no quorum: see `requireConfirmed`. */
-  wasConfirmed(quorum: QuorumSystem): boolean {
-    return this.knowsAllLogs(quorum) && !this.#ports.acceptors().isDisowned(quorum);
   }
 
   /**
@@ -162,7 +127,7 @@ export class AcceptorStreams {
   }
 
   #link(id: number, address: string, position: number, header: Header): AcceptorStream {
-    const { learnerDisk, acceptors, onVotes, onWelcomed } = this.#ports;
+    const { learnerDisk, acceptors, onVotes } = this.#ports;
     const member = new Member('acceptor', id, address, this.#host, FOR_VALUES);
     const stream: AcceptorStream['stream'] = member.stream({
       method: raw(AcceptorServiceService.follow),
@@ -187,10 +152,6 @@ export class AcceptorStreams {
         // R5: votes of an acceptor that contradicts itself do not count.
         if (acceptors().all[position]?.state !== 'heard') return;
         this.#noteNaming(position, frame);
-        if (!this.#isWelcomed) {
-          this.#isWelcomed = true;
-          onWelcomed();
-        }
         for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);
       },
       afterFrame: ({ configuration }) => {

@@ -8,7 +8,7 @@ import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { realClock, within } from '../../shared/platform/clock.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
-import { OTHER_ORIGIN, writeHeader } from '../../shared/wire/codec/header.ts';
+import { OTHER_CLUSTER, writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest, CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -65,7 +65,7 @@ async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncG
   } catch (error) {
     if (!isServiceError(error)) throw error;
     // The code of that refusal would mean that the other learner lacks the log.
-    if (error.details.includes(OTHER_ORIGIN)) throw new SynodError('UNAVAILABLE', error.details);
+    if (error.details.startsWith(OTHER_CLUSTER)) throw new SynodError('UNAVAILABLE', error.details);
     throw from.errorOf(error);
   }
 }

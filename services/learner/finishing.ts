@@ -28,7 +28,6 @@ const REFUSALS_MIN = 2;
 export class Finishing {
   readonly #directory: Directory;
   readonly #ports: MemberPorts;
-  readonly #origin: () => string | undefined;
   readonly #onProposers: (addresses: readonly string[]) => void;
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
@@ -42,15 +41,9 @@ export class Finishing {
   #misses = 0;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
-  constructor(
-    directory: Directory,
-    ports: MemberPorts,
-    origin: () => string | undefined,
-    onProposers: (addresses: readonly string[]) => void,
-  ) {
+  constructor(directory: Directory, ports: MemberPorts, onProposers: (addresses: readonly string[]) => void) {
     this.#directory = directory;
     this.#ports = ports;
-    this.#origin = origin;
     this.#onProposers = onProposers;
     this.#proposers = [...directory.members].map(([id, address]) => new Member('proposer', id, address, ports));
   }
@@ -132,11 +125,10 @@ export class Finishing {
 
   /** Never rejects. */
   async #check(proposer: Member): Promise<void> {
-    const { clock, header } = this.#ports;
+    const { clock } = this.#ports;
     const askedAt = clock.now();
     try {
-      // It names the origin as commands do, so that whoever refuses those refuses this as well.
-      await proposer.asked({ ...header, origin: this.#origin() }).status(ANSWER_MS);
+      await proposer.asked().status(ANSWER_MS);
       this.#refusals.delete(proposer);
     } catch (error) {
       if (error instanceof SynodError && REFUSED.has(error.code))

@@ -12,7 +12,7 @@ import type { StateMachine } from '../../shared/machine/state-machine.ts';
 import { PROBE_MS } from '../../shared/node/learner/acceptors.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { LearnerTrace } from '../../shared/node/trace/learner-trace.ts';
-import { addressesOf, idsOf, isNewer, originOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
+import { addressesOf, idsOf, isNewer, quorumOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { NO_ROSTER } from '../../shared/paxos/membership/refusals.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
@@ -28,7 +28,7 @@ import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/ho
 import type { Member } from '../../shared/platform/member.ts';
 import { StoreDamage } from '../../shared/replica/damage.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
-import { headerIn, writeHeader, writeOrigin } from '../../shared/wire/codec/header.ts';
+import { headerIn, writeHeader } from '../../shared/wire/codec/header.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
 import { AcceptorStreams } from './acceptors.ts';
 import { Commands } from './commands.ts';
@@ -46,7 +46,7 @@ import { LearnerMetrics } from './metrics.ts';
 import { loadMachines } from './own-machines.ts';
 import { Peers } from './peers.ts';
 import { Reads } from './reads.ts';
-import { learnerService, staysWithoutQuorum } from './service.ts';
+import { learnerService } from './service.ts';
 import { SessionTables } from './session-tables.ts';
 import { sparing } from './sparing.ts';
 import { StatusPages } from './status.ts';
@@ -123,7 +123,6 @@ class LearnerProcess implements RunningLearner {
   readonly #commands: Commands;
   readonly #machines: Machines;
   readonly #acceptors: AcceptorStreams;
-  #knownOrigin: string | undefined;
   readonly #node: LearnerNode;
   readonly #peers: Peers;
   readonly #subscriptions: Subscriptions;
@@ -153,23 +152,17 @@ class LearnerProcess implements RunningLearner {
     this.#data = data;
     this.#ports = ports;
     this.#host = host;
-    const origin = (): string | undefined => this.#origin();
     const directory = directoryOf(proposers, 'proposer', config, host.log);
     this.#client = connectMember(
       { proposers: [...directory.members.values()], timeoutName: 'the deadline of the call' },
       {
-        header: {
-          ...writeHeader(header),
-          get origin() {
-            return writeOrigin(origin());
-          },
-        },
+        header: writeHeader(header),
         towards: host.membership.towards('proposer', undefined),
         onProposal: (client) => this.#node.results.expect(client),
       },
     );
     this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff, realClock);
-    this.#finishing = new Finishing(directory, host, origin, (addresses) => {
+    this.#finishing = new Finishing(directory, host, (addresses) => {
       this.#client.setProposers(addresses);
     });
     this.#acceptors = this.#makeAcceptors();
@@ -183,7 +176,6 @@ class LearnerProcess implements RunningLearner {
       this.#node,
       versioned,
       data.versions,
-      origin,
     );
     this.#machines = new Machines(
       machines,
@@ -196,7 +188,6 @@ class LearnerProcess implements RunningLearner {
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
       host,
-      origin,
       node: this.#node,
       acceptors: this.#acceptors,
       peers: this.#peers,
@@ -247,13 +238,6 @@ class LearnerProcess implements RunningLearner {
       services: [this.#service()],
       facing: 'clients',
       cluster: this.#config.cluster,
-      origin: {
-        cluster: this.#config.cluster,
-        known: () => this.#origin(),
-        isSure: () => this.#hears() === true,
-        tellsAnyway: (path, headers) =>
-          staysWithoutQuorum(path, headers) && this.#acceptors.wasConfirmed(this.#node.quorum),
-      },
       onInvariant: (error) => {
         this.#fatal(error);
       },
@@ -280,14 +264,9 @@ class LearnerProcess implements RunningLearner {
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();
     });
-    const hearsay = new Hearsay(
-      host,
-      this.#config.acceptors,
-      () => this.#origin(),
-      (newest) => {
-        this.#reconfigure(newest);
-      },
-    );
+    const hearsay = new Hearsay(host, this.#config.acceptors, (newest) => {
+      this.#reconfigure(newest);
+    });
     host.every(HEARSAY_MS, () => {
       // All acceptors that this learner knows may be gone. Other learners may know their successors.
       if (this.#node.acceptors.answering === 0)
@@ -297,7 +276,8 @@ class LearnerProcess implements RunningLearner {
       this.#commands.closeUnused();
     });
     host.checkOwnAddress('learner', () => this.#peers.ownAddress);
-    if (this.store.logCount > 0 && this.#origin() === undefined) host.log.warn({}, NO_ROSTER);
+    if (this.store.logCount > 0 && (host.later ?? this.store.known.roster()) === undefined)
+      host.log.warn({}, NO_ROSTER);
     host.started({ disk: this.store.identity.disk });
   }
 
@@ -416,15 +396,11 @@ class LearnerProcess implements RunningLearner {
   #service(): ReturnType<typeof learnerService> {
     const { header } = this.#host;
     const members = (): Member[] => this.#acceptors.links.map(({ member }) => member);
-    const origin = (): string | undefined => this.#origin();
     return learnerService({
       expected: {
         ...header,
         get hasChanged() {
           return header.hasChanged === true;
-        },
-        get origin() {
-          return origin();
         },
       },
       listed: this.#config.acceptors,
@@ -448,12 +424,6 @@ class LearnerProcess implements RunningLearner {
       copies: this.#node,
       status: this.#status,
       metrics: this.#counts,
-      requireWelcome: () => {
-        this.#acceptors.requireWelcome();
-      },
-      requireOwnCluster: () => {
-        this.#acceptors.requireOwnCluster(this.#node.quorum);
-      },
       requireConfirmed: () => {
         this.#acceptors.requireConfirmed(this.#node.quorum);
       },
@@ -478,16 +448,8 @@ class LearnerProcess implements RunningLearner {
     this.#trace.acceptors = acceptors;
   }
 
-  /** Undefined until the first acceptor has welcomed this disk. */
-  #origin(): string | undefined {
-    this.#knownOrigin ??= this.#host.later?.origin;
-    const roster = this.#knownOrigin === undefined ? this.store.known.roster() : undefined;
-    if (roster !== undefined) this.#knownOrigin = originOf(roster);
-    return this.#knownOrigin;
-  }
-
   #isNewer(told: Configuration): boolean {
-    return isNewer(told, this.#host.later, this.store.known.roster());
+    return isNewer(told, this.#host.later);
   }
 
   #makeAcceptors(): AcceptorStreams {
@@ -503,9 +465,6 @@ class LearnerProcess implements RunningLearner {
       acceptors: () => this.#node.acceptors,
       onVotes: (acceptor, slots) => {
         this.#counts.votes(acceptor, slots);
-      },
-      onWelcomed: () => {
-        this.#peers.startComparing();
       },
     });
   }
@@ -553,7 +512,7 @@ class LearnerProcess implements RunningLearner {
         others: () => this.#others(),
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         copy: (learner, question) => ({
-          ...openCopy(this.#peers.connectionTo(learner), this.#peers.header, question),
+          ...openCopy(this.#peers.connectionTo(learner), this.#host.header, question),
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {

@@ -18,7 +18,6 @@ import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
 import { bytesOf, hexOf, ID_BYTES, need, NOTHING, parse, refuse } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { PARTS_MAX } from '../../shared/wire/parts.ts';
@@ -52,22 +51,18 @@ export class Peers {
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #kept: KeptVersions;
-  readonly #origin: () => string | undefined;
   /** For the questions of other learners. Their answers have a share of their own. */
   readonly #time = new PeerTime(() => this.#host.clock.now());
-  #isComparing = false;
   #isClosed = false;
 
-  /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. `origin`: as in `Header`. */
+  /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
   constructor(
     directory: Directory,
     host: MemberPorts,
     node: LearnerNode,
     machines: ReadonlyMap<string, StateMachine>,
     kept: KeptVersions,
-    origin: () => string | undefined = () => undefined,
   ) {
-    this.#origin = origin;
     this.#directory = directory;
     this.#host = host;
     this.#node = node;
@@ -77,18 +72,8 @@ export class Peers {
     this.count();
   }
 
-  /** For other learners. With the origin, one of another cluster with the same id refuses it. */
-  get header(): Header {
-    return { ...this.#host.header, origin: this.#origin() };
-  }
-
-  /** False on an empty disk until an acceptor's welcome: a learner of another cluster would answer a header without the origin, too. */
-  get #knowsCluster(): boolean {
-    return this.#isComparing || this.#origin() !== undefined;
-  }
-
   #openStreams(): void {
-    if (this.#isClosed || !this.#knowsCluster) return;
+    if (this.#isClosed) return;
     for (const { stream } of this.links) stream.start();
   }
 
@@ -105,13 +90,6 @@ export class Peers {
       },
       answers: (id) => this.isUp(id),
     });
-  }
-
-  /** An acceptor has welcomed this start: from now on the others are told of its logs. */
-  startComparing(): void {
-    this.#isComparing = true;
-    for (const { id, stream } of this.links) if (stream.up) this.#node.onLearnerUp(id);
-    this.#openStreams();
   }
 
   close(): void {
@@ -162,7 +140,6 @@ export class Peers {
 
   /** The learners from which logs can be copied: those that are connected, or all others if none is. */
   reachable(): readonly number[] {
-    if (!this.#knowsCluster) return [];
     const up = this.links.filter(({ stream }) => stream.up);
     return (up.length > 0 ? up : this.links).map(({ id }) => id);
   }
@@ -212,11 +189,6 @@ export class Peers {
    * none might stay ready.
    */
   requireEverywhere(machine: string): void {
-    if (!this.#knowsCluster && this.links.length > 0)
-      throw new SynodError(
-        'UNAVAILABLE',
-        `no acceptor has welcomed learner ${String(this.#host.header.id)} yet, so it does not know the state machines of the others. If this lasts, see its /readyz`,
-      );
     const lacks = ({ id, machines }: PeerLink): boolean =>
       machines.size === 0 ? this.#kept.lacked(id, machine) : !machines.has(machine);
     const awaited = this.#directory.isSettled ? [] : this.#unlisted();
@@ -238,8 +210,8 @@ export class Peers {
     this.links.find(({ id }) => id === learner)?.stream.send(comparisons);
   }
 
-  /** The answering side of another learner's stream. `requireWelcome` throws while this learner must tell nothing of its logs. */
-  serve(stream: ServerDuplexStream<Buffer, Buffer>, call: StreamContext, requireWelcome: () => void): void {
+  /** The answering side of another learner's stream. */
+  serve(stream: ServerDuplexStream<Buffer, Buffer>, call: StreamContext): void {
     const { log } = this.#host;
     const { requestDeserialize: decode, responseSerialize: encode } = LearnerServiceService.compare;
     const writer = new StreamWriter<Comparisons, Buffer>(stream, {
@@ -265,9 +237,10 @@ export class Peers {
         // R14: until it is known whose time a frame takes, it must be cheap.
         first = parse('CompareRequest', decode, frame, PARTS_MAX.request);
         const link = this.#introduced(first, call);
-        requireWelcome();
         from = admit(link, fail);
-        stream.write(encode({ welcome: writeHeader(this.header), ...this.#introduction(), digests: [], learned: [] }));
+        stream.write(
+          encode({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] }),
+        );
       }
       from.member.heard();
       this.#time.spend(from.id, (hasTime) => {
@@ -291,7 +264,7 @@ export class Peers {
   }
 
   #introduced(request: CompareRequest, call: StreamContext): PeerLink {
-    const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.header, ['learner'], call);
+    const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.#host.header, ['learner'], call);
     const link = this.links.find(({ id }) => id === hello.id);
     if (link === undefined && !this.#directory.isFixed)
       throw new SynodError(
@@ -340,7 +313,7 @@ export class Peers {
     const stream: PeerLink['stream'] = member.stream({
       method: LearnerServiceService.compare,
       hello: () => ({
-        hello: writeHeader(this.header),
+        hello: writeHeader(this.#host.header),
         ...this.#introduction(),
         digests: [],
         learned: [],
@@ -351,7 +324,7 @@ export class Peers {
       read: (response) => response,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : readHeader(welcome)),
       onUp: () => {
-        if (this.#isComparing) this.#node.onLearnerUp(id);
+        this.#node.onLearnerUp(id);
       },
       onDown: () => {
         comparison.down(id);

@@ -1,5 +1,4 @@
 /** The gRPC service of a learner: who may call which method, and which part answers it. */
-import type { Metadata } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';
@@ -48,17 +47,13 @@ export interface ServiceParts {
   /** The addresses in `--acceptors`, and what it takes to call one. */
   readonly listed: ReadonlyMap<number, string>;
   readonly ports: MemberPorts;
-  /** Throws while this learner must tell other members nothing of its logs. */
-  readonly requireWelcome: () => void;
-  /** Throws while it must serve clients no values. */
-  readonly requireOwnCluster: () => void;
-  /** Throws while it must take no subscribers. */
+  /** Throws while this learner must take no subscribers. */
   readonly requireConfirmed: () => void;
 }
 
 export function learnerService(parts: ServiceParts): ServedService {
   const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forgetting, status, metrics } = parts;
-  const { requireWelcome, requireOwnCluster, requireConfirmed } = parts;
+  const { requireConfirmed } = parts;
   const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: CallContext): T => {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
@@ -66,7 +61,6 @@ export function learnerService(parts: ServiceParts): ServedService {
   const present = oncePerTurn(async () => ({ ...status.status(), activity: await metrics.activity() }));
   const proposer = (request: SessionsRequest, call: CallContext): SessionsRequest => {
     checkHeader(readHeader(request.header), expected, ['proposer'], call);
-    requireWelcome();
     return request;
   };
   return service(DEFINITION, {
@@ -74,7 +68,6 @@ export function learnerService(parts: ServiceParts): ServedService {
       guardStore(request.log, call);
       const kind = request.linearizable ? 'linearizable' : 'local';
       const checked = client(request, call);
-      requireOwnCluster();
       const read = whileCallerWaits(call, (timeoutMs) => reads.read(checked, { source: call.source, timeoutMs }));
       return counted(metrics, kind, read);
     },
@@ -95,7 +88,6 @@ export function learnerService(parts: ServiceParts): ServedService {
     execute: (request, call) => machines.execute(client(request, call), call),
     ask: (request, call) => {
       const checked = client(request, call);
-      requireOwnCluster();
       return whileCallerWaits(call, (ms) => machines.ask(checked, ms, call.source));
     },
     logs: (request, call) => status.logs(client(request, call)),
@@ -108,11 +100,10 @@ export function learnerService(parts: ServiceParts): ServedService {
     sessions: (request, stream, call) =>
       counted(metrics, 'sessions', sessionTables.send(proposer(request, call), stream, call.timeoutMs)),
     compare: (stream, call) => {
-      peers.serve(stream, call, requireWelcome);
+      peers.serve(stream, call);
     },
     catchUp: (request, stream, call) => {
       checkHeader(readHeader(request.header), expected, ['learner'], call);
-      requireWelcome();
       return serveCopy(copies, request, stream);
     },
   });
@@ -133,12 +124,4 @@ async function counted<T>(metrics: LearnerMetrics, kind: ReadKind, answer: Promi
     metrics.read(kind, late ? 'late' : 'refused');
     throw error;
   }
-}
-
-/**
- * Whether the call is a subscription that stays here without a quorum. Its slots are those of this learner's cluster, so it needs that origin. Any other
- * caller may go on elsewhere, and a learner that has outlived its cluster must not bind it.
- */
-export function staysWithoutQuorum(path: string, headers: Metadata): boolean {
-  return path === LearnerServiceService.subscribe.path && headers.get('hasleader')[0] !== 'true';
 }

@@ -23,7 +23,6 @@ import type { Subscriptions } from './subscriptions.ts';
 
 export interface StatusOptions {
   readonly host: Host;
-  readonly origin: () => string | undefined;
   readonly node: LearnerNode;
   readonly acceptors: AcceptorStreams;
   readonly peers: Peers;
@@ -83,7 +82,7 @@ export class StatusPages {
     const { store, stopped } = node;
     return {
       process: host.process(),
-      header: writeHeader({ ...host.header, origin: this.#options.origin() }),
+      header: writeHeader(host.header),
       disk: bytesOf(store.identity.disk, ID_BYTES, 'disk'),
       trusted: stopped.agrees,
       ...this.#missing(),

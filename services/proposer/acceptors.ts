@@ -5,21 +5,18 @@
  * loses what the queue held. When the acceptor is back, the machine sends again what still matters. Large values never fill a queue
  * (`LargeAccepts`).
  */
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { messageOf } from '../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
-import { originOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
-import { formatDisks, sameDisks } from '../../shared/paxos/membership/introduction.ts';
-import type { Disks } from '../../shared/paxos/membership/introduction.ts';
 import type { Accept, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
 import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '../../shared/wire/codec/acceptor.ts';
 import { joinFrames } from '../../shared/wire/codec/framing.ts';
-import { OTHER_ORIGIN, writeHeader } from '../../shared/wire/codec/header.ts';
+import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { pulseOf } from '../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -30,12 +27,8 @@ import type { LogCount } from './new-logs.ts';
 export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
   readonly queueBytesMax: number;
-  /** The process must end, and may be started again. */
-  readonly onFatal: (reason: string) => void;
   /** An acceptor names a configuration in the place of the one that was asked for (R17). */
   readonly onConfiguration?: (newest: Configuration) => void;
-  /** The first acceptor has told its roster. */
-  readonly onRoster?: (roster: Disks) => void;
 }
 
 interface AcceptorLink {
@@ -60,10 +53,6 @@ export class AcceptorLinks {
   /** Messages of this turn, in their order. */
   #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
   #stopEmptyFrames: (() => void) | undefined;
-  /** The first one that an acceptor told this start. */
-  #roster: Disks | undefined;
-  /** Acceptors whose last welcome had another, or that have refused this start for it. */
-  readonly #foreign = new Set<number>();
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
   constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
@@ -78,11 +67,6 @@ export class AcceptorLinks {
       const hasPulse = frames++ % PULSE_EVERY === 0;
       for (const { member, stream } of this.#links) stream.send(hasPulse ? member.pulse() : encodeToAcceptor([]));
     });
-  }
-
-  /** The roster of the acceptors; undefined until one has told it. */
-  get roster(): Disks | undefined {
-    return this.#roster;
   }
 
   /** The id of the acceptor at each position. */
@@ -220,57 +204,24 @@ export class AcceptorLinks {
     }
   }
 
-  /**
-   * R5: ballots and watermarks hold for one roster. At other disks, a leader would skip phase 1 and leave slots empty for ever. If most
-   * acceptors have another roster, only a new start of the proposer can work with them.
-   */
-  #objection(acceptor: number, roster: Disks | undefined): SynodError | undefined {
-    if (this.#roster === undefined && roster !== undefined) this.#ports.onRoster?.(roster);
-    const known = (this.#roster ??= roster);
-    this.#foreign.delete(acceptor);
-    if (known === undefined || roster === undefined || sameDisks(known, roster)) return undefined;
-    const why =
-      `acceptor ${String(acceptor)} belongs to a cluster with other disks (${formatDisks(roster)}) ` +
-      `than this proposer has worked with (${formatDisks(known)})`;
-    this.#onForeign(acceptor, why);
-    return new SynodError('FAILED_PRECONDITION', why);
-  }
-
-  #onForeign(acceptor: number, why: string): void {
-    if (this.#foreign.add(acceptor).size > this.#links.length / 2)
-      this.#ports.onFatal(`${why}, as do most others. If the cluster was started afresh, start the proposer again`);
-  }
-
-  /** It names the origin, because an acceptor of another cluster that is in another configuration sends no welcome, and so no roster. */
-  #hello(): Buffer {
-    const { header } = this.#ports;
-    return encodeSessionHello({ ...header, origin: header.origin ?? (this.#roster && originOf(this.#roster)) });
-  }
-
   #link(id: number, address: string, position: number): AcceptorLink {
     const { log, post, queueBytesMax } = this.#ports;
     const member = new Member('acceptor', id, address, this.#ports);
     const large = new LargeAccepts(queueBytesMax);
     const stream: AcceptorLink['stream'] = member.stream({
       method: raw(AcceptorServiceService.session),
-      hello: () => this.#hello(),
+      hello: () => encodeSessionHello(this.#ports.header),
       frame: joinFrames,
       bytesOf: (frame: Buffer) => frame.length,
       queueBytesMax,
       read: decodeSessionResponse,
       pulse: pulseOf,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
-      objection: ({ welcome }) => this.#objection(id, welcome?.roster),
       onUp: ({ welcome }) => {
         log.info({ acceptor: id, disk: welcome?.disk, start: welcome?.start }, 'an acceptor is connected');
         post({ kind: 'acceptor-up', acceptor: position });
       },
-      onDown: ({ code, message }) => {
-        if (code === 'FAILED_PRECONDITION' && message.includes(OTHER_ORIGIN))
-          this.#onForeign(
-            id,
-            `acceptor ${String(id)} belongs to a cluster with other disks than this proposer has worked with`,
-          );
+      onDown: () => {
         large.clear();
         post({ kind: 'acceptor-down', acceptor: position });
       },

@@ -10,7 +10,7 @@ import type { Directory } from '../../shared/platform/discovery/directory.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberStream } from '../../shared/platform/member.ts';
-import { checkHeader, checkOrigin } from '../../shared/wire/codec/header.ts';
+import { checkHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
 import { decodePeerFrame, encodePeerHello, encodePeerMessages } from '../../shared/wire/codec/peers.ts';
 import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -117,9 +117,7 @@ export class PeerLinks {
           this.#inbound.set(from, (this.#inbound.get(from) ?? new Set<StreamContext>()).add(context));
           stream.write(welcome);
         }
-        // Either side may hear its first acceptor after the stream was opened.
-        sender = hello ?? sender;
-        if (sender !== undefined) checkOrigin(sender, this.#expected);
+        sender ??= hello;
         this.#heard(from, sender?.incarnation);
         for (const message of messages) this.#receive(from, message);
       } catch (error) {
@@ -233,7 +231,8 @@ export class PeerLinks {
       member.stream({
         connection,
         method: raw(PeerServiceService[method]),
-        ...framesOf(this.#ports.header),
+        hello: () => encodePeerHello(this.#ports.header),
+        frame: encodePeerMessages,
         bytesOf,
         queueBytesMax: this.#ports.queueBytesMax,
         read: decodePeerFrame,
@@ -257,25 +256,6 @@ export class PeerLinks {
     };
     return peer;
   }
-}
-
-/** The frames of one stream. The hello is said again once `header` has an origin, before any further message. */
-export function framesOf(header: Header): {
-  readonly hello: () => Buffer;
-  readonly frame: (messages: readonly PeerMessage[]) => Buffer;
-} {
-  let told: string | undefined;
-  const hello = (): Buffer => {
-    told = header.origin;
-    return encodePeerHello(header);
-  };
-  return {
-    hello,
-    frame: (messages) => {
-      const frame = encodePeerMessages(messages);
-      return told === header.origin ? frame : Buffer.concat([hello(), frame]);
-    },
-  };
 }
 
 function start({ heartbeats, forwarding }: Peer): void {

@@ -5,7 +5,7 @@ import { proposalRooms, RefusedError } from '../../shared/node/proposer/intake.t
 import { ProposerNode } from '../../shared/node/proposer/node.ts';
 import type { ProposerNodeOptions } from '../../shared/node/proposer/node.ts';
 import { ProposerTrace } from '../../shared/node/trace/proposer-trace.ts';
-import { hasBothQuorums, idsOf, isNewer, originOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
+import { hasBothQuorums, idsOf, isNewer, quorumOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
@@ -84,15 +84,10 @@ class ProposerProcess implements RunningProposer {
     this.#config = config;
     this.#metrics = metrics;
     this.#trace = new ProposerTrace(host.tracer, acceptorIds);
-    this.#hearsay = new Hearsay(
-      host,
-      acceptors,
-      () => host.header.origin,
-      (newest) => {
-        this.#reconfigure(newest);
-      },
-    );
-    this.links = this.#makeLinks(ports);
+    this.#hearsay = new Hearsay(host, acceptors, (newest) => {
+      this.#reconfigure(newest);
+    });
+    this.links = this.#makeLinks();
     this.node = this.#makeNode({ proposer: id, incarnation }, quorum, ports);
     const knowsLog = (log: string, ms: number): Promise<boolean | undefined> =>
       this.links.acceptors.knows(log, this.#quorum.isPhase1, ms);
@@ -160,11 +155,6 @@ class ProposerProcess implements RunningProposer {
       // Clients and proposers use the same port. Limits for clients would also cut the long streams of proposers.
       facing: 'roles',
       cluster: this.#config.cluster,
-      origin: {
-        cluster: this.#config.cluster,
-        known: () => this.host.header.origin,
-        isSure: () => this.#reachesAcceptors() === true,
-      },
       toStatus: (error) => statusOf(error, error instanceof RefusedError ? error.leader : undefined),
     });
     this.links.start();
@@ -208,11 +198,10 @@ class ProposerProcess implements RunningProposer {
   /** R17: goes on with the acceptors of a newer configuration. */
   #reconfigure(newest: Configuration): void {
     const { host, links } = this;
-    if (!isNewer(newest, host.later, links.acceptors.roster)) return;
+    if (!isNewer(newest, host.later)) return;
     const acceptors = idsOf(newest);
     host.log.info({ number: newest.number, configuration: newest.id, acceptors }, 'a new configuration');
     host.adopt(newest);
-    host.header.origin = newest.origin;
     links.acceptors.close();
     this.node.reconfigure(quorumOf(newest), () => {
       this.#metrics.reconfigure(acceptors);
@@ -222,7 +211,7 @@ class ProposerProcess implements RunningProposer {
     });
   }
 
-  #makeLinks(ports: RolePorts): Links {
+  #makeLinks(): Links {
     const { host } = this;
     const config = this.#config;
     return new Links(
@@ -242,18 +231,11 @@ class ProposerProcess implements RunningProposer {
         },
         slotReaders: () => this.node.machine.slotReaders(),
         queueBytesMax: config['stream.queue.bytes'],
-        onFatal: (reason) => {
-          ports.onFatal(reason, undefined);
-        },
         onConfiguration: (newest) => {
           this.#reconfigure(newest);
         },
-        onRoster: (roster) => {
-          // A later configuration has named it before its acceptors are heard.
-          host.header.origin ??= originOf(roster);
-        },
         onHearsay: (told) => {
-          if (isNewer(told, host.later, this.links.acceptors.roster)) void this.#hearsay.check(told);
+          if (isNewer(told, host.later)) void this.#hearsay.check(told);
         },
       },
     );

@@ -53,7 +53,6 @@ import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
 import { BEHIND_OPENINGS, Line, Lines, OPENINGS_MAX } from './large-values.ts';
 import { withFirstCluster } from './first-cluster.ts';
-import type { SeenOrigin } from './first-origin.ts';
 import { Lookout } from './lookout.ts';
 import { Opening } from './opening.ts';
 import type { Patience } from './opening.ts';
@@ -204,8 +203,7 @@ export class SynodClient {
     };
     const { proposers, learners, stores, findStores, tls } = placesOf(options, member === undefined);
     this.#member = member;
-    const seen: SeenOrigin = {};
-    const { header, towards } = member ?? withFirstCluster(clientHeader(options.cluster), seen);
+    const { header, towards } = member ?? withFirstCluster(clientHeader(options.cluster));
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
       new Routes(
         role,
@@ -221,7 +219,7 @@ export class SynodClient {
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
     const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice };
-    this.#stores = new StoreClient(place, seen);
+    this.#stores = new StoreClient(place);
     this.store = storeOf(this.#stores);
   }
 

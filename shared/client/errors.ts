@@ -4,8 +4,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { ClientError } from '../platform/grpc/call-error.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
-import { OTHER_ORIGIN } from '../wire/codec/header.ts';
-import { DISOWNED, UNSURE } from '../wire/status.ts';
+import { OTHER_CLUSTER } from '../wire/codec/header.ts';
 
 export { ClientError, errorReader } from '../platform/grpc/call-error.ts';
 
@@ -42,11 +41,11 @@ export function isOtherRole(error: ClientError): boolean {
 
 /** What answered is of another cluster than the request names. The text is that of `checkHeader`. */
 export function isOtherCluster(error: ClientError): boolean {
-  return error.code === 'FAILED_PRECONDITION' && error.message.startsWith('the message is for cluster ');
+  return error.code === 'FAILED_PRECONDITION' && error.message.startsWith(OTHER_CLUSTER);
 }
 
 /**
- * What answered is of another cluster, or has other settings. A learner's client also shows its configuration, its origin, and a secret or a
+ * What answered is of another cluster, or has other settings. A learner's client also shows its configuration, and a secret or a
  * certificate, and can be refused for each. The texts are those of `checkHeader`, and of the check of the secret.
  */
 export function isStranger(error: ClientError): boolean {
@@ -54,15 +53,7 @@ export function isStranger(error: ClientError): boolean {
   if (code === 'PERMISSION_DENIED')
     return /^the (caller sent another secret|message names learner \d+ as)/.test(message);
   if (code !== 'FAILED_PRECONDITION') return false;
-  return (
-    isOtherCluster(error) || message.startsWith('the message is for configuration ') || message.includes(OTHER_ORIGIN)
-  );
-}
-
-/** Whether `error` is from a member that may be of another cluster, while `earlier` is the answer of another one. */
-export function saysLess(error: ClientError, earlier: ClientError | undefined): boolean {
-  const isAnswer = earlier !== undefined && !earlier.silent && !earlier.unreachable;
-  return isAnswer && (error.message.includes(UNSURE) || error.message.includes(DISOWNED));
+  return isOtherCluster(error) || message.startsWith('the message is for configuration ');
 }
 
 /** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */

@@ -3,20 +3,17 @@ import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
 import { shortened } from '../base/errors.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { CLUSTER_HEADER, ORIGIN_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
-import { FirstOrigin } from './first-origin.ts';
-import type { SeenOrigin } from './first-origin.ts';
+import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
+import { CLUSTER_HEADER, NO_SUBSCRIBERS, OUTCOME_TRAILER } from '../wire/status.ts';
 import type { Towards } from './routes.ts';
 
 /**
- * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or a stream with its origin. Members of other clusters refuse it then. A call
- * that began earlier names none, so its answer is checked here. With or without a given id, these connections also keep to the `FirstOrigin`.
+ * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or has had a subscription
+ * there. Members of other clusters refuse it then. A call that began earlier names none, so its answer is checked here.
  */
-export function withFirstCluster(given: Header, seen?: SeenOrigin): { header: Header; towards: Towards } {
+export function withFirstCluster(given: Header): { header: Header; towards: Towards } {
   const header = { ...given };
-  const origin = new FirstOrigin(seen, () => header.cluster);
-  const towards = { metadata: origin.headers, interceptors: [origin.interceptor] };
-  if (given.cluster !== '') return { header, towards };
+  if (given.cluster !== '') return { header, towards: {} };
   const check: Interceptor = (options, nextCall) => {
     const call = nextCall(options);
     if (header.cluster !== '') return new InterceptingCall(call);
@@ -26,18 +23,21 @@ export function withFirstCluster(given: Header, seen?: SeenOrigin): { header: He
     return new InterceptingCall(call, {
       start: (headers, listener, next) => {
         headers.set(CLUSTER_HEADER, '?');
-        next(headers, checking(header, listener, cancel, options.method_definition.responseStream));
+        next(
+          headers,
+          checking(header, listener, cancel, options.method_definition.path === LearnerServiceService.subscribe.path),
+        );
       },
     });
   };
-  return { header, towards: { ...towards, interceptors: [origin.interceptor, check] } };
+  return { header, towards: { interceptors: [check] } };
 }
 
 function checking(
   header: Header,
   listener: InterceptingListener,
   cancel: () => void,
-  isStream: boolean,
+  isSubscription: boolean,
 ): InterceptingListener {
   let refusal: StatusObject | undefined;
   let cluster: string | undefined;
@@ -51,8 +51,6 @@ function checking(
   return {
     onReceiveMetadata: (headers) => {
       cluster = headers.get(CLUSTER_HEADER)[0]?.toString();
-      // A stream may stay idle. Only a member that has worked with a quorum tells its origin, so its id is not mistyped.
-      if (header.cluster === '' && isStream && headers.get(ORIGIN_HEADER).length > 0) header.cluster = cluster ?? '';
       if (isTaken()) listener.onReceiveMetadata(headers);
     },
     onReceiveMessage: (message: unknown) => {
@@ -61,9 +59,17 @@ function checking(
       if (isTaken()) listener.onReceiveMessage(message);
     },
     onReceiveStatus: (received) => {
+      // A subscription may have stayed idle, and must not go on in another cluster.
+      if (header.cluster === '' && isSubscription && !isRefusal(received)) header.cluster = cluster ?? '';
       listener.onReceiveStatus(refusal ?? received);
     },
   };
+}
+
+/** A learner ends a subscription that it has taken only with UNAVAILABLE, and one with a mistyped id takes none. */
+function isRefusal({ code, details, metadata }: StatusObject): boolean {
+  const isFromSynod = metadata.get(OUTCOME_TRAILER).length > 0;
+  return isFromSynod && (code !== status.UNAVAILABLE || details.includes(NO_SUBSCRIBERS));
 }
 
 /** It begins like a member's refusal, for `isOtherCluster`. But the other cluster has taken this request. */

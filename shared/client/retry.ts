@@ -5,7 +5,7 @@ import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import type { Clock, Random } from '../ports/clock.ts';
-import { ClientError, abortedError, closedError, isOtherRole, saysLess } from './errors.ts';
+import { ClientError, abortedError, closedError, isOtherRole } from './errors.ts';
 import { Misses } from './misses.ts';
 import { CONNECT_MS, reach } from './routes.ts';
 import type { Routes } from './routes.ts';
@@ -89,7 +89,7 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     }
     unreachable = last.unreachable ? unreachable + 1 : 0;
     const nobody = unreachable >= routes.size;
-    const saysWhy = isTelling(last, reason, nobody) && !wasCutShort(last, options, givenMs, clock.now() - began);
+    const saysWhy = isTelling(last, nobody) && !wasCutShort(last, options, givenMs, clock.now() - began);
     if (saysWhy || (reason === undefined && !last.silent)) reason = last;
     if (last.outcome === 'unknown' && options.reads !== true) outcome = 'unknown';
     throwIfGivenUp(options, outcome);
@@ -142,8 +142,8 @@ function reserveFor({ isOnce, routes }: RetryOptions, misses: Misses, tries: num
 }
 
 /** Whether an error may name the cause. A member that is down says less than another one that answers, unless `nobody` can be reached. */
-function isTelling(error: ClientError, earlier: ClientError | undefined, nobody: boolean): boolean {
-  return !error.silent && !isOtherRole(error) && !saysLess(error, earlier) && (nobody || !error.unreachable);
+function isTelling(error: ClientError, nobody: boolean): boolean {
+  return !error.silent && !isOtherRole(error) && (nobody || !error.unreachable);
 }
 
 /** Whether an attempt failed for lack of time. The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum. */

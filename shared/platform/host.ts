@@ -106,7 +106,7 @@ export interface RolePages extends Pick<ArrivalOptions, 'others' | 'reaches' | '
 /** What a role serves by gRPC. */
 export type RoleServices = Pick<
   ServeOptions,
-  'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'cluster' | 'origin'
+  'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'cluster'
 >;
 
 /** How a role ends. */
@@ -126,7 +126,7 @@ const LAST_ANSWERS_MS = 200;
 
 export class Host {
   /** This process, as its messages name it; and what it expects of the headers of others. */
-  readonly header: Header & { hasChanged?: boolean; origin?: string | undefined };
+  readonly header: Header & { hasChanged?: boolean };
   readonly log: Log;
   readonly clock: Clock;
   readonly metrics: Metrics;
@@ -141,7 +141,6 @@ export class Host {
   #later: Configuration | undefined;
   #checks: Checks = {};
   #arrival: Arrival | undefined;
-  #origin: RoleServices['origin'];
   #referral: Referral | undefined;
   #pages: AdminServer | undefined;
   /** One for each port; the first is for clients. */
@@ -268,7 +267,6 @@ export class Host {
   /** Serves the role's gRPC services and the common ones. Throws SynodError when it cannot listen. */
   async serve({ services, ...role }: RoleServices): Promise<void> {
     const { config, ports } = this.#options;
-    this.#origin = role.origin;
     const common: Omit<ServeOptions, 'address'> = {
       onInvariant: (error) => {
         ports.onFatal('a call broke an invariant', error);
@@ -319,7 +317,6 @@ export class Host {
       streamsMax: config['streams.max'],
       limits: config,
       room: this.#room,
-      origin: this.#origin,
       ...port,
       ...options,
       facing: 'clients',

@@ -12,7 +12,7 @@ import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
 import { areLearnersApart, lacksHolders } from './hearing.ts';
 import { clustersOf, sameIds } from './identities.ts';
-import { laterOf, straysRemark, waitingSpares, withStraysSilent } from './later.ts';
+import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
 import {
   acceptorLinks,
@@ -68,7 +68,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
     (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ??
     [withUnasked, withFewHolders, withApart, withCutOff, withFull].reduce((sum, add) => add(sum, members), verdict);
   const twice = sameIds(members).join(', ');
-  if (twice === '') return { ...found, summary: found.summary + straysRemark(members) };
+  if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
 }
 
@@ -267,7 +267,7 @@ function mayDecide(all: readonly Member[]): false | null {
 
 /** The acceptors and the quorum system, as the members tell them. */
 function inForce(all: readonly Member[]) {
-  const members = withStraysSilent(all).filter(({ spare }) => spare !== 'unlisted');
+  const members = all.filter(({ spare }) => spare !== 'unlisted');
   const said = members.flatMap((member) => (typeof member.said === 'string' ? [] : [member.said]));
   // R17: members that have not heard of a change yet follow it by themselves.
   const later = laterOf(all);

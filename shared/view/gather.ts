@@ -13,7 +13,7 @@ import { Endpoints } from './endpoints.ts';
 import type { Place } from './endpoints.ts';
 import { withConfigured } from './configured.ts';
 import { onceEach } from './identities.ts';
-import { laterOf, marked, straysOf } from './later.ts';
+import { laterOf, marked } from './later.ts';
 import type { Member, Said } from './member.ts';
 
 export type { Member, Said } from './member.ts';
@@ -34,9 +34,7 @@ const PAGE_LOGS = 1_000;
 export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
   const { endpoints } = reach;
   const asked = await Promise.all(endpoints.places.map((place) => ask(place, wanted, reach)));
-  const named = laterOf(asked);
-  // Wiped acceptors of the first configuration may outnumber the members that know the present ones.
-  const later = named ?? laterOf(straysOf(asked));
+  const later = laterOf(asked);
   const unasked = (endpoints.roles.includes('acceptor') ? (later?.members ?? []) : []).filter(
     ({ acceptor, address }) =>
       !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
@@ -50,7 +48,7 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
   const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
   const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
   // Those that were asked later may know a newer one, and `withConfigured` goes by that.
-  const believed = laterOf(all) ?? named;
+  const believed = laterOf(all) ?? later;
   return withConfigured(
     all.map((member) => marked(member, believed)),
     endpoints,

@@ -12,11 +12,6 @@ export const OUTCOME_TRAILER = 'synod-outcome';
 export const LEADER_TRAILER = 'synod-leader';
 /** The id of a proposer's or learner's cluster: in the headers of its streams, and of answers to calls that have this header too. */
 export const CLUSTER_HEADER = 'synod-cluster';
-/** The cluster's id, a slash, and `Configuration.origin` in hex, which tells clusters with the same id apart. A caller asks for it with `ORIGIN_UNKNOWN`, and names it later. */
-export const ORIGIN_HEADER = 'synod-origin';
-export const ORIGIN_UNKNOWN = '?';
-/** Beside `ORIGIN_UNKNOWN`: an origin that the caller has met elsewhere. Members with that cluster id check it; others ignore it. */
-export const ORIGIN_SEEN_HEADER = 'synod-origin-seen';
 
 /** The numbers of gRPC's codes. */
 const NUMBERS: Readonly<Record<Code, number>> = {
@@ -103,6 +98,5 @@ export function errorOf(status: ReceivedStatus): { error: SynodError; leader: st
   };
 }
 
-/** The words by which a client knows the refusals of a member that may be left over from another cluster with the same id. */
-export const UNSURE = "cannot tell whether it is of the caller's cluster";
-export const DISOWNED = 'and its acceptors are of two clusters with one id';
+/** The words by which a client knows that a learner has refused a subscription because its cluster id may be mistyped. */
+export const NO_SUBSCRIBERS = 'takes no subscribers yet';

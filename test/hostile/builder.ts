@@ -147,7 +147,7 @@ export class Builder {
     const prng = this.#prng;
     const before = prng.pick(this.#known.history);
     const next = successorOf(before, { ...before, quorum: prng.pick(QUORUMS), change: HOSTILE });
-    const other = prng.pick([{}, { number: next.number + 1 }, { previous: next.id }, { origin: '7'.repeat(32) }]);
+    const other = prng.pick([{}, { number: next.number + 1 }, { previous: next.id }]);
     return { ...next, ...other, id: idOf({ ...next, ...other }) };
   }
 

@@ -49,9 +49,9 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
   [LearnerServiceService.reach.path]: namesStranger,
   // An acceptor that has voted for a successor has it chosen.
   [ConfigurationServiceService.ballot.path]: (frame, { history }) => {
-    const { number, previous, origin } = readConfiguration(BallotRequest.decode(frame).successor);
+    const { number, previous } = readConfiguration(BallotRequest.decode(frame).successor);
     const present = history.at(-1)!;
-    return number === present.number + 1 && previous === present.id && origin === present.origin;
+    return number === present.number + 1 && previous === present.id;
   },
   // An acceptor closes its configuration when another says that a later one is chosen.
   [ConfigurationServiceService.exchange.path]: (frame, { history }) =>

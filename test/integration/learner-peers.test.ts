@@ -5,19 +5,13 @@
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, describe, expect, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
-import { openCopy } from '../../services/learner/copies.ts';
-import { messageOf } from '../../shared/base/errors.ts';
 import { CONNECT_MS } from '../../shared/client/routes.ts';
-import { Connection } from '../../shared/platform/grpc/connection.ts';
-import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
-import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
+import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { CatchUpRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
-import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
 import { TestCluster, command, open } from '../support/learner.ts';
@@ -247,36 +241,6 @@ test('a learner has two streams at another one, and the first frame of each is s
   ]);
 });
 
-test('a learner takes nothing from one of another cluster with the same id, and does not count it', async () => {
-  cluster = await TestCluster.start(2);
-  const foreign = await cluster.startLearner(2);
-  voteMany(300);
-  await until(() => applied(foreign) === 300);
-  // From now on the acceptors are those of a cluster that began with other disks.
-  for (const acceptor of cluster.acceptors)
-    acceptor.roster = new Map([
-      [1, '1'.repeat(32)],
-      [2, '2'.repeat(32)],
-    ]);
-  const own = await cluster.startLearner(1);
-  await until(() => applied(own) === 300);
-  const ask = jest.spyOn(Connection.prototype, 'serverStream');
-  own.store.onStopped({ log: 'x', slot: 300, reason: 'a damaged row', isDamaged: true });
-  await until(() => ask.mock.calls.length > 0);
-  const request = ask.mock.calls[0]![1] as CatchUpRequest;
-  ask.mockRestore();
-  const { parts } = openCopy(cluster.client(foreign), readHeader(request.header), { log: 'x', from: 0, whole: true });
-  await expect(parts.next()).rejects.toMatchObject({
-    code: 'UNAVAILABLE',
-    message: expect.stringContaining('belongs to another cluster with the same id'),
-  });
-  const { process, links } = await cluster
-    .client(own)
-    .unary(service.status, { header: undefined }, { timeoutMs: 300_000 });
-  expect(process?.notReady.join()).toContain('no other learner is connected');
-  expect(links.filter(({ role }) => role === Role.ROLE_LEARNER).map(({ connected }) => connected)).toEqual([false]);
-});
-
 describe('a log that is damaged at every learner', () => {
   /** Two learners have stopped the log; then the first starts on an empty folder. `reason`: of the stop at the second. */
   async function emptied(floor: number): Promise<{ learners: RunningLearner[]; reason: string | undefined }> {
@@ -378,79 +342,6 @@ test('an address that leads to another learner gives nobody a second word (R11)'
   voteMany(300);
   await until(() => agreed().includes(300));
   expect(diskOf(await pageWhere(watching, isThirdOut), 3)).toBeUndefined();
-});
-
-test('a learner that no acceptor has welcomed since its start tells other members nothing of its logs', async () => {
-  cluster = await TestCluster.start(2);
-  const before = await cluster.startLearner(1);
-  voteMany(300);
-  await until(() => applied(before) === 300);
-  await cluster.stopLearner(1);
-  const addresses = cluster.acceptors.map(({ id, address }) => [id, address] as const);
-  for (const acceptor of cluster.acceptors) await acceptor.close();
-  const learner = await cluster.startLearner(1, { acceptors: new Map(addresses) });
-  const { configuration } = await pageWhere(learner, () => true);
-  const client = cluster.client(learner);
-  const own = { cluster: 'test', configuration, id: 2 };
-  const header = writeHeader({ ...own, role: 'learner', incarnation: undefined });
-  const proposer = writeHeader({ ...own, role: 'proposer', incarnation: '00'.repeat(8) });
-  const firstOf = (stream: NodeJS.EventEmitter): Promise<string> =>
-    new Promise((resolve) => {
-      stream.on('data', () => {
-        resolve('an answer');
-      });
-      stream.on('error', (error: unknown) => {
-        const { code, message } = client.errorOf(error as never);
-        resolve(`${code}: ${message}`);
-      });
-    });
-  const ask = (): Promise<string[]> => {
-    const compare = client.bidi(service.compare);
-    compare.write({ hello: header, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] });
-    const streams = [
-      compare,
-      client.serverStream(service.catchUp, { header, log: 'x', from: 0, layout: COPY_LAYOUT, whole: false }),
-      client.serverStream(service.sessions, { header: proposer, log: 'x', atLeast: 1 }),
-    ];
-    return Promise.all(streams.map(firstOf));
-  };
-  for (const said of await ask()) expect(said).toMatch(/^UNAVAILABLE: .*no acceptor has welcomed learner 1/);
-  // The control: one acceptor is enough.
-  await cluster.acceptors[0]?.listen(addresses[0]?.[1]);
-  while ((await ask()).some((said) => said !== 'an answer'));
-});
-
-test('a learner that is left over from an earlier cluster gives subscribers nothing, and readers nothing once it knows', async () => {
-  cluster = await TestCluster.start(2);
-  const before = await cluster.startLearner(1);
-  voteMany(30);
-  await until(() => applied(before) === 30);
-  const addresses = new Map(cluster.acceptors.map(({ id, address }) => [id, address]));
-  const ask = async (learner: RunningLearner): Promise<string[]> => {
-    const client = cluster.client(learner);
-    const request = { header: undefined, log: 'x', from: 0, all: true };
-    const calls = [
-      client.unary(service.read, { ...request, limit: 1, linearizable: false }, { timeoutMs: 300_000 }),
-      once(
-        client.serverStream(service.subscribe, request).on('error', () => undefined),
-        'data',
-      ),
-    ];
-    return Promise.all(calls.map((call) => call.then(() => 'served', messageOf)));
-  };
-  // Negative control.
-  expect(await ask(before)).toEqual(['served', 'served']);
-  await cluster.stopLearner(1);
-  for (const acceptor of cluster.acceptors) await acceptor.close();
-  const learner = await cluster.startLearner(1, { acceptors: addresses });
-  expect(await ask(learner)).toEqual(['served', expect.stringContaining('no quorum of acceptors since its start')]);
-  for (const acceptor of cluster.acceptors) {
-    acceptor.roster = new Map([1, 2].map((id) => [id, String(id).repeat(32)]));
-    await acceptor.listen(addresses.get(acceptor.id));
-  }
-  while ((await ask(learner))[0] === 'served');
-  for (const acceptor of cluster.acceptors) await acceptor.close();
-  for (const said of await ask(learner)) expect(said).toContain('two clusters with one id');
 });
 
 test.each([

@@ -59,9 +59,7 @@ test('a learner that DNS has not listed yet is told so, and not to check its set
       const stream = client.bidi(service.compare).on('error', ({ message }) => resolve(message));
       stream.resume().write({ hello, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] });
     });
-  let said = await refusal();
-  while (said.includes('has welcomed')) said = await refusal();
-  expect(said).toContain('UNAVAILABLE: DNS has not named learner 2 here yet');
+  expect(await refusal()).toContain('UNAVAILABLE: DNS has not named learner 2 here yet');
   // It may have got the address that another one had.
   expect(await refusal(1)).toContain('DNS may be late');
 });

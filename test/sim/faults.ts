@@ -96,6 +96,10 @@ export class Faults {
         if (part.record !== 'kept')
           this.init.record = { cluster: CLUSTER, ...(part.record === 'adopted' && { isAdopted: true }) };
         return this.init.run();
+      case 'excuse':
+        world.stir();
+        for (const { own } of world.acceptors) own?.core?.membership.excuse(part.learner);
+        return;
       case 'read':
         return this.#reader.read(part.log, part.learner);
       case 'move':

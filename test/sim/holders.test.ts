@@ -44,6 +44,7 @@ test('an empty learner waits for the only holder of trimmed values, which DNS do
     ...proposals(500, 40),
     { at: 4_500, kind: 'crash', node: 'learner-2', how: 'kill', ms: 8_000 },
     ...RESTARTS,
+    { at: 5_500, kind: 'excuse', learner: 2 },
     { at: 6_000, kind: 'wipe-learner', learner: 1 },
   ];
   const { violation, coverage } = await runPlan({ seed: 1, setup: { ...SETUP, hasDns: true }, parts });

@@ -528,7 +528,7 @@ export class SimLearner extends SimNode {
     const node = this.#node;
     if (node === undefined || newest.number <= this.#number) return;
     this.later(this.prng.pick([0, this.prng.next() * LAST_VOTES_MS]), () => {
-      if (!isNewer(newest, this.#later, node.store.known.roster())) return;
+      if (!isNewer(newest, this.#later)) return;
       this.world.stir();
       this.world.say(this.name, `configuration ${String(newest.number)}`);
       [this.#later, this.#acceptors] = [newest, this.world.membersOf(newest)];

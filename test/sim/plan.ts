@@ -57,6 +57,8 @@ export type Doing =
   | { readonly kind: 'read'; readonly log: string; readonly learner: number }
   /** Init runs again: with its record, with one that adopts the id, or with a new one for the same id, which no shipped command makes. */
   | { readonly kind: 'init'; readonly record: 'kept' | 'adopted' | 'forged' }
+  /** Acceptors that wait for this learner after a restart go on without it. */
+  | { readonly kind: 'excuse'; readonly learner: number }
   | { readonly kind: 'move'; readonly log: string; readonly to: number }
   | { readonly kind: 'drain'; readonly proposer: number; readonly ms: number }
   /** An acceptor votes for bytes that cannot be applied: a broken invariant, which must stop only that log. */

@@ -42,7 +42,7 @@ export class TestCluster {
   /** What the disks of acceptors say of their free space. Default: nothing. */
   readonly freeBytes = new Map<number, number>();
   #learner: RunningLearner | undefined;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'synod-proposer-'));
+  readonly folder = mkdtempSync(join(tmpdir(), 'synod-proposer-'));
   readonly #disks = new Map<number, MemoryDisk>();
   readonly #connections = new Map<string, Connection>();
   #id = CLUSTER;
@@ -150,20 +150,6 @@ export class TestCluster {
     this.acceptors.delete(id);
   }
 
-  /** Stops the acceptors and the learner, and starts them again. `wipes`: on empty disks, as a new cluster with the same id. `changes`: to the learner's settings. */
-  async restartAllButProposers(wipes: boolean, changes: Record<string, string> = {}): Promise<void> {
-    await this.stopLearner();
-    const ids = [...this.acceptors.keys()];
-    await Promise.all(ids.map((id) => this.stopAcceptor(id)));
-    if (wipes) {
-      this.#disks.clear();
-      rmSync(join(this.#folder, 'learner'), { recursive: true });
-    }
-    await Promise.all(ids.map((id) => this.startAcceptor(id)));
-    if (wipes) await createCluster(this.#id, this.#addresses.acceptors);
-    await this.startLearner(changes);
-  }
-
   /** Names of the logs that acceptors know. */
   async logsOfAcceptors(): Promise<string[]> {
     const request = { header: undefined, log: '', after: '', limit: 0, all: false };
@@ -181,7 +167,7 @@ export class TestCluster {
   }
 
   async startLearner(changes: Record<string, string> = {}): Promise<void> {
-    const data = join(this.#folder, 'learner');
+    const data = join(this.folder, 'learner');
     const config = learnerSettings.parse({ ...this.#common('learners', 1), data, ...changes });
     this.#learner = await startLearner(config, {
       log: silentLog,
@@ -269,7 +255,7 @@ export class TestCluster {
     await Promise.all([...this.proposers.values()].map((p) => p.stop(0)));
     await this.stopLearner();
     await Promise.all([...this.acceptors.values()].map((a) => a.stop(0)));
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.folder, { recursive: true, force: true });
   }
 
   #common(role: Members, id: number, ip = '127.0.0.1'): Record<string, string> {

@@ -20,7 +20,7 @@ import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
-import { laterOf, numberOf, STRAY, straysOf, waitingSpares, withStraysSilent } from '../../../shared/view/later.ts';
+import { laterOf, numberOf, waitingSpares } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { prospectOfSpares, SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
@@ -62,17 +62,10 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const prospect = prospectOfSpares(members, { canDecide, code });
   const spares = prospect === 'can join' && !context.json ? waitingSpares(members) : [];
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
-  const strays = straysOf(members);
-  const rows = members.map((member) => {
-    const row = inConfiguration(
-      memberRow(member, options.all ?? false),
-      member,
-      configuration,
-      spares.includes(member),
-    );
-    return strays.includes(member) ? { ...row, quorum: null, notes: [STRAY, ...row.notes] } : row;
-  });
-  const logs = logRows(withStraysSilent(members)).slice(0, logsMax);
+  const rows = members.map((member) =>
+    inConfiguration(memberRow(member, options.all ?? false), member, configuration, spares.includes(member)),
+  );
+  const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
   if (context.json) context.io.out(JSON.stringify({ canDecide, summary, configuration, members: rows, logs }));
   else if (!nobody) {
@@ -93,7 +86,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.say('');
     if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
     else printLogs(sheet, logs);
-    const known = Math.max(...rows.map(({ logs, notes }) => (notes.includes(STRAY) ? 0 : (logs ?? 0))));
+    const known = Math.max(...rows.map(({ logs }) => logs ?? 0));
     if (options.log === undefined && logs.length === logsMax && known > logsMax)
       context.io.out(`… of ${String(known)} logs; see --limit, --log, --all or synodctl logs`);
     else if (options.log === undefined && options.all !== true && known > logs.length)
@@ -107,10 +100,9 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   const logsMax = options.limit === undefined ? 1_000 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
   if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
-  const counted = withStraysSilent(members);
-  const rows = logRows(counted).slice(0, logsMax);
+  const rows = logRows(members).slice(0, logsMax);
   const isCut = rows.length === logsMax;
-  const unseen = stoppedUnseen(rows, counted);
+  const unseen = stoppedUnseen(rows, members);
   const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
   const isUnsound = canDecide === false || code === 'CLUSTERS DIFFER' || code === 'QUORUMS DIFFER';
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
@@ -328,7 +320,7 @@ function notesOf(said: Said, all: boolean): string[] {
     );
   switch (said.role) {
     case 'acceptor': {
-      const { journal, silentBecause, unbelieved = '' } = said.status;
+      const { journal, silentBecause } = said.status;
       const full = journal === undefined || journal.hasRoom ? '' : fullBecause(journal);
       const keptBecause = journal?.keptBecause ?? '';
       const isHidden = !all && full === '' && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
@@ -338,7 +330,7 @@ function notesOf(said: Said, all: boolean): string[] {
           ? []
           : `learner ${String(id)} is NOT LISTED, so its disk does not count: ${showLine(doubt)}`,
       );
-      return [silentBecause, showLine(unbelieved), full, ...doubts, kept, ...unheard];
+      return [silentBecause, full, ...doubts, kept, ...unheard];
     }
     case 'proposer': {
       const { led, inFlight } = said.status;

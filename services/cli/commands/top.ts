@@ -6,7 +6,6 @@ import type { CommonOptions, Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import { onceEach } from '../../../shared/view/identities.ts';
-import { withStraysSilent } from '../../../shared/view/later.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';
@@ -84,7 +83,7 @@ async function sample(options: TopOptions, context: Context, intervalMs: number)
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
     at,
-    members: withStraysSilent(onceEach(members), { keepsOthers: true }),
+    members: onceEach(members),
     notFound: endpoints.notFound,
   };
 }

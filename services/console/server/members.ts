@@ -6,7 +6,6 @@ import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
-import { withStraysSilent } from '../../../shared/view/later.ts';
 import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
 import type { MembersApi } from '../api/members.ts';
@@ -108,7 +107,7 @@ function looker(setting: Setting): () => Promise<Omit<Look, 'overview'>> {
   const certificatesAt = certificateReader();
   return async () => {
     const reach = await setting.reach();
-    const members = withStraysSilent(await gather(reach, { all: true, logsMax: LOGS_MAX }), { keepsOthers: true });
+    const members = await gather(reach, { all: true, logsMax: LOGS_MAX });
     const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([

@@ -1,6 +1,5 @@
 /** Errors as etcd's clients know them: by exact texts. What ours said goes along in a trailer, for people. */
 import type { SynodError } from '../../../shared/base/errors.ts';
-import { OtherOrigin } from '../../../shared/platform/grpc/origin.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { codeNumber, OUTCOME_TRAILER, statusOf } from '../../../shared/wire/status.ts';
 import type { Status } from '../../../shared/wire/status.ts';
@@ -21,7 +20,7 @@ export function storeStatusOf(error: SynodError): Status {
 
 /** Undefined for an error that says itself what etcd would, or that no client of etcd can get. */
 function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefined {
-  if (error instanceof Refusal || error instanceof OtherOrigin) return undefined;
+  if (error instanceof Refusal) return undefined;
   switch (error.code) {
     case 'UNAVAILABLE':
     case 'DEADLINE_EXCEEDED':

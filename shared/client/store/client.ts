@@ -1,6 +1,6 @@
 /** Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that say what is wrong. */
 import { setMaxListeners } from 'node:events';
-import type { Metadata } from '@grpc/grpc-js';
+import { Metadata } from '@grpc/grpc-js';
 import { realClock, realRandom } from '../../platform/clock.ts';
 import { Backoff } from '../../platform/grpc/backoff.ts';
 import { securedBy } from '../tls.ts';
@@ -11,8 +11,6 @@ import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError, isOtherRole } from '../errors.ts';
-import { FirstOrigin } from '../first-origin.ts';
-import type { SeenOrigin } from '../first-origin.ts';
 import { Link } from '../link.ts';
 import { reserveAfter, sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
@@ -101,7 +99,6 @@ export class StoreClient {
   readonly #lastWords = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist`, or the read before it, has succeeded. */
   readonly #answered = new Set<string>();
-  readonly #origin: FirstOrigin;
   readonly #strangers = new Strangers();
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
@@ -112,9 +109,7 @@ export class StoreClient {
   readonly #checksWithoutLogin = new Checks((connection) => this.#requireSameWithoutLogin(connection));
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
-  /** `seen`: shared with the calls to logs of the same client. */
-  constructor(place: StorePlace, seen?: SeenOrigin) {
-    this.#origin = new FirstOrigin(seen);
+  constructor(place: StorePlace) {
     this.#place = place;
     this.#addresses = place.addresses;
     setMaxListeners(0, this.closed, this.#ended.signal);
@@ -435,7 +430,6 @@ export class StoreClient {
       fromStatus: readerOf(address, this.#place),
       secured: securedBy(this.#place.tls, 'learner'),
       metadata: () => this.#metadata(),
-      interceptors: [this.#origin.interceptor],
     });
   }
 
@@ -510,7 +504,7 @@ export class StoreClient {
   }
 
   #metadata(): Metadata {
-    const metadata = this.#origin.headers();
+    const metadata = new Metadata();
     if (this.#token !== undefined && this.#token !== '') metadata.set('token', this.#token);
     return metadata;
   }

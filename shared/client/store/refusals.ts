@@ -3,7 +3,7 @@ import { LOCAL_READ_ADVICE } from '../../base/errors.ts';
 import type { Connection } from '../../platform/grpc/connection.ts';
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
-import { ClientError, errorReader, isOtherCluster, isStoppedThere, saysLess, worthRetrying } from '../errors.ts';
+import { ClientError, errorReader, isStoppedThere, worthRetrying } from '../errors.ts';
 
 /** How errors name the caller's settings. */
 export interface Advice {
@@ -16,9 +16,9 @@ export interface Advice {
 /** The store that answers at an address is not the one that answered first. */
 export class OtherStore extends ClientError {}
 
-/** Whether the address leads to another store than the client has used, or to another cluster with the same id. */
+/** Whether the address leads to another store than the client has used. */
 export function isOtherStore(error: ClientError): boolean {
-  return isOtherCluster(error) || error instanceof OtherStore || error.cause instanceof OtherStore;
+  return error instanceof OtherStore || error.cause instanceof OtherStore;
 }
 
 /** Longer than any wait between two attempts. Milliseconds. */
@@ -149,8 +149,7 @@ export class Failures {
     this.late += Number(error.silent);
     this.refused = error.refused ? this.refused + 1 : 0;
     if (!error.silent && !error.unreachable) this.refusalMs = attempt.tookMs;
-    const saysLittle =
-      attempt.isCutShort || saysLess(error, this.#reason) || (error.refused && this.refused < addresses);
+    const saysLittle = attempt.isCutShort || (error.refused && this.refused < addresses);
     if (this.#reason === undefined || (!error.silent && (!saysLittle || this.#reason.silent))) this.#reason = error;
     return this.#reason;
   }

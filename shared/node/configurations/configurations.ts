@@ -7,14 +7,13 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
-import { firstConfiguration, idsOf, isNamed, originOf, positionIn } from '../../paxos/membership/configuration.ts';
+import { firstConfiguration, idsOf, positionIn } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { changeText } from '../../paxos/membership/differences.ts';
-import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Disks, Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
-import { SPARE_CHANGES_CLUSTER, whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
+import { whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
 import type { Finding } from '../../paxos/membership/roster.ts';
-import { grant, NO_CHANGE, withNewer } from '../../paxos/membership/successor.ts';
+import { grant, withNewer } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import { ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import type { Header } from '../../wire/codec/header.ts';
@@ -239,40 +238,23 @@ export class Configurations implements Own, Peer {
   learn(told: readonly Configuration[]): void {
     const [known, newest] = [this.history.at(-1), told.at(-1)];
     if (this.#life !== 'running' || newest === undefined || newest.number <= (known?.number ?? 0)) return;
-    const roster = this.#firstRoster === undefined ? undefined : disksOf(this.#firstRoster);
-    const origin = known?.origin ?? (roster === undefined ? newest.origin : originOf(roster));
-    if (newest.origin !== origin) return;
+    const isBare = (this.#firstRoster?.kind ?? 'none') === 'none';
     // R5 decides on a disk that the first configuration names.
     if (newest.number === 1 && positionIn(newest, this) >= 0) return;
     const closed = this.core;
     closed?.post({ kind: 'close' });
-    this.#history = withNewer({ ...this.#journals.state, history: this.#history }, told).history;
-    if (roster === undefined) this.#dropFirst();
+    // What it knows stays as it is: each acceptor has the addresses of the first configuration from its own settings.
+    const newer = told.filter(({ number }) => number > (known?.number ?? 0));
+    this.#history = withNewer({ ...this.#journals.state, history: this.#history }, newer).history;
+    if (isBare) this.#dropFirst();
     this.#say(newest);
     closed?.membership.onClosed();
     this.#follow();
   }
 
-  changeCluster(told: readonly Configuration[]): void {
-    this.#inTurn(async () => {
-      const [known, newest] = [this.history.at(-1), told.at(-1)];
-      // R5 decides on a disk that the first configuration names.
-      const isBound = isNamed(this.disk, [...this.history, ...told.filter(({ number }) => number === 1)]);
-      const isUsed = this.#parts.size > 0 || this.#journals.hasReserved;
-      if (isBound || isUsed || newest === undefined || newest.origin === known?.origin) return;
-      this.#history = told;
-      this.#ports.log.warn({ left: known?.id, configuration: newest.id }, SPARE_CHANGES_CLUSTER);
-      await this.#journals.save({ ...NO_CHANGE, history: told });
-      this.#ports.onChanged(newest);
-      this.#follow();
-    });
-  }
-
-  /** A learner's hello. Only acceptors are believed about a configuration, so a later one only makes this acceptor pause. */
-  heardLearner({ id, configuration, configurationNumber: number = 1, origin }: Header): void {
-    if (number <= this.#number || origin === undefined || origin !== this.history.at(-1)?.origin) return;
-    this.#overtaken.byLearner(id, number, this.#number);
-    this.contacts.namedByLearner = configuration;
+  /** A learner's hello. It names a later configuration without its members, so this acceptor can only pause. */
+  heardLearner({ id, configurationNumber: number = 1 }: Header): void {
+    if (number > this.#number && this.history.length > 0) this.#overtaken.byLearner(id, number, this.#number);
   }
 
   #say(newest: Configuration): void {
@@ -470,15 +452,14 @@ export class Configurations implements Own, Peer {
     return core.membership.introduce(introduction, isDoubted);
   }
 
-  async exchange({ from, number, history, reserve }: Exchange): Promise<Exchanged> {
+  async exchange({ number, history, reserve }: Exchange): Promise<Exchanged> {
     if (this.#life !== 'running') throw new SynodError('UNAVAILABLE', `${this.#name} is starting or stopping`);
-    this.contacts.hear(from, history);
-    if (reserve) await this.contacts.confirm(from);
+    this.learn(history);
     const newest = this.history.at(-1);
-    if (reserve && (newest?.id !== history.at(-1)?.id || newest?.origin !== history.at(-1)?.origin))
+    if (reserve && newest?.id !== history.at(-1)?.id)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `${this.#name} knows another configuration than number ${String(number)}. If its disk is of another cluster, give it an empty data folder. If not, check that it reaches the other members`,
+        `${this.#name} knows another configuration than number ${String(number)}`,
       );
     // It could not inherit, and a configuration that is chosen cannot be taken back.
     if (reserve && newest !== undefined && !this.#isMember && !(await this.contacts.reachesQuorum(newest)))
@@ -488,13 +469,11 @@ export class Configurations implements Own, Peer {
       );
     // The journal of the present configuration comes first.
     if (reserve)
-      await this.#journals.inTime(CALL_MS.reserve, () => Promise.resolve()).then(() => this.#reserve(number, newest));
+      await this.#journals.inTime(CALL_MS.reserve, () => Promise.resolve()).then(() => this.#reserve(number));
     return { standing: this.standing, history: (newest?.number ?? 0) > number ? this.history : [] };
   }
 
-  #reserve(after: number, present: Configuration | undefined): Promise<void> | undefined {
-    if (present?.origin !== this.history.at(-1)?.origin)
-      throw new SynodError('ABORTED', `${this.#name} has gone over to another cluster`);
+  #reserve(after: number): Promise<void> | undefined {
     return after === this.#number ? this.#journals.reserve(after + 1) : undefined;
   }
 
@@ -502,11 +481,7 @@ export class Configurations implements Own, Peer {
     return this.#journals.inTime(CALL_MS.ballot, async () => {
       const present = this.history.at(-1);
       const { state } = this.#journals;
-      if (
-        present?.id !== id ||
-        (successor?.previous ?? id) !== id ||
-        (successor?.origin ?? present.origin) !== present.origin
-      )
+      if (present?.id !== id || (successor?.previous ?? id) !== id)
         throw new SynodError('FAILED_PRECONDITION', `${this.#name} is not in configuration ${id}`);
       if ((successor?.number ?? present.number + 1) !== present.number + 1)
         throw new SynodError('INVALID_ARGUMENT', 'the number of the successor is not the next one');

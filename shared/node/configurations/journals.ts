@@ -67,11 +67,6 @@ export class Journals {
     await this.#untilDone(() => this.#folder.sweep(this.state));
   }
 
-  /** Whether a journal was made in this start for a configuration that may be chosen. */
-  get hasReserved(): boolean {
-    return this.#reserved !== undefined;
-  }
-
   isComplete(number: number): boolean {
     return this.state.journals.some((journal) => journal.number === number && journal.isComplete);
   }

@@ -4,7 +4,7 @@
  */
 import { rosterOf } from '../../paxos/membership/configuration.ts';
 import { remember, sameDisks, sameStart } from '../../paxos/membership/introduction.ts';
-import { FOREIGN_LEARNER, foreignLearner } from '../../paxos/membership/refusals.ts';
+import { foreignLearner } from '../../paxos/membership/refusals.ts';
 import type { Disks, Remembered } from '../../paxos/membership/introduction.ts';
 import { PROBE_ID } from '../../paxos/messages.ts';
 import type { RecordedLearner, Tip, ToLearner } from '../../paxos/messages.ts';
@@ -13,7 +13,6 @@ import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { LearnerStore } from '../../replica/store.ts';
-import { OTHER_ORIGIN } from '../../wire/codec/header.ts';
 import type { FollowFrame, FollowHello, FromLearner } from '../../wire/codec/learner.ts';
 import type { Welcome } from '../../wire/codec/introduction.ts';
 
@@ -45,8 +44,6 @@ export interface HeardAcceptor {
   start: Remembered | undefined;
   /** Why it is not heard, for people. */
   reason: string;
-  /** It has turned out to be of another cluster with the same id. That holds until it is heard, also while it is down. */
-  isForeign: boolean;
   heardAt: number;
   /** Probes that were sent since its last frame. */
   unanswered: number;
@@ -90,7 +87,6 @@ export class Acceptors {
       state: 'down',
       start: undefined,
       reason: 'not connected yet',
-      isForeign: false,
       heardAt: -Infinity,
       unanswered: 0,
       unheard: undefined,
@@ -129,11 +125,6 @@ export class Acceptors {
       .map((each) => `acceptor ${String(each.id)}: ${whyNot(each)}`)
       .join('; ');
     return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
-  }
-
-  /** Whether so many acceptors are of another cluster with the same id that no quorum is left. */
-  isDisowned(quorum: QuorumSystem): boolean {
-    return !quorum.isPhase2(this.all.reduce((set, each) => (each.isForeign ? set : set | (1 << each.position)), 0));
   }
 
   /**
@@ -189,7 +180,7 @@ export class Acceptors {
     from.start = undefined;
     from.unheard = undefined;
     from.learners = undefined;
-    setReason(from, reason);
+    from.reason = reason;
     this.#ports.onDown(acceptor);
     this.#chooseSource();
   }
@@ -266,7 +257,6 @@ export class Acceptors {
     from.state = 'heard';
     from.start = kept;
     from.reason = '';
-    from.isForeign = false;
     log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
     const first = roster === undefined ? welcome.roster : undefined;
     if (first !== undefined) store.known.keepRoster(first);
@@ -281,7 +271,7 @@ export class Acceptors {
 
   #ignore(from: HeardAcceptor, reason: string): void {
     from.state = 'contradicted';
-    setReason(from, reason);
+    from.reason = reason;
     this.#ports.log.error({ acceptor: from.id, reason }, 'an acceptor is ignored');
   }
 
@@ -310,9 +300,4 @@ export class Acceptors {
 
 function answers({ state, unanswered }: HeardAcceptor): boolean {
   return state === 'heard' && unanswered < UNANSWERED_MAX;
-}
-
-function setReason(acceptor: HeardAcceptor, reason: string): void {
-  acceptor.reason = reason;
-  acceptor.isForeign ||= reason.includes(FOREIGN_LEARNER) || reason.includes(OTHER_ORIGIN);
 }

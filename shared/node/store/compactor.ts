@@ -56,7 +56,7 @@ export class Compactor {
     const { head } = this.#node;
     const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0));
     if (wanted <= Math.max(0, head.compacted)) return;
-    // A disk that is left over from an earlier cluster has other revisions. No acceptor answers its learner.
+    // A learner that is cut off from the acceptors must not act on the revisions that it has.
     await this.#node.look(false, STEP_MS_MAX, () => undefined);
     if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;

@@ -24,8 +24,8 @@ export interface Configuration {
   readonly id: string;
   /** The id of the one before; empty in the first. */
   readonly previous: string;
-  /** `originOf` the first roster. It tells clusters with the same name apart. */
-  readonly origin: string;
+  /** Only in a configuration that a release has stored. It means nothing, but the id is a hash of it too. */
+  readonly origin?: string;
   /** In the order of their ids: an acceptor's position is its place here. */
   readonly members: readonly ConfigurationMember[];
   /** The setting of the quorum system, in its canonical form. */
@@ -39,16 +39,11 @@ export interface Configuration {
 /** How many configurations an acceptor remembers. */
 export const HISTORY_MAX = 32;
 
-/** 32 hex digits. */
-export function originOf(roster: Disks): string {
-  return hashOf([...roster].sort(([a], [b]) => a - b));
-}
-
 /** The id of a later configuration than the first: a hash of all else in it. */
 export function idOf({
   number,
   previous,
-  origin,
+  origin = '',
   members,
   quorum,
   by,
@@ -73,7 +68,7 @@ export function firstConfiguration(
   const members = [...roster]
     .sort(([a], [b]) => a - b)
     .map(([acceptor, disk]) => ({ acceptor, disk, address: addresses.get(acceptor) ?? '', isPinned: false }));
-  return { number: 1, id, previous: '', origin: originOf(roster), members, quorum, by: '', change: '', atMs: 0 };
+  return { number: 1, id, previous: '', members, quorum, by: '', change: '', atMs: 0 };
 }
 
 /** What may follow a configuration. Throws INVALID_ARGUMENT if the quorum system does not fit the members, or two of them share a disk. */
@@ -85,7 +80,7 @@ export function successorOf(
   checkMembers(members);
   const { setting: quorum } = quorumOf({ members, quorum: next.quorum });
   const { by, change, atMs } = next;
-  const rest = { number: present.number + 1, previous: present.id, origin: present.origin, members, quorum };
+  const rest = { number: present.number + 1, previous: present.id, members, quorum };
   return { ...rest, by, change, atMs, id: idOf({ ...rest, by, change, atMs }) };
 }
 
@@ -150,17 +145,22 @@ export function hasBothQuorums(quorum: QuorumSystem, positions: number): boolean
   return quorum.isPhase1(positions) && quorum.isPhase2(positions);
 }
 
-/**
- * Whether a proposer or a learner goes on in a configuration that an acceptor names: it never goes back, and never to another cluster.
- * `roster`: the first one that it has heard, if any.
- */
-export function isNewer(told: Configuration, known: Configuration | undefined, roster: Disks | undefined): boolean {
-  const origin = known?.origin ?? (roster === undefined ? told.origin : originOf(roster));
-  return told.number > (known?.number ?? 1) && told.origin === origin;
+/** The same for the members that count. */
+export function holdBothQuorums(
+  configuration: Configuration,
+  counts: (member: ConfigurationMember) => boolean,
+): boolean {
+  const positions = configuration.members.reduce((set, member, at) => (counts(member) ? set | (1 << at) : set), 0);
+  return hasBothQuorums(quorumOf(configuration), positions);
+}
+
+/** Whether a proposer or a learner goes on in a configuration that an acceptor names: it never goes back. `known`: undefined for the first. */
+export function isNewer(told: Configuration, known: Configuration | undefined): boolean {
+  return told.number > (known?.number ?? 1);
 }
 
 /** Whether both follow the same configuration, and have the same members and quorum system. */
 export function isSameChange(a: Configuration, b: Configuration): boolean {
-  const plain = { by: '', change: '', atMs: 0 };
+  const plain = { origin: '', by: '', change: '', atMs: 0 };
   return idOf({ ...a, ...plain }) === idOf({ ...b, ...plain });
 }

@@ -115,9 +115,6 @@ export function withoutReplaceAdvice(text: string): string {
 export const NO_ROSTER =
   'this disk has logs but no roster: that row is damaged, or an earlier version wrote the disk. The learner takes the roster of the first acceptor that accepts it';
 
-export const SPARE_CHANGES_CLUSTER =
-  'this spare hears no quorum of the cluster that it knew, and follows another one with the same id from now on. An acceptor may run on a disk that is left over: see synodctl status';
-
 const ALL_EMPTY = 'all first acceptors have empty disks';
 
 /** Why an acceptor without a roster waits. `others`: those that are not known to have none either; may be empty. */
@@ -143,13 +140,11 @@ export function spareKind(text: string): 'lost' | 'unlisted' | undefined {
 
 /** For the learner, which is refused while the acceptor goes on. */
 export function foreignLearner(theirs: Disks, mine: Disks): string {
-  return `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ${FOREIGN_LEARNER}`;
+  return (
+    `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ` +
+    'Its cluster id was used twice. Stop the learner and give it an empty data folder, but keep the old one: it may hold the only copy of its logs.'
+  );
 }
-
-/** What to do about a learner of another cluster with the same id. */
-export const FOREIGN_LEARNER =
-  'If it is left over from an earlier cluster with the same id, stop the learner and give it an empty data folder. ' +
-  'If all acceptors have lost their disks instead, it may hold the only copy of the logs: restore from it (synodctl cluster restore).';
 
 export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: Disks): string {
   const found =
@@ -176,13 +171,10 @@ function list(ids: readonly number[]): string {
   return ids.join(', ');
 }
 
-/** "acceptor 2 answers" or "acceptors 2, 3 answer". */
-function acceptorsWho(ids: readonly number[], singular: string, plural: string): string {
-  return ids.length === 1 ? `acceptor ${list(ids)} ${singular}` : `acceptors ${list(ids)} ${plural}`;
-}
-
 function notAnswering(ids: readonly number[]): string {
-  return acceptorsWho(ids, 'does not answer on its disk', 'do not answer on their disks');
+  return ids.length === 1
+    ? `acceptor ${list(ids)} does not answer on its disk`
+    : `acceptors ${list(ids)} do not answer on their disks`;
 }
 
 function lower(sentence: string): string {
@@ -203,30 +195,6 @@ export function withoutQuorum(
     `configuration ${String(newest.number)} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ` +
     `${notAnswering(silent)}. ${WAY_OUT}`
   );
-}
-
-/** It takes the place of `withoutQuorum`, whose advice to restore would lose what the later configuration has chosen. */
-export function notBelieved(
-  own: number,
-  silent: readonly number[],
-  { teller, named, isRemoved }: { readonly teller: number; readonly named: number; readonly isRemoved: boolean },
-): string {
-  return (
-    `configuration ${String(own)} has no quorum: ${notAnswering(silent)}. ` +
-    `Acceptor ${String(teller)}${isRemoved ? ', which was removed,' : ''} names configuration ${String(named)}, and is not believed on its word alone. ` +
-    'Start the acceptors of both configurations, and all learners. If that does not help, see "A change that few have heard of" in docs/operations.md before you restore.'
-  );
-}
-
-/** `posing`: members of the known configuration that the named one does not have. Either side may lie, so the operator must judge. */
-export function contradicted(
-  claims: readonly { readonly teller: number; readonly named: number; readonly posing: readonly number[] }[],
-): string {
-  const each = claims.map(
-    ({ teller, named, posing }) =>
-      `acceptor ${String(teller)} names configuration ${String(named)}, and is not believed while ${acceptorsWho(posing, 'answers as a member', 'answer as members')}, which it would have removed`,
-  );
-  return `${each.join('; ')}. If you removed them, start another member, or stop what answers for them. If not, stop what names that configuration`;
 }
 
 export function overtakenByLearner(learner: number, theirs: number, own: number): string {

@@ -1,5 +1,5 @@
 /**
- * Finds the newest configuration when all acceptors that a process knows are gone, or cannot vouch for it (R17). Learners store it, and name it in their status.
+ * Finds the newest configuration when all acceptors that a process knows are gone (R17). Learners store it, and name it in their status.
  * But only acceptors are believed, so that only says whom to ask.
  */
 import { messageOf } from '../../base/errors.ts';
@@ -19,18 +19,11 @@ export class Hearsay {
   readonly #host: MemberPorts;
   readonly #listed: ReadonlyMap<number, string>;
   readonly #onConfirmed: (newest: Configuration) => void;
-  readonly #origin: () => string | undefined;
   /** The ids of the configurations whose members are being asked. */
   readonly #checking = new Set<string>();
 
-  /** `listed`: the acceptors in the settings. `origin`: that of this process, if it has one. `onConfirmed`: acceptors name this configuration. */
-  constructor(
-    host: MemberPorts,
-    listed: ReadonlyMap<number, string>,
-    origin: () => string | undefined,
-    onConfirmed: (newest: Configuration) => void,
-  ) {
-    this.#origin = origin;
+  /** `listed`: the acceptors in the settings. `onConfirmed`: acceptors name this configuration. */
+  constructor(host: MemberPorts, listed: ReadonlyMap<number, string>, onConfirmed: (newest: Configuration) => void) {
     this.#host = host;
     this.#listed = listed;
     this.#onConfirmed = onConfirmed;
@@ -41,13 +34,10 @@ export class Hearsay {
     for (const named of await Promise.all(
       learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onSilent)),
     ))
-      if (named !== undefined && isNewer(named.newest)) void this.check(named.newest);
+      if (named !== undefined && isNewer(named)) void this.check(named);
   }
 
-  /**
-   * Asks the members of a configuration for theirs, unless this check or too many others are under way. A process without an origin believes
-   * only an acceptor that takes part, because a silent one may be left over from an earlier cluster.
-   */
+  /** Asks the members of a configuration for theirs, unless this check or too many others are under way. */
   async check(told: Configuration): Promise<void> {
     if (this.#checking.has(told.id) || this.#checking.size >= CHECKS_MAX) return;
     this.#checking.add(told.id);
@@ -55,7 +45,7 @@ export class Hearsay {
       const member = new Member('acceptor', id, address, this.#host);
       const named = await configurationOf(member.asked(), ANSWER_MS, this.#onSilent);
       member.close();
-      if (named !== undefined && (named.speaks || this.#origin() !== undefined)) this.#onConfirmed(named.newest);
+      if (named !== undefined) this.#onConfirmed(named);
     });
     await Promise.all(asked).finally(() => this.#checking.delete(told.id));
   }
@@ -70,10 +60,10 @@ async function configurationOf(
   { role, id, status }: Asked,
   ms: number,
   onSilent: (facts: object) => void,
-): Promise<{ newest: Configuration; speaks: boolean } | undefined> {
+): Promise<Configuration | undefined> {
   try {
-    const { process, speaks = false } = await status(ms);
-    return process?.configuration && { newest: readConfiguration(process.configuration), speaks };
+    const { process } = await status(ms);
+    return process?.configuration && readConfiguration(process.configuration);
   } catch (error) {
     onSilent({ [role]: id, error: messageOf(error) });
     return undefined;

@@ -24,7 +24,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import { decodedBytesOf } from '../../wire/raw.ts';
 import { isForMembers } from '../../wire/rights.ts';
-import { CLUSTER_HEADER, ORIGIN_HEADER } from '../../wire/status.ts';
+import { CLUSTER_HEADER } from '../../wire/status.ts';
 import type { Status } from '../../wire/status.ts';
 import { realRandom } from '../clock.ts';
 import { Slices } from '../shared-work.ts';
@@ -32,8 +32,6 @@ import { CallContext, sourceOf, StreamContext } from './context.ts';
 import { MemberPlaces } from './member-places.ts';
 import type { MemberLimits } from './member-places.ts';
 import type { BidiHandler, ServerStreamHandler, UnaryHandler } from './methods.ts';
-import { meetOrigin } from './origin.ts';
-import type { OwnOrigin } from './origin.ts';
 import { Places, RequestMemory } from './places.ts';
 import type { Holding, PortMemory } from './places.ts';
 
@@ -79,8 +77,6 @@ export interface GuardOptions {
   readonly streamAgeMsMax: number | undefined;
   /** The id for `CLUSTER_HEADER`. Default: none is sent. */
   readonly cluster?: string;
-  /** For `ORIGIN_HEADER`. Default: none is sent or checked. */
-  readonly origin?: OwnOrigin | undefined;
   readonly log: Log;
   /** Called with a broken invariant. The process must end. Default: it reaches `uncaughtException`. */
   readonly onInvariant: (error: InvariantError) => void;
@@ -99,8 +95,6 @@ interface Admitted {
   /** Undefined for a member, whose place is part of `memory`. */
   readonly place: string | undefined;
   readonly memory: Holding;
-  /** For `ORIGIN_HEADER` in the answer. */
-  readonly origin: string | undefined;
 }
 
 type Decode<Req> = (bytes: Buffer) => Req;
@@ -156,7 +150,7 @@ export class Guard {
       const { caller, place, memory } = admitted;
       // Only on request: an answer without headers of its own is cheaper to send.
       const wantsCluster = this.#options.cluster !== undefined && call.metadata.get(CLUSTER_HEADER).length > 0;
-      if (wantsCluster || admitted.origin !== undefined) call.sendMetadata(this.#headers(admitted));
+      if (wantsCluster) call.sendMetadata(this.#headers());
       const answer = this.#answerOnce(call, callback, () => context.cancel());
       const context: CallContext = new CallContext(call, answer.deadline, caller);
       const number = ++this.#lastCall;
@@ -331,7 +325,7 @@ export class Guard {
       this.#options.log.debug({ method: path, error: messageOf(error) }, 'stream ended with an error');
     });
     // Headers at once, so that the caller knows that it is connected before there is anything to say.
-    stream.sendMetadata(this.#headers(admitted));
+    stream.sendMetadata(this.#headers());
     handle(
       () => run(context, admitted),
       (error) => {
@@ -341,10 +335,9 @@ export class Guard {
     );
   }
 
-  #headers({ origin }: Admitted): Metadata {
+  #headers(): Metadata {
     const headers = new Metadata();
     if (this.#options.cluster !== undefined) headers.set(CLUSTER_HEADER, this.#options.cluster);
-    if (origin !== undefined) headers.set(ORIGIN_HEADER, origin);
     return headers;
   }
 
@@ -382,7 +375,6 @@ export class Guard {
     let memory: Holding | undefined;
     try {
       const caller = this.#options.admit?.(call);
-      const origin = this.#options.origin && meetOrigin(call.metadata, this.#options.origin, call.getPath());
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
       const place = isMember ? undefined : sourceOf(call, caller);
       memory =
@@ -390,7 +382,7 @@ export class Guard {
       memory.take(bytes);
       memory.take(call.headerBytes ?? 0);
       if (place !== undefined) this.#places[what].take(place);
-      return { caller, place, memory, origin };
+      return { caller, place, memory };
     } catch (error) {
       memory?.giveBack();
       if (error instanceof SynodError) return error;

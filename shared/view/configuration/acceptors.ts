@@ -305,7 +305,6 @@ function membersIn({ answers, present }: Seen): Seen['answers'][number][] {
   return answers.filter(({ standing }) => standing.number === present.number && positionIn(present, standing) >= 0);
 }
 
-/** A disk of an earlier cluster with the same id may know a higher number, so the origin counts that most answers have. */
 function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen {
   const knowing = given.filter(({ history }) => history.length > 0);
   const answers = believed(knowing, ({ address, history }) => ({
@@ -313,10 +312,8 @@ function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen
     isGuessed: guessed.includes(address),
     names: history.slice(-1).flatMap(addressesIn),
   }));
-  const originOf = ({ history }: Answer): string | undefined => history.at(-1)?.origin;
-  const support = (answer: Answer): number => answers.filter((each) => originOf(each) === originOf(answer)).length;
   const [best] = [...answers].sort(
-    (a, b) => support(b) - support(a) || b.standing.number - a.standing.number || b.history.length - a.history.length,
+    (a, b) => b.standing.number - a.standing.number || b.history.length - a.history.length,
   );
   const present = best?.history.at(-1);
   if (best === undefined || present === undefined)

@@ -8,8 +8,6 @@ import { storeLog } from '../../store/log.ts';
 import type { Header } from '../../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
 import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
-import { gather } from '../gather.ts';
-import { straysOf } from '../later.ts';
 import { ask, untilInterrupted } from '../reach.ts';
 import type { Reach } from '../reach.ts';
 
@@ -26,8 +24,8 @@ export interface Learner {
   readonly stopped: readonly { readonly log: string }[];
   /** The logs of which it lacks values that acceptors have dropped. */
   readonly lacking: readonly string[];
-  /** How its cluster differs from the one that was asked about. Its stores are other ones then. */
-  readonly foreign?: 'the same id' | 'another id' | undefined;
+  /** It is of another cluster than the one that was asked about, so its stores are other ones. */
+  readonly isOther?: boolean;
 }
 
 const LOOK_MS = 50;
@@ -58,28 +56,15 @@ export async function askLearners(
       // Each list is cut off by itself.
       const lacking = [...said.lost, ...said.lacking];
       const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
-      const origin = Buffer.from(header?.origin ?? []).toString('hex');
       const isOther = isOtherId(cluster, header);
       if (isTried || isOther || performance.now() >= end || signal.aborted)
-        return { address, stores, stopped, lacking, origin, isOther };
+        return { address, stores, stopped, lacking, isOther };
       await sleep(LOOK_MS);
     }
   });
   const answers = await Promise.allSettled(asked.map((answer) => untilInterrupted(answer, signal)));
   const learners = answers.flatMap((each) => (each.status === 'fulfilled' ? (each.value ?? []) : []));
-  // Only the other members can tell who is the stray. Asking them may take long, so it is done only if there is one.
-  const origins = new Set(learners.flatMap(({ origin, isOther }) => (isOther || origin === '' ? [] : origin)));
-  const members = origins.size > 1 ? await untilInterrupted(gather(reach, { all: false, logsMax: 0 }), signal) : [];
-  const ours = (members ?? []).filter(
-    ({ said }) => typeof said === 'string' || !isOtherId(cluster, said.status.header),
-  );
-  const strays = straysOf(ours).map(({ place }) => place.address);
-  return learners
-    .filter(({ stores }) => stores.length > 0)
-    .map((learner) => ({
-      ...learner,
-      foreign: learner.isOther ? 'another id' : strays.includes(learner.address) ? 'the same id' : undefined,
-    }));
+  return learners.filter(({ stores }) => stores.length > 0);
 }
 
 function isOtherId(cluster: string, header: Header | undefined): boolean {
@@ -104,10 +89,10 @@ export function placesOf(store: StoreEntry, learners: readonly Learner[]): { url
 }
 
 function placeAt(
-  { stores, stopped, lacking, foreign }: Learner,
+  { stores, stopped, lacking, isOther }: Learner,
   store: StoreEntry,
 ): Pick<StoreAddress, 'url' | 'failure'> {
-  if (foreign !== undefined) return { url: '', failure: `it is of another cluster with ${foreign}` };
+  if (isOther === true) return { url: '', failure: 'it is of another cluster with another id' };
   if (stopped.some(({ log }) => log === storeLog(store.number)))
     return { url: '', failure: 'its log is stopped there' };
   if (lacking.includes(storeLog(store.number)))

@@ -29,7 +29,7 @@ export function writeConfiguration(c: Configuration): WireConfiguration {
     ...c,
     id: bytesOf(c.id, INCARNATION_BYTES, 'configuration.id'),
     previous: c.previous === '' ? NOTHING : bytesOf(c.previous, INCARNATION_BYTES, 'configuration.previous'),
-    origin: bytesOf(c.origin, ID_BYTES, 'configuration.origin'),
+    origin: c.origin === undefined ? NOTHING : bytesOf(c.origin, ID_BYTES, 'configuration.origin'),
     members: c.members.map(writeMember),
   };
 }
@@ -60,7 +60,7 @@ export function readConfiguration(wire: WireConfiguration | undefined, field = '
     number: number < 1 ? refuse(`${field}.number is 0: configurations are counted from 1`) : number,
     id: hexOf(c.id, INCARNATION_BYTES, `${field}.id`),
     previous: number === 1 ? '' : hexOf(c.previous, INCARNATION_BYTES, `${field}.previous`),
-    origin: hexOf(c.origin, ID_BYTES, `${field}.origin`),
+    ...(c.origin.length > 0 && { origin: hexOf(c.origin, ID_BYTES, `${field}.origin`) }),
     members: c.members.map((each) => readMember(each, `${field}.members`)),
     quorum: readText(c.quorum, `${field}.quorum`, QUORUM_MAX),
     by: readText(c.by, `${field}.by`),
@@ -95,9 +95,9 @@ export function readHistory(wire: readonly WireConfiguration[]): Configuration[]
   if (wire.length > HISTORY_MAX)
     refuse(`history has ${String(wire.length)} configurations: the limit is ${String(HISTORY_MAX)}`);
   const history = wire.map((each) => readConfiguration(each, 'history'));
-  for (const [at, { number, previous, origin }] of history.entries()) {
+  for (const [at, { number, previous }] of history.entries()) {
     const before = history[at - 1];
-    const isNext = before?.number === number - 1 && before.id === previous && before.origin === origin;
+    const isNext = before?.number === number - 1 && before.id === previous;
     const isLast = at === history.length - 1;
     const mayHaveGap = (!isLast || number === 1) && (before === undefined || before.number < number - 1);
     if (!isNext && !mayHaveGap) refuse(`configuration ${String(number)} does not follow the one before it in history`);

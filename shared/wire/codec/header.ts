@@ -1,7 +1,7 @@
 /** Identifies the caller: the header of every unary request between roles, and of the first frame of every stream (R7). */
 import { SynodError, shortened } from '../../base/errors.ts';
 import type { Header as WireHeader } from '../gen/synod/v1/common.ts';
-import { bytesOf, hexOf, ID_BYTES, INCARNATION_BYTES, member, need, readEnum } from './fields.ts';
+import { bytesOf, hexOf, INCARNATION_BYTES, member, need, readEnum } from './fields.ts';
 
 export type Role = 'proposer' | 'acceptor' | 'learner' | 'client';
 
@@ -29,8 +29,6 @@ export interface Header {
   readonly id: number;
   /** 16 hex digits that are new at each start of a proposer or a learner. Undefined for all others, and for a learner that names none. */
   readonly incarnation: string | undefined;
-  /** `Configuration.origin`. Undefined: the sender has heard no acceptor yet, or does not name it. */
-  readonly origin?: string | undefined;
 }
 
 /** By their numbers on the wire. */
@@ -48,10 +46,10 @@ export function writeRole(role: Role | undefined): WireHeader['role'] {
  */
 export function headerIn(
   header: Header,
-  configuration: { readonly id: string; readonly number: number; readonly origin?: string } | undefined,
+  configuration: { readonly id: string; readonly number: number } | undefined,
 ): Header {
-  const { id = header.configuration, number = 1, origin } = configuration ?? {};
-  return { ...header, configuration: id, configurationNumber: number, ...(origin !== undefined && { origin }) };
+  const { id = header.configuration, number = 1 } = configuration ?? {};
+  return { ...header, configuration: id, configurationNumber: number };
 }
 
 export function writeHeader(header: Header): WireHeader {
@@ -64,17 +62,12 @@ export function writeHeader(header: Header): WireHeader {
     role: writeRole(role),
     id,
     incarnation: incarnation === undefined ? new Uint8Array(0) : bytesOf(incarnation, INCARNATION_BYTES, 'incarnation'),
-    ...(header.origin === undefined ? {} : { origin: writeOrigin(header.origin) }),
   };
-}
-
-export function writeOrigin(origin: string | undefined): Uint8Array | undefined {
-  return origin === undefined ? undefined : bytesOf(origin, ID_BYTES, 'origin');
 }
 
 /** Reads the header of a role. A request without a header comes from a client that names nothing. */
 export function readHeader(wire: WireHeader | undefined): Header {
-  const { cluster, configuration, role, id, incarnation, origin } = need(wire, 'header');
+  const { cluster, configuration, role, id, incarnation } = need(wire, 'header');
   const name = readEnum(ROLES, role, 'header.role');
   if (name === 'client')
     return { cluster, configuration: readConfiguration(configuration), role: name, id, incarnation: undefined };
@@ -86,7 +79,6 @@ export function readHeader(wire: WireHeader | undefined): Header {
     role: name,
     id: member(id, 'header.id'),
     incarnation: hasIncarnation ? hexOf(incarnation, INCARNATION_BYTES, 'header.incarnation') : undefined,
-    ...(origin === undefined ? {} : { origin: hexOf(origin, ID_BYTES, 'header.origin') }),
   };
 }
 
@@ -107,8 +99,6 @@ export interface Expected {
    * promises, votes and reads, which belong to one configuration (R17).
    */
   readonly hasChanged?: boolean;
-  /** Undefined while no acceptor was heard; and at acceptors, which check only the hellos of streams. */
-  readonly origin?: string | undefined;
 }
 
 /** The header of a client that sent none, or named no role: clients may do so. */
@@ -123,6 +113,9 @@ export function readClientHeader(wire: WireHeader | undefined): Header {
     };
   return readHeader(wire);
 }
+
+/** How the refusal of a message for another cluster begins. */
+export const OTHER_CLUSTER = 'the message is for cluster ';
 
 const FIRST_CLUSTER =
   '. Without that setting, a client stays with the first cluster that answered: if that was restored or made anew, connect again';
@@ -145,28 +138,14 @@ export function checkHeader(
   if (cluster !== expected.cluster && !(free && cluster === ''))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the message is for cluster ${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting${free ? FIRST_CLUSTER : ''}`,
+      `${OTHER_CLUSTER}${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting${free ? FIRST_CLUSTER : ''}`,
     );
   if (configuration !== expected.configuration && !(free && configuration === '') && expected.hasChanged !== true)
     throw new SynodError(
       'FAILED_PRECONDITION',
       `the message is for configuration ${configuration === '' ? '(none)' : configuration}, and this is ${expected.configuration}: all members need the same acceptors and quorums`,
     );
-  checkOrigin(header, expected);
   return header;
-}
-
-/** The words by which a caller knows the refusal of `checkOrigin`. */
-export const OTHER_ORIGIN = 'belongs to another cluster with the same id';
-
-/** R5: the id of a cluster may have been copied, but not the disks that it began with. */
-export function checkOrigin({ role, id, origin }: Header, expected: Pick<Expected, 'origin'>): void {
-  if (origin === undefined || (expected.origin ?? origin) === origin) return;
-  throw new SynodError(
-    'FAILED_PRECONDITION',
-    `${role} ${String(id)} ${OTHER_ORIGIN}: its acceptors began with other disks than those here. ` +
-      'Check --proposers and --learners, and give each cluster its own --cluster',
-  );
 }
 
 function checkCaller({ role, id }: Header, caller: Caller): void {

@@ -39,8 +39,6 @@ export interface Standing {
 }
 
 export interface Exchange {
-  /** The acceptor that asks. On the wire it is in the header. */
-  readonly from: number;
   readonly number: number;
   readonly history: readonly Configuration[];
   readonly reserve: boolean;

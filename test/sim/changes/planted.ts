@@ -48,8 +48,8 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   },
   {
     name: 'change 11: a vote for the successor of another configuration',
-    find: 'present?.id !== id ||\n        (successor?.previous ?? id) !== id ||',
-    replace: 'present === undefined ||',
+    find: 'present?.id !== id || (successor?.previous ?? id) !== id',
+    replace: 'present === undefined',
     also: { find: '(successor?.number ?? present.number + 1) !== present.number + 1', replace: 'false as boolean' },
   },
   {
@@ -66,11 +66,6 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
     name: 'change 14: a start takes the acceptors from its settings',
     find: 'const places = own?.members ?? this.listed;',
     replace: "const places = own === undefined || this.#life === 'opening' ? this.listed : own.members;",
-  },
-  {
-    name: 'change 15: empty acceptors form a cluster that learners remember',
-    find: '(await this.#ports.askLearners?.())',
-    replace: 'undefined',
   },
   {
     name: 'change: a member that is not complete votes on a successor',

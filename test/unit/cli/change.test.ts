@@ -6,7 +6,6 @@ import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
-import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { checkNewcomers } from '../../../shared/view/configuration/newcomers.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
@@ -20,29 +19,25 @@ import {
   planLines,
   progressLines,
 } from '../../../shared/view/configuration/words.ts';
-import { votersOf } from '../../../shared/view/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import { askPlace } from '../../../shared/view/gather.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { differencesOf } from '../../../shared/paxos/membership/differences.ts';
 import { emptyDisk, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
-import { laterOf, STRAY, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
+import { laterOf } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { endsLearning } from '../../../shared/view/paths.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
-import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
-import { RosterState } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import {
   LearnerServiceService,
   LearnerServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { firstOf, memberOf, nextOf } from '../configurations/support.ts';
+import { firstOf, memberOf } from '../configurations/support.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */
 function membersOn(disks: string): Configuration['members'] {
@@ -57,7 +52,6 @@ const first: Configuration = {
   number: 1,
   id: 'first',
   previous: '',
-  origin: '',
   members: membersOn('1 2 3'),
 };
 const after = (present: Configuration, disks: string, quorum = 'majority'): Configuration =>
@@ -438,65 +432,4 @@ describe('a listener at a free port of a local cluster', () => {
     expect(laterOf([at(1, withFourth), at(4, third)])?.number).toBe(3);
     expect(laterOf([at(4, third)])?.number).toBe(3);
   });
-});
-
-test('status takes no configuration from a member of an earlier cluster with the same id, and names that member', async () => {
-  const second = nextOf(firstOf(), [1, 2, 4]);
-  const at = (id: number, role: Said['role'], status: object): Member => ({
-    place: { role, id, address: `${role}-${String(id)}:1`, listening: true },
-    id,
-    said: { role, status: { links: [], ...status } } as unknown as Said,
-  });
-  const proposer = at(4, 'proposer', { process: { configuration: writeConfiguration(second) } });
-  const view = (firstDisk: number, speaks = true): unknown[] => {
-    const disks = new Map([1, 2, 3].map((id) => [id, memberOf(id, firstDisk + id - 1).disk]));
-    const roster = { state: RosterState.ROSTER_STATE_COMPLETE, members: writeDisks(disks) };
-    const members = [...[1, 2, 3].map((id) => at(id, 'acceptor', { speaks, introduction: { roster } })), proposer];
-    return [laterOf(members)?.number, straysOf(members)];
-  };
-  expect(view(7)).toEqual([undefined, [proposer]]);
-  const learner = at(5, 'learner', { header: { origin: Buffer.alloc(16, 1) } });
-  expect(straysOf([learner, { ...learner }, proposer])).toEqual([proposer]);
-  expect(straysOf([learner, proposer, { ...proposer }])).toEqual([learner]);
-  const hearing = at(6, 'learner', {
-    header: { origin: Buffer.alloc(16, 2) },
-    links: [{ role: Role.ROLE_ACCEPTOR, id: 1, connected: true }],
-  });
-  expect([straysOf([learner, hearing]), straysOf([proposer, hearing])]).toEqual([[learner], [proposer]]);
-  const leftover = at(4, 'acceptor', { speaks: true, process: { configuration: writeConfiguration(second) } });
-  expect(votersOf([leftover]).ids).toEqual([1, 2, 4]);
-  const links = [1, 2, 3].map((id) => ({ role: Role.ROLE_ACCEPTOR, id }));
-  const sound = [5, 6, 7, 8].map((id) => at(id, 'learner', { header: { origin: Buffer.alloc(16, 1) }, links }));
-  expect(votersOf([...sound, leftover]).ids).toEqual([1, 2, 3]);
-  expect([straysRemark([...sound, leftover]), straysRemark(sound)]).toEqual([
-    expect.stringContaining('count as silent'),
-    '',
-  ]);
-  const ofOtherId = at(9, 'learner', { header: { cluster: 'b' } });
-  expect(straysOf([...sound, leftover, at(8, 'proposer', { header: { cluster: 'a' } }), ofOtherId])).toEqual([]);
-  expect(withStraysSilent([...sound, leftover], { keepsOthers: true })).toContain(leftover);
-  const all = [...sound, proposer];
-  const asker = new Asker((place) => Promise.resolve(all.find((each) => each.place === place)!));
-  const endpoints = new Endpoints(
-    all.map(({ place }) => place),
-    'a test',
-  );
-  const shown = await asker.gather({ endpoints, timeoutMs: 1 });
-  expect(shown.find(({ place }) => place === proposer.place)?.said).toBe(STRAY);
-  // One in the place of a member counts as silent.
-  const counted = withStraysSilent([...sound, leftover, { ...leftover, id: 3 }, proposer]).slice(sound.length);
-  expect(counted.map(({ id, said }) => [id, typeof said])).toEqual([
-    [3, 'string'],
-    [4, 'string'],
-  ]);
-  // A spare that it has misled does not make it a member.
-  const status = {
-    process: { configuration: writeConfiguration(second) },
-    links: [{ role: Role.ROLE_ACCEPTOR, id: 4 }],
-  };
-  const misled: Member = { ...at(3, 'acceptor', status), spare: 'lost' };
-  expect(withStraysSilent([...sound, leftover, misled]).slice(sound.length)).toEqual([misled]);
-  // Acceptors of its own cluster are only behind, and those that pause say nothing.
-  expect(view(1)).toEqual([2, []]);
-  expect(view(7, false)).toEqual([2, []]);
 });

@@ -822,16 +822,6 @@ describe('operating', () => {
     expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes: ['event-loop: 900 ms late', 'a sync hangs'] }] });
   });
 
-  test.each([[['acceptor 4 is not believed']], [[]]])(
-    'status says whom an acceptor does not believe, although it speaks: %j',
-    async (notes) => {
-      const acceptor = await fakeAcceptor('', undefined, { speaks: true, unbelieved: notes[0] });
-      cleanups.push(acceptor.stop);
-      const { out } = await synodctl(['status', '--json', '--endpoints', `acceptor=${acceptor.address}`]);
-      expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes }] });
-    },
-  );
-
   test('status tells of stores that do not go on or are full, although it hides the logs of stores', async () => {
     const { status, logs } = LearnerServiceService;
     const stores = [false, true].map((isFull, i) => ({ number: i + 1, url: `http://s${i}`, failure: '', isFull }));

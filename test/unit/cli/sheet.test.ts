@@ -128,9 +128,7 @@ test('a store has no address at a learner that lacks dropped values of its log',
 
 test('a store has no address at a learner of another cluster', () => {
   const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
-  expect(
-    placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [], foreign: 'the same id' }]),
-  ).toEqual({
+  expect(placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [], isOther: true }])).toEqual({
     urls: [],
     notServed: [expect.stringContaining('another cluster')],
   });

@@ -164,12 +164,9 @@ describe("a store's client with one address", () => {
     expect(connection.isUp).toBe(false);
   });
 
-  test('makes new calls over another connection if this one leads to another cluster', async () => {
+  test('makes new calls over another connection if this one leads to another store', async () => {
     const { client, connection, address } = await storeClient();
-    client.failed(
-      new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none', { address }),
-      connection,
-    );
+    client.failed(new OtherStore('FAILED_PRECONDITION', 'another', 'none', { address }), connection);
     expect(await standing(client)).not.toBe(connection);
   });
 

@@ -5,6 +5,7 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { LOCAL_READ_ADVICE } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
+import { OtherStore } from '../../../shared/client/store/refusals.ts';
 import { HeldLease } from '../../../shared/client/store/held.ts';
 import { withHint } from '../../../shared/client/store/refusals.ts';
 import { Connection } from '../../../shared/platform/grpc/connection.ts';
@@ -20,10 +21,6 @@ import { deadAddress } from './fakes.ts';
 
 const PUT = PutRequest.fromPartial({ key: Buffer.from('a') });
 const NO_QUORUM = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };
-const REMADE = {
-  code: status.FAILED_PRECONDITION,
-  details: 'the message is for cluster "a", and this is another one with that id',
-};
 
 let refusedReads = 0;
 const cleanups: (() => unknown)[] = [];
@@ -138,26 +135,13 @@ test.each([
   expect((await client.connection()).address).toBe(addresses[next]);
 });
 
-test('a call passes over an address that leads to another cluster with the same id, and ends if all do', async () => {
-  const [stranger, other, own] = [
-    await learner(true, false, REMADE),
-    await learner(true, false, REMADE),
-    await learner(true),
-  ];
-  const put = (...addresses: string[]): Promise<PutResponse> =>
-    clientOf(addresses).ask(KVService.put, PUT, { effect: 'repeatable' });
-  expect(await put(stranger, other, own)).toMatchObject({ header: { revision: 2n } });
-  for (const addresses of [[stranger], [stranger, other]])
-    await expect(put(...addresses)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', message: REMADE.details });
-});
-
 test.each([
-  ['is lost at once if its renewal ends at another cluster', REMADE.details, true],
+  ['is lost at once if its renewal ends at another store', 'another store answers', true],
   ['is kept after another refusal (negative control)', 'permission denied', false],
 ])('a lease %s', async (_, refusal, isLost) => {
   const client = clientOf([]);
   const persist = jest.spyOn(client, 'persist').mockResolvedValueOnce({ ID: 1n, TTL: 60n }).mockResolvedValue([60]);
-  persist.mockRejectedValueOnce(new ClientError('FAILED_PRECONDITION', refusal, 'none'));
+  persist.mockRejectedValueOnce(new (isLost ? OtherStore : ClientError)('FAILED_PRECONDITION', refusal, 'none'));
   jest.spyOn(client, 'lastWord').mockResolvedValue(true);
   jest.useFakeTimers({ now: 0 });
   cleanups.push(() => jest.useRealTimers());

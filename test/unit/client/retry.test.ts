@@ -1,15 +1,11 @@
 /** Goal: what a call that ran out of time says is the newest reason that anybody gave. Method: a clock that the tries drive. */
-import { Metadata } from '@grpc/grpc-js';
 import { expect, jest, test } from '@jest/globals';
 import { Misses } from '../../../shared/client/misses.ts';
-import { OTHER_ORIGIN } from '../../../shared/wire/codec/header.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { asClientError, withRetries } from '../../../shared/client/retry.ts';
+import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { OtherStore, Strangers } from '../../../shared/client/store/refusals.ts';
 import type { Connection } from '../../../shared/platform/grpc/connection.ts';
-import { meetOrigin } from '../../../shared/platform/grpc/origin.ts';
-import { ORIGIN_HEADER } from '../../../shared/wire/status.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';
@@ -127,16 +123,6 @@ test.each(['DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
     );
   },
 );
-
-test('a member that may be of another cluster does not hide the reason that another one gave', async () => {
-  const headers = new Metadata();
-  headers.set(ORIGIN_HEADER, 'c/1');
-  const unsure = await Promise.resolve()
-    .then(() => meetOrigin(headers, { cluster: 'c', known: () => '2', isSure: () => false }))
-    .catch((error: unknown) => asClientError(error, ADDRESS));
-  expect((await ends(true, unsure as ClientError)).error.message).toContain(WHY);
-  expect((await ends(false, unsure as ClientError)).error.message).toContain('reaches no quorum');
-});
 
 test('where nobody gave a reason, that nobody answered is told', async () => {
   const { error } = await ends(false);
@@ -322,7 +308,6 @@ test.each<[ClientError['code'], string, boolean]>([
   ['PERMISSION_DENIED', 'the caller sent another secret than this member has', true],
   ['PERMISSION_DENIED', 'the message names learner 1 as its sender, and comes from a caller without the secret', true],
   ['FAILED_PRECONDITION', 'the message is for configuration 1, and this is 2', true],
-  ['FAILED_PRECONDITION', `learner 1 ${OTHER_ORIGIN}: its acceptors began with other disks`, true],
   ['PERMISSION_DENIED', 'only an operator may call this', false],
 ])('after %s "%s" at one of two addresses, the other one is tried: %s', (code, message, isTried) => {
   const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);

@@ -12,9 +12,7 @@ import {
 } from '../../../shared/journal/index.ts';
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
-import { headerIn } from '../../../shared/wire/codec/header.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { diskError } from '../../../services/embedded/memory-disk.ts';
 import { classic, LOG, prepare } from '../paxos/support.ts';
@@ -67,7 +65,7 @@ test.each([
 ])('an acceptor that cannot make its next journal ends, unless it lacks space (R4): %s', async (code, ends) => {
   const cluster = await Cluster.formed();
   cluster.running.get(3)!.disk.open = () => Promise.reject(diskError(code, 'open'));
-  const reserved = cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true });
+  const reserved = cluster.own(3).exchange({ number: 1, history: cluster.own(1).history, reserve: true });
   expect(await cluster.wait(reserved.catch(messageOf))).toContain(code);
   expect(cluster.ends).toHaveLength(ends);
 });
@@ -107,7 +105,7 @@ describe('a damaged journal of the second configuration', () => {
   test('is made anew if it was only reserved for a change that did not happen', async () => {
     const cluster = await Cluster.formed();
     await cluster.vote([1, 2], 'x');
-    await cluster.wait(cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true }));
+    await cluster.wait(cluster.own(3).exchange({ number: 1, history: cluster.own(1).history, reserve: true }));
     const disk = cluster.stop(3);
     expect(await disk.list()).toContain(NAME);
     disk.put(NAME, new Uint8Array(7));
@@ -160,7 +158,7 @@ describe('a damaged journal of the second configuration', () => {
 test('an acceptor that reserved a journal, and hears of that configuration only with its own removal, keeps what it inherits', async () => {
   const cluster = await Cluster.formed();
   await cluster.vote([1, 2], 'x');
-  await cluster.wait(cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true }));
+  await cluster.wait(cluster.own(3).exchange({ number: 1, history: cluster.own(1).history, reserve: true }));
   cluster.network = ({ from, to }, send) => (from === 3 || to === 3 ? refuse() : send());
   const away = cluster.running.get(3)!;
   cluster.running.delete(3);
@@ -228,202 +226,15 @@ test('a start makes the configurations that it reads durable before it changes a
   expect([cluster.own(5).later?.id, early]).toEqual([second.id, []]);
 });
 
-function inventedAfter(present: Configuration): Configuration {
-  const members = [11, 12, 13].map((id) => memberOf(id));
-  return successorOf(present, { ...present, members, change: 'invented' });
-}
-
-function farAfter(present: Configuration): Configuration[] {
-  const far = inventedAfter({ ...present, number: 1_000 });
-  return [far, inventedAfter(far)];
-}
-
 describe('an acceptor that was removed', () => {
-  /** The configuration of acceptor 1 after it was told of one that was never chosen. */
-  async function numberAfterLie(from: number): Promise<number> {
-    const cluster = await Cluster.formed();
-    const second = await cluster.change({ remove: [3], add: await cluster.newcomers(4) });
-    const invented = successorOf(second, { ...second, change: 'invented' });
-    await cluster.wait(cluster.own(1).exchange({ from, number: 3, history: [second, invented], reserve: false }));
-    await cluster.run(100);
-    return cluster.newest(1).number;
-  }
-
-  test('is not believed about later configurations', async () => {
-    expect(await numberAfterLie(3)).toBe(2);
-  });
-
-  test('control: a member is', async () => {
-    expect(await numberAfterLie(2)).toBe(3);
-  });
-
-  describe.each([
-    ['follows its removal', (_: Configuration, second: Configuration) => [second, inventedAfter(second)]],
-    ['takes the place of its removal', (first: Configuration) => [first, inventedAfter(first)]],
-    ['is far ahead', (first: Configuration) => farAfter(first)],
-  ])('and tells of a configuration that %s', (_, invent) => {
-    /** Acceptor 4 is removed while 3 is away. `lie` has it call an acceptor. */
-    async function afterRemoval() {
-      const cluster = await Cluster.formed();
-      await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
-      const [first, away] = [cluster.newest(1), cluster.stop(3)];
-      const second = await cluster.change({ remove: [4] });
-      await cluster.complete(second);
-      cluster.stop(4);
-      const history = invent(first, second);
-      const lie = async (to: number): Promise<void> => {
-        await cluster.own(to).exchange({ from: 4, number: history.at(-1)!.number, history, reserve: false });
-        await cluster.run(3_000);
-      };
-      const changes = (...ids: number[]): string[] => ids.map((id) => cluster.newest(id).change);
-      return { cluster, away, lie, changes, real: second.change };
-    }
-
-    test('misleads no acceptor that starts on an empty disk, although it calls first', async () => {
-      const { cluster, lie, changes, real } = await afterRemoval();
-      await cluster.start(5);
-      await lie(5);
-      expect(changes(1, 2, 5)).toEqual([real, real, real]);
-    });
-
-    test.each([
-      ['calls first', false],
-      ['is heard alone for a while', true],
-    ])('misleads no member that was away during the removal, although it %s', async (_, isCut) => {
-      const { cluster, away, lie, changes, real } = await afterRemoval();
-      cluster.network = ({ from, to }, send) => (isCut && [from, to].includes(3) ? refuse() : send());
-      await cluster.start(3, away);
-      await lie(3);
-      cluster.network = (_, send) => send();
-      await cluster.run(3_000);
-      expect(changes(1, 2, 3)).toEqual([real, real, real]);
-    });
-
-    test('misleads no member that was away and hears the others, although a learner agrees', async () => {
-      const { cluster, away, lie, changes, real } = await afterRemoval();
-      const [first, second] = cluster.own(1).history.slice(-2);
-      await cluster.start(3, away);
-      cluster.own(3).contacts.namedByLearner = invent(first!, second!).at(-1)!.id;
-      await lie(3);
-      expect(changes(1, 2, 3)).toEqual([real, real, real]);
-    });
-
-    test('loses a tie against one member, once a learner names the real one', async () => {
-      const { cluster, away, lie, changes, real } = await afterRemoval();
-      cluster.stop(2);
-      // It answers as a member of the configuration that acceptor 3 knows.
-      const disk = cluster.own(1).history.at(-2)!.members[3]!.disk;
-      const answer = { standing: { ...cluster.own(1).standing, acceptor: 4, disk }, history: [] };
-      cluster.network = ({ to, method }, send) =>
-        to === 4 && method === 'exchange' ? Promise.resolve(answer) : send();
-      await cluster.start(3, away);
-      cluster.own(3).contacts.namedByLearner = cluster.newest(1).id;
-      await lie(3);
-      expect(changes(1, 3)).toEqual([real, real]);
-    });
-
-    test('misleads an empty acceptor that hears nobody else, but not two members through it and a learner', async () => {
-      const { cluster, lie, changes, real } = await afterRemoval();
-      cluster.network = ({ from }, send) => (from === 5 ? refuse() : send());
-      await cluster.start(5);
-      await lie(5);
-      cluster.network = (_, send) => send();
-      cluster.own(1).contacts.namedByLearner = cluster.newest(5).id;
-      await lie(1);
-      await cluster.run(12_000);
-      expect(changes(1, 2, 5)).toEqual([real, real, 'invented']);
-    });
-  });
-
-  test('misleads no returning member that hears the newcomer, although it makes a quorum with that member', async () => {
-    const cluster = await Cluster.formed();
-    const [first, away] = [cluster.newest(1), cluster.stop(2)];
-    const answer = { standing: cluster.own(3).standing, history: [first, inventedAfter(first)] };
-    await cluster.complete(await cluster.change({ remove: [3], add: await cluster.newcomers(4) }));
-    for (const id of [1, 3]) cluster.stop(id);
-    cluster.network = ({ from, to, method }, send) =>
-      from === 2 && to === 3 && method === 'exchange' ? Promise.resolve(answer) : send();
-    await cluster.start(2, away);
-    await cluster.own(2).exchange({ from: 4, number: 2, history: cluster.own(4).history, reserve: false });
-    await cluster.run(3_000);
-    expect(cluster.newest(2).number).toBe(1);
-    cluster.own(2).contacts.namedByLearner = cluster.newest(4).id;
-    await cluster.until(() => cluster.newest(2).id === cluster.newest(4).id);
-  });
-
-  test.each([
-    ['tells of no change', false],
-    ['tells of another change', true],
-  ])('is named by a returning member that it keeps out, if it %s', async (_, isInventing) => {
-    const cluster = await Cluster.formed();
-    const [first, away] = [cluster.newest(1), cluster.stop(2)];
-    const answer = { standing: cluster.own(3).standing, history: isInventing ? [first, inventedAfter(first)] : [] };
-    await cluster.complete(await cluster.change({ remove: [3], add: await cluster.newcomers(4) }));
-    const other = cluster.stop(1);
-    cluster.stop(3);
-    cluster.network = ({ from, to, method }, send) =>
-      from === 2 && to === 3 && method === 'exchange' ? Promise.resolve(answer) : send();
-    await cluster.start(2, away);
-    await cluster.own(2).exchange({ from: 4, number: 2, history: cluster.own(4).history, reserve: false });
-    const { contacts } = cluster.own(2);
-    // The controls: every change takes a moment to be believed, and a second member ends it.
-    await cluster.run(3_000);
-    expect(contacts.unbelieved).toBeUndefined();
-    await cluster.run(10_000);
-    expect([cluster.newest(2).number, contacts.unbelieved]).toEqual([
-      1,
-      expect.stringMatching(/^acceptor 4 names configuration 2, and is not believed while acceptor 3 answers .*\. If /),
-    ]);
-    await cluster.start(1, other);
-    await cluster.until(() => cluster.newest(2).number === 2);
-    expect(contacts.unbelieved).toBeUndefined();
-  });
-
-  test('cannot have the members named that its own story leaves out', async () => {
-    const cluster = await Cluster.formed();
-    const second = await cluster.change({ remove: [3], add: await cluster.newcomers(4) });
-    await cluster.complete(second);
-    cluster.stop(3);
-    await cluster.own(1).exchange({ from: 3, number: 3, history: [second, inventedAfter(second)], reserve: false });
-    await cluster.run(7_000);
-    expect(cluster.own(1).contacts.unbelieved).toBeUndefined();
-  });
-
-  test('misleads no member that was frozen while it came and went, although it calls first', async () => {
-    const cluster = await Cluster.formed();
-    await cluster.run(2_000);
-    const frozen = cluster.running.get(3)!;
-    cluster.running.delete(3);
-    const add = await cluster.newcomers(4);
-    for (const wish of [{ add }, { remove: [4] }]) await cluster.complete(await cluster.change(wish));
-    cluster.stop(4);
-    await cluster.run(6_000);
-    cluster.running.set(3, frozen);
-    const history = [...cluster.own(1).history, inventedAfter(cluster.newest(1))];
-    await frozen.own.exchange({ from: 4, number: 4, history, reserve: false });
-    await cluster.run(6_000);
-    expect([1, 2, 3].map((id) => cluster.newest(id).number)).toEqual([3, 3, 3]);
-  });
-
-  test('and added again is believed by one that was away meanwhile, once a learner names the same configuration', async () => {
+  test('and added again leads one that was away meanwhile to the present configuration', async () => {
     const cluster = await Cluster.formed();
     const add = await cluster.newcomers(4, 5);
     for (const wish of [{ add }, { remove: [4, 5] }]) await cluster.complete(await cluster.change(wish));
     const away = cluster.stop(3);
-    const last = await cluster.change({ add });
-    await cluster.complete(last);
+    await cluster.complete(await cluster.change({ add }));
     for (const id of [1, 2]) cluster.stop(id);
     await cluster.start(3, away);
-    await cluster.run(20_000);
-    expect(cluster.newest(3).number).toBe(3);
-    const { silentBecause } = cluster.own(3);
-    expect(silentBecause).toMatch(
-      /acceptors 1, 2 do not answer.* Acceptor [45], which was removed, names configuration 4/,
-    );
-    expect(silentBecause).not.toContain('cluster restore');
-    cluster
-      .own(3)
-      .heardLearner(headerIn({ cluster: '', configuration: '', role: 'learner', id: 1, incarnation: undefined }, last));
     await cluster.until(() => cluster.newest(3).number === 4 && cluster.own(3).standing.speaks);
   });
 
@@ -441,34 +252,21 @@ describe('an acceptor that was removed', () => {
   });
 });
 
-test('an empty acceptor takes no first configuration with the right id and other members, although that is told first', async () => {
-  const cluster = await Cluster.formed();
-  const forged = { ...cluster.newest(1), members: [9, 10, 11].map((id) => memberOf(id)) };
-  await cluster.start(4);
-  await cluster.own(4).exchange({ from: 9, number: 1, history: [forged], reserve: false });
-  await cluster.run(2_000);
-  expect(cluster.own(4).history).toEqual(cluster.own(1).history);
-});
-
 test('what an acceptor is told replaces no configuration that it knows', async () => {
   const cluster = await Cluster.formed();
   await cluster.run(2_000);
   const first = cluster.newest(1);
   const history = [{ ...first, members: [9, 10, 11].map((id) => memberOf(id)) }, successorOf(first, first)];
-  await cluster.own(1).exchange({ from: 2, number: 2, history, reserve: false });
+  await cluster.own(1).exchange({ number: 2, history, reserve: false });
   expect(cluster.own(1).history).toEqual([first, history[1]]);
 });
 
-test('a member that was away believes a single newcomer only when a learner agrees, and says so', async () => {
+test('a member that was away follows a single newcomer', async () => {
   const cluster = await Cluster.formed();
   const away = cluster.stop(3);
   await cluster.complete(await cluster.change({ remove: [1], add: await cluster.newcomers(4) }));
   for (const id of [1, 2]) cluster.stop(id);
   await cluster.start(3, away);
-  await cluster.run(20_000);
-  expect(cluster.newest(3).number).toBe(1);
-  expect(cluster.own(3).silentBecause).toContain('Acceptor 4 names configuration 2');
-  cluster.own(3).contacts.namedByLearner = cluster.newest(4).id;
   await cluster.until(() => cluster.newest(3).number === 2 && cluster.own(3).standing.speaks);
 });
 

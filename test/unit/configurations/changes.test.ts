@@ -29,7 +29,6 @@ describe('a plan', () => {
     expect(await planned(wish, { 2: 22, 4: 4, 5: 5 })).toMatchObject({
       number: 2,
       previous: firstOf().id,
-      origin: firstOf().origin,
       members: [memberOf(2, 22), memberOf(3), memberOf(4), { ...memberOf(5), address: 'five:1' }],
       change: 'replace 2, add 4, add 5, remove 1',
     });

@@ -7,12 +7,12 @@ import { Tips } from '../../../shared/node/learner/tips.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEvent } from '../../../shared/paxos/learner-events.ts';
-import { isNewer, rosterOf } from '../../../shared/paxos/membership/configuration.ts';
+import { isNewer } from '../../../shared/paxos/membership/configuration.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { Acceptors, converse, ProposerRig } from '../paxos/hearts.ts';
 import { accepted, classic, LOG, owner, votes, words } from '../paxos/support.ts';
-import { diskOf, firstOf, nextOf } from './support.ts';
+import { firstOf, nextOf } from './support.ts';
 
 describe('a proposer in a new configuration', () => {
   /** It leads the log, and has sent `v`. */
@@ -113,12 +113,10 @@ describe('a learner in a new configuration', () => {
   });
 });
 
-test('proposers and learners never go back, and never to another cluster', () => {
+test('proposers and learners never go back', () => {
   const first = firstOf();
   const second = nextOf(first, [1, 2, 4]);
   const third = nextOf(second, [1, 4, 5]);
-  const foreign = new Map([...rosterOf(first), [3, diskOf(9)]]);
-  expect([isNewer(second, undefined, rosterOf(first)), isNewer(third, second, foreign)]).toEqual([true, true]);
-  expect([isNewer(second, third, undefined), isNewer(second, undefined, foreign)]).toEqual([false, false]);
-  expect([isNewer(first, undefined, undefined), isNewer(second, second, undefined)]).toEqual([false, false]);
+  expect([isNewer(second, undefined), isNewer(third, second)]).toEqual([true, true]);
+  expect([isNewer(second, third), isNewer(first, undefined), isNewer(second, second)]).toEqual([false, false, false]);
 });

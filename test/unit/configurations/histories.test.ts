@@ -20,7 +20,7 @@ import type { Header } from '../../../shared/wire/codec/header.ts';
 import type { HandedOver, Listing } from '../../../shared/wire/codec/succession.ts';
 import type { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
 import { accept, AcceptorRig, classic, LOG, prepare, promised, vote, words } from '../paxos/support.ts';
-import { addressOf, Cluster, isInheriting, refuse } from './cluster.ts';
+import { Cluster, isInheriting, refuse } from './cluster.ts';
 import { closedPage, firstOf, heirOf, leftBy, nextOf } from './support.ts';
 
 const MOMENT = { now: 0, random: 0.5 };
@@ -510,9 +510,8 @@ describe('a disk that went back to before a change', () => {
     expect(cluster.own(1).silentBecause ?? '').not.toMatch(/learner 1/);
   });
 
-  test('a learner of another cluster pauses nobody, and one that has gone no longer does', async () => {
+  test('a learner that has gone no longer pauses anybody', async () => {
     const { cluster, hello } = await inThePast();
-    cluster.own(1).heardLearner({ ...hello, origin: 'f'.repeat(32) });
     cluster.own(3).heardLearner(hello);
     expect([1, 3].map((id) => cluster.own(id).standing.speaks)).toEqual([true, false]);
     await cluster.run(10_000);

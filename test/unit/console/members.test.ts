@@ -191,7 +191,7 @@ test('the preview of a change counts those out that answer, and that no proposer
     ...{ quorum: 'majority', by: '', change: '', atMs: 0 },
     members: disks.map((disk) => ({ acceptor: parseInt(disk), disk, address: `${disk}:1`, isPinned: false })),
   });
-  const present = { ...on('1', '2', '3', '4', '5'), number: 1, id: 'first', previous: '', origin: '' };
+  const present = { ...on('1', '2', '3', '4', '5'), number: 1, id: 'first', previous: '' };
   const previewWith = (out: number[], ...disks: string[]) => {
     const plan = {
       present,

@@ -234,13 +234,6 @@ test("a member's row has the name that outlasts its pod, which a change of accep
   expect(row.lasting).toBe('acceptor-4.synod:7101');
 });
 
-test("an acceptor's row says whom it does not believe", () => {
-  const sound = { process: undefined, queues: [], silentBecause: '' };
-  const members = cluster({ says: { a1: sound, a2: { ...sound, unbelieved: 'acceptor 4 is not believed' } } });
-  const notes = members.slice(2, 4).map((member) => rowOf(member, { members, overview: after({}) }).notes);
-  expect(notes).toEqual([[], ['acceptor 4 is not believed']]);
-});
-
 test('the verdict is not green if it holds only on a condition', () => {
   const quorum = after({}).quorum;
   const said = (members: Member[]) => verdictOf(decidingOf(members), quorum, []);

@@ -10,8 +10,6 @@ import type { Said } from '../../../shared/platform/discovery/arrival.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import { Member } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
-import { readClientHeader } from '../../../shared/wire/codec/header.ts';
-import type { ProposerServiceStatusRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import {
   ProposerServiceService,
   ProposerServiceStatusResponse,
@@ -21,7 +19,6 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { deadAddress } from '../client/fakes.ts';
 
-const ORIGIN = '12'.repeat(16);
 const toClose: (() => void)[] = [];
 afterEach(() => {
   for (const close of toClose.splice(0)) close();
@@ -48,12 +45,7 @@ function learner() {
     watch: (given: Watcher) => (watcher = given),
     stop: () => undefined,
   } as unknown as Directory;
-  const finishing = new Finishing(
-    directory,
-    ports,
-    () => ORIGIN,
-    () => undefined,
-  );
+  const finishing = new Finishing(directory, ports, () => undefined);
   finishing.start();
   toClose.push(() => finishing.close());
   const look = (times: number): void => {
@@ -63,18 +55,14 @@ function learner() {
 }
 
 /** Takes connections. Its `Status` fails with `code`, unless that is OK. */
-async function listening(code: status): Promise<{ address: string; code: status; asked: number; origin: unknown }> {
+async function listening(code: status): Promise<{ address: string; code: status; asked: number }> {
   const server = new Server();
-  const fake = { address: '', code, asked: 0, origin: undefined as unknown };
+  const fake = { address: '', code, asked: 0 };
   server.addService(
     { status: ProposerServiceService.status },
     {
-      status: (
-        { request }: { request: ProposerServiceStatusRequest },
-        answer: sendUnaryData<ProposerServiceStatusResponse>,
-      ) => {
+      status: (_call: unknown, answer: sendUnaryData<ProposerServiceStatusResponse>) => {
         fake.asked++;
-        fake.origin = readClientHeader(request.header).origin;
         if (fake.code === status.OK) answer(null, ProposerServiceStatusResponse.decode(new Uint8Array(0)));
         else answer({ code: fake.code, details: 'no' });
       },
@@ -143,11 +131,6 @@ test.each([
   proposers[0]!.code = status.OK;
   await lookUntil(() => said().length > 1);
   expect(said().slice(1)).toEqual(['a proposer no longer refuses this learner']);
-});
-
-test('the questions of a learner name its origin, for which proposers also refuse its commands', async () => {
-  const { proposers } = await askingAt(status.OK);
-  expect(proposers[0]!.origin).toBe(ORIGIN);
 });
 
 test('a learner does not warn of refusals while one proposer takes its calls', async () => {

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Peers } from '../../../services/learner/peers.ts';
 import { StatusPages } from '../../../services/learner/status.ts';
 import type { StatusOptions } from '../../../services/learner/status.ts';
@@ -15,7 +15,6 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { Directory } from '../../../shared/platform/discovery/directory.ts';
 import { KeptList } from '../../../shared/platform/kept-list.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
-import { MemberStream } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { STORE_MACHINE } from '../../../shared/store/machine.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -37,12 +36,7 @@ afterEach(() => {
 });
 
 /** Learner 1. `place`: what the list of members says of another one from now on. */
-function learner(
-  others: readonly number[],
-  isSettled = true,
-  withoutModule?: string,
-  origin: string | null = 'cd'.repeat(16),
-) {
+function learner(others: readonly number[], isSettled = true, withoutModule?: string) {
   let place: (id: number, address: string) => void = NOTHING;
   const directory = {
     members: new Map(others.map((id) => [id, '127.0.0.1:1'])),
@@ -66,7 +60,7 @@ function learner(
     withoutModule: () => withoutModule,
   } as unknown as LearnerNode;
   const kept = new KeptVersions(folder, silentLog);
-  const peers = new Peers(directory, host, node, MACHINES, kept, () => origin ?? undefined);
+  const peers = new Peers(directory, host, node, MACHINES, kept);
   opened.push(peers);
   return {
     peers,
@@ -81,47 +75,6 @@ function learner(
     },
   };
 }
-
-describe('a learner on an empty disk, until an acceptor has welcomed it,', () => {
-  afterEach(() => void jest.restoreAllMocks());
-
-  /** The learners to which it has opened streams after each step. */
-  function called({ peers, runFor, move }: ReturnType<typeof learner>, last: () => void): number[][] {
-    const { mock } = jest.spyOn(MemberStream.prototype, 'start').mockReturnValue();
-    return [() => runFor(0), () => move(3), last].map((step) => {
-      step();
-      return peers.links.filter(({ stream }) => mock.contexts.includes(stream)).map(({ id }) => id);
-    });
-  }
-
-  test('compares with no other one', () => {
-    const empty = learner([2, 3], true, undefined, null);
-    expect(called(empty, () => empty.peers.startComparing())).toEqual([[], [], [2, 3]]);
-  });
-
-  test('control: one that knows its cluster calls the others at once', () => {
-    expect(called(learner([2, 3]), NOTHING)).toEqual([0, 1, 2].map(() => [2, 3]));
-  });
-
-  test('calls nobody if the welcome comes after its end', () => {
-    const empty = learner([2, 3], true, undefined, null);
-    const late = (): void => {
-      empty.peers.close();
-      empty.peers.startComparing();
-    };
-    expect(called(empty, late)).toEqual([[], [], []]);
-  });
-
-  test('asks for no copy, and takes no command', () => {
-    const { peers, runFor } = learner([2], true, undefined, null);
-    runFor(60_000);
-    expect(peers.reachable()).toEqual([]);
-    expect(() => peers.requireEverywhere('seats')).toThrow('no acceptor has welcomed learner 1');
-    peers.startComparing();
-    peers.requireEverywhere('seats');
-    expect(peers.reachable()).toEqual([2]);
-  });
-});
 
 test('a learner that moved, and does not run yet, is no older than it was', () => {
   const { peers, move } = learner([2, 3]);

@@ -153,7 +153,6 @@ function notesOf(said: Said): string[] {
   const own = [
     // Why it is not ready then says the same again.
     ...(silent === '' ? notReady : [silent]),
-    ...(said.role === 'acceptor' && said.status.unbelieved !== undefined ? [said.status.unbelieved] : []),
     ...(said.role === 'learner' ? said.status.stopped.map(({ log, reason }) => `${log}: ${reason}`) : []),
   ];
   return own.slice(0, NOTES_MAX).map((note) => shortened(note));

@@ -1,7 +1,6 @@
 /** Asks all members, and does not wait for one that hangs: its last answer stands in until its request has ended. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { askPlace, gather } from '../../../../shared/view/gather.ts';
-import { withStraysSilent } from '../../../../shared/view/later.ts';
 import type { Member } from '../../../../shared/view/gather.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 
@@ -44,6 +43,6 @@ export class Asker {
       }
       return this.#answers.get(key)?.member ?? { place, id: place.id, said: NO_ANSWER_YET, absent: 'not asked' };
     });
-    return withStraysSilent(members, { keepsOthers: true });
+    return members;
   }
 }

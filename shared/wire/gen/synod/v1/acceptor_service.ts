@@ -163,11 +163,7 @@ export interface AcceptorServiceStatusResponse {
   queues: Queue[];
   links: Link[];
   header: Header | undefined;
-  activity:
-    | Activity
-    | undefined;
-  /** For people: which members keep it from believing a later configuration that would have removed them. It may speak meanwhile. */
-  unbelieved?: string | undefined;
+  activity: Activity | undefined;
 }
 
 export interface AcceptorServiceLogsRequest {
@@ -1134,7 +1130,6 @@ function createBaseAcceptorServiceStatusResponse(): AcceptorServiceStatusRespons
     links: [],
     header: undefined,
     activity: undefined,
-    unbelieved: undefined,
   };
 }
 
@@ -1169,9 +1164,6 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
     }
     if (message.activity !== undefined) {
       Activity.encode(message.activity, writer.uint32(82).fork()).join();
-    }
-    if (message.unbelieved !== undefined) {
-      writer.uint32(90).string(message.unbelieved);
     }
     return writer;
   },
@@ -1267,14 +1259,6 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
             }
 
             message.activity = Activity.decode(reader, reader.uint32());
-            continue;
-          }
-          case 11: {
-            if (tag !== 90) {
-              break;
-            }
-
-            message.unbelieved = reader.string();
             continue;
           }
         }

@@ -125,14 +125,7 @@ export interface Header {
   /** The incarnation of a proposer or a learner: 8 random bytes, new at each start. A learner may leave it empty; other roles do. */
   incarnation: Uint8Array;
   /** The number of that configuration. Absent: the first. A proposer or learner whose hello lacks it cannot follow a change. */
-  configurationNumber?:
-    | number
-    | undefined;
-  /**
-   * Tells clusters with the same id apart: `Configuration.origin`, 16 bytes. Proposers and learners refuse a caller with another one
-   * than their own, and acceptors the hello of a stream. Absent: the sender has heard no acceptor yet, or does not name it; it is then not checked.
-   */
-  origin?: Uint8Array | undefined;
+  configurationNumber?: number | undefined;
 }
 
 /**
@@ -317,7 +310,6 @@ function createBaseHeader(): Header {
     id: 0,
     incarnation: new Uint8Array(0),
     configurationNumber: undefined,
-    origin: undefined,
   };
 }
 
@@ -340,9 +332,6 @@ export const Header: MessageFns<Header> = {
     }
     if (message.configurationNumber !== undefined) {
       writer.uint32(48).uint64(message.configurationNumber);
-    }
-    if (message.origin !== undefined) {
-      writer.uint32(58).bytes(message.origin);
     }
     return writer;
   },
@@ -406,14 +395,6 @@ export const Header: MessageFns<Header> = {
             }
 
             message.configurationNumber = longToNumber(reader.uint64());
-            continue;
-          }
-          case 7: {
-            if (tag !== 58) {
-              break;
-            }
-
-            message.origin = reader.bytes();
             continue;
           }
         }

@@ -25,7 +25,7 @@ export interface Configuration {
   id: Uint8Array;
   /** The id of the configuration before. Empty in the first. */
   previous: Uint8Array;
-  /** 16 bytes: a hash of the first configuration's disks. It tells clusters with the same name apart. */
+  /** Empty, or 16 bytes in a configuration that an earlier release has stored. They mean nothing, but its id is a hash of them too. */
   origin: Uint8Array;
   /** In the order of their ids. */
   members: ConfigurationMember[];

@@ -2535,7 +2535,7 @@ export const LearnerServiceService = {
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
    * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
    * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
-   * since its start refuses the call with UNAVAILABLE, because its disk may be left over from an earlier cluster.
+   * since its start refuses the call with UNAVAILABLE, because it may have a mistyped cluster id.
    */
   subscribe: {
     path: "/synod.v1.LearnerService/Subscribe" as const,
@@ -2662,7 +2662,7 @@ export interface LearnerServiceServer extends UntypedServiceImplementation {
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
    * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
    * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
-   * since its start refuses the call with UNAVAILABLE, because its disk may be left over from an earlier cluster.
+   * since its start refuses the call with UNAVAILABLE, because it may have a mistyped cluster id.
    */
   subscribe: handleServerStreamingCall<SubscribeRequest, SubscribeResponse>;
   /** The end of a log, read from a quorum: every proposal that was answered before the call is below it. */
@@ -2705,7 +2705,7 @@ export interface LearnerServiceClient extends Client {
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
    * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
    * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
-   * since its start refuses the call with UNAVAILABLE, because its disk may be left over from an earlier cluster.
+   * since its start refuses the call with UNAVAILABLE, because it may have a mistyped cluster id.
    */
   subscribe(request: SubscribeRequest, options?: Partial<CallOptions>): ClientReadableStream<SubscribeResponse>;
   subscribe(

@@ -28,7 +28,7 @@ export const protobufPackage = "synod.v1";
 export const protobufFileName = "synod/v1/peer_service.proto";
 
 export interface HeartbeatsRequest {
-  /** In the first frame, and again once the sender has learned its origin. */
+  /** In the first frame. */
   hello: Header | undefined;
   messages: PeerMessage[];
 }
@@ -40,7 +40,7 @@ export interface HeartbeatsResponse {
 }
 
 export interface ForwardingRequest {
-  /** In the first frame, and again once the sender has learned its origin. */
+  /** In the first frame. */
   hello: Header | undefined;
   messages: PeerMessage[];
 }
