@@ -3,11 +3,13 @@
  * roles, restarts crashed ones, and stops all of them in order.
  */
 import { existsSync, rmSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
+import { announce } from '../../shared/platform/local-clusters.ts';
 import { inodeOf } from '../../shared/platform/whole-file.ts';
 import { initialise } from '../../shared/view/init.ts';
 import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, isLeaving, spareLine } from './acceptors.ts';
@@ -164,6 +166,8 @@ class LocalCluster implements Cluster {
   #inode: string | undefined;
   #whyInVain: string | undefined;
   #stopping: Promise<void> | undefined;
+  /** Takes back what `#announce` said last. */
+  #withdraw: (() => void) | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
   readonly #told = new Map<number, string>();
   /** Lines about addresses that people were told. */
@@ -201,13 +205,31 @@ class LocalCluster implements Cluster {
   readonly restart = (role: Role, id: number): Promise<void> => this.#of(role, id).restartNow();
   readonly ready: Cluster['ready'] = (chosen) => this.#waitReady(chosen?.map(({ role, id }) => this.#of(role, id)));
   readonly stop = (): Promise<void> =>
-    (this.#stopping ??= stopAll(this.#processes, this.#options.stopMsMax ?? STOP_MS).finally(this.#place.release));
+    (this.#stopping ??= stopAll(this.#processes, this.#options.stopMsMax ?? STOP_MS).finally(() => {
+      this.#withdraw?.();
+      return this.#place.release();
+    }));
+
+  /** Lets this user's tools find the credential, for the members as they are now. */
+  #announce(): void {
+    if (this.#stopping !== undefined) return;
+    const { tls, data } = this.#options;
+    this.#withdraw?.();
+    this.#withdraw = announce({
+      portBase: this.portBase,
+      data: resolve(data),
+      addresses: this.members.flatMap(({ grpc, etcd }) => [grpc, etcd ?? []].flat()),
+      learners: this.addresses('learner'),
+      ...(tls === true ? { tls: filesFor(data, 'operator/admin') } : { secret: this.secret }),
+    });
+  }
 
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
     this.#hasRun = hasRun(this.#options.data);
     this.#inode = inodeOf(this.#options.data);
     this.#say(`Starting ${counts.join(', ')} …`);
+    this.#announce();
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);
     await this.#initialisingDuring(() => this.#waitReady(undefined, this.#options.laggardsMsMax));
@@ -272,6 +294,7 @@ class LocalCluster implements Cluster {
     const each = this.#of('acceptor', id);
     this.#processes = this.#processes.filter((other) => other !== each);
     this.#told.delete(id);
+    this.#announce();
     await each.stop(this.#options.stopMsMax ?? STOP_MS);
     return each.member;
   }
@@ -286,6 +309,7 @@ class LocalCluster implements Cluster {
     if (this.#stopping !== undefined) throw new SynodError('CANCELLED', 'the cluster is stopping');
     const added = this.#processOf(member);
     this.#processes = inOrder([...this.#processes, added], (each) => each.member);
+    this.#announce();
     added.start();
     return added;
   }

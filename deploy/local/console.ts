@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, fstatSync } from 'node:fs';
-import { join, resolve as absolute } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { FromConsole, FromSupervisor, Hurt, Order } from '../../services/console/supervisor.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
@@ -112,10 +112,8 @@ export class LocalConsole {
     const env = {
       // The shell may have variables that are meant for the roles, or for another cluster.
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
-      // The folder has the secret, and says which local ports may be sent it.
-      ...(tls === undefined
-        ? { SYNOD_SUPERVISED_DATA: absolute(this.#options.data) }
-        : tlsVariables(tls as Required<TlsFiles>)),
+      // Without TLS, it finds the secret as synodctl does.
+      ...(tls === undefined ? {} : tlsVariables(tls as Required<TlsFiles>)),
       SYNOD_SUPERVISED: '1',
     };
     const log = openLog(this.#logFile);

@@ -111,7 +111,7 @@ async function takeFolder(
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
   const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
-  if (kept.split(',').every(isSecret)) return kept;
+  if (isSecret(kept)) return kept;
   const secret = randomBytes(32).toString('hex');
   writeWhole(file, `${secret}\n`);
   return secret;

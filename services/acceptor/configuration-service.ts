@@ -56,7 +56,7 @@ export function configurationService(own: Configurations, cluster: string, hasLe
     change: async ({ header, successor, ifReached }, call) => {
       anybody(header, call);
       // The caller's port is a matter of chance.
-      const by = shortened(call.caller?.name ?? call.peer.replace(/:\d+$/, ''), TEXT_MAX);
+      const by = shortened(call.hasCertificate ? call.source : call.peer.replace(/:\d+$/, ''), TEXT_MAX);
       const chosen = await own.changes.change(readConfiguration(successor, 'successor'), by, ifReached);
       return { chosen: writeConfiguration(chosen) };
     },

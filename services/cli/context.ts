@@ -3,6 +3,8 @@ import { connect } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
 import { readTls } from '../../shared/client/places.ts';
 import { readDuration, readSize, sizeText } from '../../shared/platform/config/values.ts';
+import { givenSecret, operate } from '../../shared/view/credential.ts';
+import type { SecretOptions } from '../../shared/view/credential.ts';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { EndpointOptions, RoleName } from '../../shared/view/endpoints.ts';
 import type { Reach } from '../../shared/view/reach.ts';
@@ -12,7 +14,7 @@ import type { Io } from './io.ts';
 import { ageText } from '../../shared/view/text.ts';
 
 /** The options of every command that talks to a cluster. */
-export interface CommonOptions extends EndpointOptions {
+export interface CommonOptions extends EndpointOptions, SecretOptions {
   readonly json?: boolean;
   readonly timeout?: string;
   readonly tlsCa?: string;
@@ -28,12 +30,14 @@ export interface Context extends Reach {
 const TIMEOUT_MS = 5_000;
 
 export async function contextOf(options: CommonOptions, io: Io): Promise<Context> {
+  const endpoints = await findEndpoints(options, io, timeoutOf(options));
+  const tls = tlsOf(options, io.env) ?? operate(endpoints, givenSecret(options, io.env));
   return {
     io,
     json: options.json ?? false,
     timeoutMs: timeoutOf(options),
-    endpoints: await findEndpoints(options, io, timeoutOf(options)),
-    tls: tlsOf(options, io.env),
+    endpoints,
+    tls,
   };
 }
 

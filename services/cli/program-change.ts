@@ -40,8 +40,8 @@ export function changeCommands(program: Command, quorum: Command, add: Add, spea
       .option('--dry-run', 'only explain what would change')
       .option('--yes', 'do not ask for confirmation')
       .option('--force', 'go on although some roles do not reach the acceptors that they will need')
-      .option('--secret <secret>', "without TLS: the cluster's secret (better: SYNOD_SECRET, which ps does not show)")
-      .option('--data <dir>', `or the folder of ${START} that holds it (default data, if that cluster is meant)`);
+      .option('--secret <secret>', "for another user's local cluster: its secret (better: SYNOD_SECRET)")
+      .option('--data <dir>', `or the folder of ${START} that holds it`);
     speaking(command, (args, options, context) => change(verb, args, options, context));
   };
   const acceptor = program

@@ -60,7 +60,7 @@ const each = z.object({
   'tls.ca': file('the authorities that sign the certificates of members'),
   'tls.cert': file('the certificate with which the console calls members: that of an operator or a reader'),
   'tls.key': file('its private key'),
-  secret: hidden("without TLS: the cluster's secret, which is needed only to change acceptors"),
+  secret: hidden("for another user's local cluster: its secret"),
   user: optional(text({ describe: 'the user of the store', form: 'NAME[:PASSWORD]', secret: true })),
   password: hidden('the password of that user'),
   'https.cert': file('the certificate that the console shows to browsers; it turns HTTPS on'),
@@ -112,7 +112,6 @@ export function optionsOf(
   if (isFlag('port.base') && !isFlag('endpoints')) env['SYNOD_ENDPOINTS'] = undefined;
   // Otherwise the view of the store could change another cluster than the one that the page names.
   if ((isFlag('port.base') || isFlag('endpoints')) && !isFlag('endpoint')) env['SYNOD_ENDPOINT'] = undefined;
-  if (!config.allow.includes('operate')) env['SYNOD_SECRET'] = undefined;
   const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
   const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };
   // A recording is often opened beside the console of a running cluster.

@@ -9,6 +9,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { folderError } from '../../shared/platform/disk-error.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
+import { announce } from '../../shared/platform/local-clusters.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
 import { initialise } from '../../shared/view/init.ts';
 import { KEEP_FOLDERS } from '../../shared/view/missing-values.ts';
@@ -76,7 +77,6 @@ export class Members {
     const claim = await claimPortBase();
     this.#held.push(claim);
     const places = layout({ ...identity, proposers }, claim.base, data ?? 'memory');
-    // Nobody outside this process needs to act as a member.
     const secret = newId();
     const settings = {
       ...settingsOf(identity, places),
@@ -92,6 +92,10 @@ export class Members {
       onLog: guarded(onLog, onError),
       onError: fail,
     };
+    const addresses = places.flatMap(({ grpc, etcd }) => [grpc, etcd ?? []].flat());
+    const learners = places.flatMap(({ role, grpc }) => (role === 'learner' ? grpc : []));
+    const withdraw = announce({ portBase: claim.base, addresses, learners, secret });
+    this.#held.unshift({ release: () => Promise.resolve(withdraw()) });
     this.cluster = identity.cluster;
     this.all.push(...places.map((place) => new Member(place, common)));
     // A member that finds nobody at an address waits before its next try, so the members that others call start first.
@@ -283,7 +287,7 @@ function settingsOf({ cluster, learners }: Identity, places: readonly Place[]): 
     learners: list('learner'),
     // The smallest there is: a segment is filled before it is used, in memory too.
     'journal.segment.bytes': '16MiB',
-    // No operator could replace an acceptor whose folder is lost: the start waits for it, and the secret is nobody's.
+    // No operator could replace an acceptor whose folder is lost: the start waits for it.
     'replace.after': '1s',
     // With fewer learners than holders, acceptors would never drop a vote.
     'trim.holders': String(Math.min(learners, ACCEPTOR_DEFAULTS.holders)),

@@ -4,7 +4,7 @@ import { SynodError, messageOf, shortened } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { Slices } from '../../shared/platform/shared-work.ts';
-import { requireOperator } from '../../shared/platform/tls/membership.ts';
+import { requireOperator } from '../../shared/wire/rights.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
 import { decodeJson, encodeJson, parseObject } from '../../shared/machine/json.ts';

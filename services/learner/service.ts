@@ -5,7 +5,7 @@ import { service } from '../../shared/platform/grpc/methods.ts';
 import type { MemberPorts } from '../../shared/platform/member.ts';
 import { reachNewcomer } from '../../shared/platform/newcomer.ts';
 import { oncePerTurn } from '../../shared/platform/shared-work.ts';
-import { requireOperator } from '../../shared/platform/tls/membership.ts';
+import { requireOperator } from '../../shared/wire/rights.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
 import type { ServedService } from '../../shared/platform/grpc/methods.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../shared/wire/codec/header.ts';

@@ -78,7 +78,7 @@ export interface RunningRole {
 
 /** The settings that a host reads; all roles have them (`commonSettings`). */
 export interface HostConfig extends Partial<LimitSettings>, Partial<TlsConfig> {
-  readonly secret: readonly string[] | undefined;
+  readonly secret: string | undefined;
   readonly listen: HostPort;
   readonly http: HostPort | undefined;
   readonly faults: boolean;

@@ -1,4 +1,5 @@
 /** How a role shows that it is a member, by its settings. */
+import { SynodError } from '../base/errors.ts';
 import type { Log } from '../ports/telemetry.ts';
 import type { Header } from '../wire/codec/header.ts';
 import type { Membership } from './membership.ts';
@@ -8,7 +9,7 @@ import { TlsMembership, usesTls } from './tls/membership.ts';
 import type { TlsConfig } from './tls/membership.ts';
 
 export interface MembershipConfig extends Partial<TlsConfig> {
-  readonly secret: readonly string[] | undefined;
+  readonly secret: string | undefined;
 }
 
 /** `onRenewed`: there are new certificates for new connections. Throws SynodError if the settings or the files cannot be used. */
@@ -22,12 +23,11 @@ export function membershipOf(
   const tls = usesTls(config) ? new TlsMembership(config, { self, log, onRenewed }) : undefined;
   exposeExpiry(metrics, () => tls?.certificates.expiresAt ?? 0);
   if (tls !== undefined) return tls;
-  const secret = new MembershipSecret(config.secret);
-  const risk = secret.isRequired
-    ? 'without TLS, whoever can read the network can act as a member of the cluster, and everybody is an operator'
-    : 'whoever reaches this port can act as a member of the cluster: give all members the same secret (secret), or certificates (tls.cert)';
-  log.warn({}, risk);
-  return secret;
+  if (config.secret !== undefined) return new MembershipSecret(config.secret);
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    'this member has no credential. Run synodctl init, and start it with the settings that init writes; or give it tls.cert, tls.key and tls.ca',
+  );
 }
 
 /** `expiresAt`: milliseconds since 1970. */

@@ -1,4 +1,4 @@
-/** How members show one another who they are: with certificates, or with a secret that all of them know. */
+/** How members show one another who they are: with certificates, or on loopback with a generated secret. */
 import type { Caller, Role } from '../wire/codec/header.ts';
 import type { Rights } from '../wire/rights.ts';
 import type { SecuredPages } from './admin/http.ts';
@@ -14,7 +14,7 @@ export interface Membership {
   /** For connections to a member. Without `id`, every member of the role is right. */
   readonly towards: (role: MemberRole, id: number | undefined) => Pick<ConnectOptions, 'metadata' | 'secured'>;
   /**
-   * The caller, as far as its connection proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
+   * The caller, as far as its credential proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
    * the roles' own services.
    */
   readonly admit: (call: CallHead, rights?: Rights) => Caller | undefined;

@@ -20,7 +20,7 @@ import type { StreamContext } from './grpc/context.ts';
 import { service } from './grpc/methods.ts';
 import type { ServedService } from './grpc/methods.ts';
 import type { Metrics } from './telemetry/metrics.ts';
-import { isOperator } from './tls/membership.ts';
+import { isOperator } from '../wire/rights.ts';
 
 export interface TracingOptions {
   readonly self: Header;

@@ -82,7 +82,7 @@ async function call(
   const connection = connect(address, {
     fromStatus: errorReader(address, 'acceptor'),
     secured: securedBy(tls, 'acceptor'),
-    ...(tls === undefined && secret !== undefined ? new MembershipSecret(secret.split(',')).towards() : {}),
+    ...(tls === undefined && secret !== undefined ? new MembershipSecret(secret).towards() : {}),
   });
   try {
     const request = { header: clientHeader(cluster), roster: writeDisks(roster) };

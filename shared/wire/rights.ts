@@ -2,6 +2,8 @@
  * The callers of each method. The guard of every server refuses others by this list, docs/security.md shows it, and the compiler misses a
  * method that is not in it.
  */
+import { SynodError } from '../base/errors.ts';
+import { ANONYMOUS } from './codec/header.ts';
 import type { Caller } from './codec/header.ts';
 import { AcceptorServiceService } from './gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService } from './gen/synod/v1/configuration_service.ts';
@@ -89,24 +91,44 @@ export function isForMembers(path: string): boolean {
   return RIGHTS.get(path)?.includes('operator') === false;
 }
 
-/**
- * Whether a caller must know the cluster's secret, where there is one. Operators need it to change the acceptors: otherwise a stranger could
- * have a member call any address, with the secret.
- */
-export function needsSecret(path: string): boolean {
-  return isForMembers(path) || changesAcceptors(path) || path === AcceptorServiceService.initialise.path;
+/** Health and reflection say nothing of the cluster. */
+export function isOpen(path: string): boolean {
+  return /^\/grpc\.(health|reflection)\./.test(path);
 }
 
-const CHANGING: readonly string[] = [
-  ConfigurationServiceService.plan.path,
-  ConfigurationServiceService.change.path,
-  ProposerServiceService.reach.path,
-  LearnerServiceService.reach.path,
-];
+/** Returns the caller, or throws PERMISSION_DENIED if it may not call this method. */
+export function requireRight(caller: Caller, path: string, rights: Rights): Caller {
+  const roles = rights.get(path) ?? [];
+  if (roles.includes(caller.role)) return caller;
+  throw refusal(allowedText(path, rights), caller, roles.includes('operator'));
+}
 
-/** Whether a method is a step of a change, in which a member calls an address that the caller names. */
-export function changesAcceptors(path: string): boolean {
-  return CHANGING.includes(path);
+/** `MoveLeader is for operators`. */
+export function allowedText(path: string, rights: Rights): string {
+  const roles = rights.get(path) ?? [];
+  return `${path.replace(/^.*\//, '')} is for ${roles.map((role) => `${role}s`).join(', ')}`;
+}
+
+interface Called {
+  readonly caller: Caller | undefined;
+}
+
+export function isOperator({ caller }: Called): boolean {
+  return caller?.role === 'operator';
+}
+
+/** For methods that clients may call, but not with every request. Throws PERMISSION_DENIED. */
+export function requireOperator(call: Called, what: string): void {
+  if (!isOperator(call)) throw refusal(`${what} are for operators`, call.caller ?? ANONYMOUS, true);
+}
+
+/** How a caller becomes an operator. */
+const AS_OPERATOR =
+  "For a local cluster, run synodctl as the user who started it, or with SYNOD_SECRET=$(cat DATA/secret). With TLS, give an operator's certificate (--tls-cert, --tls-key)";
+
+function refusal(allowed: string, caller: Caller, isForOperators: boolean): SynodError {
+  const advice = isForOperators && caller === ANONYMOUS ? `. ${AS_OPERATOR}` : '';
+  return new SynodError('PERMISSION_DENIED', `${allowed}, and the caller is ${caller.name}${advice}`);
 }
 
 /** Whether a method changes the cluster itself: such calls are logged. */

@@ -1,4 +1,4 @@
-/** Which people may call each method of a store, where TLS says who calls. What they may do to which keys is up to the users of the store. */
+/** Which people may call each method of a store. What they may do to which keys is up to the users of the store. */
 import { ElectionService } from './gen-store/etcd/election.ts';
 import { LockService } from './gen-store/etcd/lock.ts';
 import {

@@ -103,8 +103,8 @@ export class Changes {
 
   #acceptors(signal = this.#ground.signal): Acceptors {
     const { cluster } = this.#ground.crew;
-    const { tls, secret } = cluster;
-    return new Acceptors({ addresses: cluster.addresses('acceptor'), tls, secret, timeoutMs: ANSWER_MS, signal });
+    const { tls } = cluster;
+    return new Acceptors({ addresses: cluster.addresses('acceptor'), tls, timeoutMs: ANSWER_MS, signal });
   }
 
   /** Undefined if no acceptor answers. */

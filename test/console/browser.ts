@@ -49,7 +49,15 @@ export async function appears(locator: Playwright.Locator, timeout: number): Pro
   }
 }
 
-/** A console with all rights on a free port, and without a login. */
+/** That of `testConsole`, unless its options have another. */
+export const TOKEN = 'the-token-of-this-test';
+
+/** Has the pages that open from now on hold the token, as after a sign-in. */
+export async function holdToken(holder: Playwright.Page | Playwright.BrowserContext): Promise<void> {
+  await holder.addInitScript(`if (origin !== 'null') localStorage.setItem('synod.token /', '${TOKEN}')`);
+}
+
+/** A console with all rights on a free port. */
 export function testConsole(
   env: ConsoleOptions['env'],
   options: Partial<ConsoleOptions> = {},
@@ -60,7 +68,7 @@ export function testConsole(
     env,
     rights: RIGHTS,
     page,
-    trustsEverybody: true,
+    token: TOKEN,
     patienceMs: HANGS_MS / 2,
     log: pino({ level: 'silent' }),
     ...options,
@@ -90,14 +98,15 @@ export interface Tab {
   readonly troubles: string[];
 }
 
-/** Opens an address in a browser context of its own: 1280 × 900, light and English, unless the options say otherwise. */
+/** Opens an address in a browser context of its own: 1280 × 900, light, English and signed in, unless the options say otherwise. */
 export async function openTab(
   browser: Playwright.Browser,
   url: string,
-  options: Playwright.BrowserContextOptions = {},
+  { isSignedIn = true, ...options }: Playwright.BrowserContextOptions & { readonly isSignedIn?: boolean } = {},
 ): Promise<Tab> {
   const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, locale: 'en', ...options });
   page.setDefaultTimeout(HANGS_MS);
+  if (isSignedIn) await holdToken(page);
   const troubles: string[] = [];
   page.on('pageerror', (error) => troubles.push(error.message));
   page.on('console', (message) => {

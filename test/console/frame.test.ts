@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Page } from 'playwright-core';
 import type { RunningConsole } from '../../services/console/server/console.ts';
-import { barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';
+import { barriersOf, HANGS_MS, launchBrowser, openTab, testConsole, holdToken, TOKEN } from './browser.ts';
 
 const CROWDED = 'Too many windows of the console are open';
 
@@ -48,6 +48,7 @@ test('a console without the right to hurt does not offer it, and the checks of a
 test('more windows than a browser has connections: the last ones say so, requests pass, and a closed window makes room', async () => {
   const context = await browser.newContext({ locale: 'en' });
   context.setDefaultTimeout(HANGS_MS);
+  await holdToken(context);
   const open = async (isServed: boolean): Promise<Page> => {
     const page = await context.newPage();
     const feed = isServed ? page.waitForResponse('**/api/overview') : page.getByText(CROWDED).waitFor();
@@ -57,7 +58,7 @@ test('more windows than a browser has connections: the last ones say so, request
   const pages: Page[] = [];
   for (let at = 0; at < 6; at++) pages.push(await open(at < 4));
   const [first, second, , , fifth, sixth] = pages as [Page, Page, Page, Page, Page, Page];
-  const session = `fetch('api/session', { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' })`;
+  const session = `fetch('api/session', { method: 'POST', headers: { 'content-type': 'application/json', authorization: 'Bearer ${TOKEN}' }, body: '{}' })`;
   expect(await sixth.evaluate(`${session}.then(({ status }) => status)`)).toBe(200);
   await Promise.all([first.close(), second.close()]);
   for (const page of [fifth, sixth]) await page.getByText(CROWDED).waitFor({ state: 'hidden' });

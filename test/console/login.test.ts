@@ -16,6 +16,7 @@ import { send } from './http.ts';
 
 const TOKEN = 'a-token-of-the-test';
 const env = { SYNOD_ENDPOINTS: 'proposer=127.0.0.1:1' };
+const SIGNED_OUT = { isSignedIn: false };
 const LEARNER = { role: 'learner', id: 1 } as const;
 const { path: folder, remove } = scratch();
 const [ours, theirs] = [join(folder, 'ours'), join(folder, 'theirs')];
@@ -37,14 +38,14 @@ afterAll(async () => {
 });
 
 async function start(options: Partial<ConsoleOptions> = {}): Promise<RunningConsole> {
-  const served = await testConsole(env, { trustsEverybody: false, ...options });
+  const served = await testConsole(env, { token: undefined, ...options });
   running.push(served);
   return served;
 }
 
 test('the printed address signs in, loses its token, and a reload stays signed in', async () => {
   const { url, signInUrl } = await start();
-  const { page, troubles } = await openTab(browser, `${signInUrl}#/members`);
+  const { page, troubles } = await openTab(browser, `${signInUrl}#/members`, SIGNED_OUT);
   await page.getByRole('link', { name: 'Try to break it' }).waitFor();
   expect(page.url()).toBe(`${url}#/members`);
   await page.reload();
@@ -68,7 +69,7 @@ test('a sign-out in one tab signs the others out', async () => {
 
 test('a link with a wrong token, however long, signs nobody out', async () => {
   const { url, signInUrl } = await start();
-  const { page } = await openTab(browser, signInUrl);
+  const { page } = await openTab(browser, signInUrl, SIGNED_OUT);
   await page.getByRole('button', { name: 'Sign out' }).waitFor();
   for (const wrong of [TOKEN, 'x'.repeat(20_000)]) {
     await page.goto('about:blank');
@@ -77,11 +78,11 @@ test('a link with a wrong token, however long, signs nobody out', async () => {
   }
 });
 
-test('the bare address looks on, also with the token of an earlier start, and takes a pasted address', async () => {
+test('the bare address shows only the form, also with the token of an earlier start, and takes a pasted address', async () => {
   const { url, signInUrl } = await start();
-  const { page, troubles } = await openTab(browser, `${url}#token=${TOKEN}`);
-  await page.getByRole('banner').getByText('read-only').waitFor();
-  await page.getByRole('button', { name: 'Sign in' }).click();
+  const { page, troubles } = await openTab(browser, `${url}#token=${TOKEN}`, SIGNED_OUT);
+  await page.getByRole('heading', { name: 'Sign in to Synod' }).waitFor();
+  expect(await page.getByRole('navigation').count()).toBe(0);
   expect(await barriersOf(page)).toEqual([]);
   await page.getByLabel('Token').fill(signInUrl);
   await page.keyboard.press('Enter');
@@ -104,6 +105,7 @@ test('below a path of a proxy, the page shows only a form until the token is rig
   const { page, troubles } = await openTab(browser, link, {
     viewport: { width: 360, height: 700 },
     colorScheme: 'dark',
+    ...SIGNED_OUT,
   });
   await page.getByLabel('Token').fill('a-wrong-token');
   await page.keyboard.press('Enter');

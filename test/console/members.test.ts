@@ -17,7 +17,7 @@ import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
 import { ask } from '../../shared/view/reach.ts';
 import { ProposerServiceService as Proposer } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, eventually } from '../e2e/cluster.ts';
-import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';
+import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, testConsole, TOKEN } from './browser.ts';
 
 let browser: Browser;
 let harness: Harness;
@@ -73,7 +73,8 @@ interface Answer {
 
 /** A request as the page makes it, past its buttons. */
 function post(page: Page, name: string, input: unknown): Promise<Answer> {
-  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(input) };
+  const headers = { 'content-type': 'application/json', authorization: `Bearer ${TOKEN}` };
+  const init = { method: 'POST', headers, body: JSON.stringify(input) };
   return page.evaluate(`fetch('api/${name}', ${JSON.stringify(init)}).then((answer) => answer.json())`);
 }
 

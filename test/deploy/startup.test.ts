@@ -14,6 +14,7 @@ import { ROOT } from '../tidy/source.ts';
 import { ROLES } from './edges.ts';
 import { objectsOf } from './kustomize.ts';
 import { statefulSet } from './pod-cluster.ts';
+import { SECRET } from '../support/secret.ts';
 
 jest.setTimeout(600_000);
 
@@ -66,7 +67,18 @@ described('the first startup probe', () => {
       `--${list}`,
       `1=127.0.0.1:${list === `${role}s` ? grpc : other},2=127.0.0.2:${other},3=127.0.0.3:${other}`,
     ]);
-    const own = ['--cluster', 'c', '--id', '1', '--listen', `127.0.0.1:${grpc}`, '--http', `127.0.0.1:${http}`];
+    const own = [
+      '--cluster',
+      'c',
+      '--secret',
+      SECRET,
+      '--id',
+      '1',
+      '--listen',
+      `127.0.0.1:${grpc}`,
+      '--http',
+      `127.0.0.1:${http}`,
+    ];
     const data = role === 'proposer' ? [] : ['--data', join(folder.path, 'data')];
     const child = spawn(process.execPath, [main(role), ...own, ...lists, ...data], { stdio: 'ignore' });
     const ended = new Promise((resolve) => child.once('exit', resolve));

@@ -97,7 +97,7 @@ export class Harness {
 
   at(address: string): Connection {
     // As a member, so that tests can say what members say.
-    const { metadata } = new MembershipSecret([this.cluster.secret]).towards();
+    const { metadata } = new MembershipSecret(this.cluster.secret).towards();
     const known = this.#connections.get(address) ?? connect(address, { fromStatus: errorReader(address), metadata });
     this.#connections.set(address, known);
     return known;
@@ -207,6 +207,7 @@ export class Harness {
       ...['--id', String(id), '--cluster', this.cluster.id, '--listen', grpc, '--http', http],
       ...(['acceptor', 'proposer', 'learner'] as const).flatMap((each) => [`--${each}s`, this.cluster.endpoints(each)]),
       ...(data === undefined ? [] : ['--data', data]),
+      ...['--secret', this.cluster.secret],
     ]);
   }
 

@@ -25,6 +25,7 @@ import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_se
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { DnsServer } from '../support/dns-server.ts';
 import { built, eventually, main, runToEnd, scratch } from './cluster.ts';
+import { SECRET } from '../support/secret.ts';
 
 jest.setTimeout(180_000);
 
@@ -100,6 +101,7 @@ function start(role: Role, id: number, ip = '127.0.0.1'): void {
       CLUSTER,
     ],
     ...['--listen', `${ip}:${portOf(grpc)}`, '--http', http, '--acceptors', acceptors],
+    ...['--secret', SECRET],
     ...['--proposers', 'dns:synod-proposer.test', '--learners', 'dns:synod-learner.test:grpc'],
     ...(data === undefined ? [] : ['--data', data]),
     ...[...discovery, '--discovery-forget', `${FORGET_MS}ms`],

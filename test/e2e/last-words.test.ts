@@ -132,6 +132,7 @@ test.each(Object.entries(CASES))('%s', async (_, { role, id, of, settings = {}, 
     acceptors: harness.cluster.endpoints('acceptor'),
     proposers: harness.cluster.endpoints('proposer'),
     learners: harness.cluster.endpoints('learner'),
+    secret: harness.cluster.secret,
     ...settings,
   };
   const args = Object.entries(all).flatMap(([name, value]) => [`--${name}`, value]);

@@ -18,6 +18,7 @@ import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_se
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, built, eventually, main, runToEnd, scratch } from './cluster.ts';
+import { SECRET } from '../support/secret.ts';
 
 jest.setTimeout(180_000);
 
@@ -241,7 +242,7 @@ test('a restored disk and empty ones make no cluster', async () => {
     await running().cluster.stop();
     const list = ports.map(({ id, grpc }) => `${id}=${grpc}`).join(',');
     const commandOf = (id: number): string[] => [
-      ...[main('acceptor'), '--id', String(id), '--cluster', 'mixed-1', '--acceptors', list],
+      ...[main('acceptor'), '--id', String(id), '--cluster', 'mixed-1', '--acceptors', list, '--secret', SECRET],
       ...['--listen', ports[id - 1]?.grpc ?? '', '--http', ports[id - 1]?.http ?? ''],
       ...['--data', id === 1 ? join(mixed, 'acceptor-1') : join(one.path, String(id))],
     ];
@@ -336,7 +337,7 @@ describe('a restore that does not reach its end', () => {
       const flags = ['--id', '1', '--cluster', 'c', '--acceptors', '1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3'];
       const own = ['--listen', '127.0.0.1:4', '--http', '127.0.0.1:5', '--data', join(into, `${role}-1`)];
       const peers = role === 'learner' ? ['--proposers', '1=127.0.0.1:6', '--learners', '1=127.0.0.1:4'] : [];
-      const { code, out, err } = await runToEnd([main(role), ...flags, ...own, ...peers]);
+      const { code, out, err } = await runToEnd([main(role), ...flags, ...own, ...peers, '--secret', SECRET]);
       expect([code, out + err]).toEqual([EXIT.refused, expect.stringMatching(advice)]);
     }
   });

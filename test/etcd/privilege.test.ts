@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import { isPrivileged, requireInstaller } from '../../services/learner/etcd/privilege.ts';
-import { CallContext, NO_CERTIFICATE } from '../../shared/platform/grpc/context.ts';
+import { CallContext } from '../../shared/platform/grpc/context.ts';
+import { ANONYMOUS, SECRET_HOLDER } from '../../shared/wire/codec/header.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { LocalStore } from './local-store.ts';
@@ -19,14 +20,14 @@ const CALLS = {
   operator: callOf(named('operator', 'admin')),
   root: callOf(named('client', 'root')),
   client: callOf(named('client', 'ann')),
-  'client without a certificate': callOf(NO_CERTIFICATE),
-  'anybody without TLS': callOf(named('operator', 'admin'), false),
+  'client without a certificate': callOf(ANONYMOUS),
+  'anybody without TLS': callOf(ANONYMOUS, false),
+  'holder of the secret': callOf(SECRET_HOLDER, false),
 };
 
-describe.each([
-  { login: 'off', installers: ['operator', 'root', 'anybody without TLS'] },
-  { login: 'on', installers: ['operator', 'root'] },
-])('while login is $login', ({ login, installers }) => {
+const PRIVILEGED = ['operator', 'root', 'holder of the secret'];
+
+describe.each(['off', 'on'])('while login is %s', (login) => {
   let store: LocalStore;
   beforeAll(async () => {
     store = await LocalStore.start();
@@ -50,10 +51,10 @@ describe.each([
     const { served } = store;
     const may = (call: CallContext): Promise<boolean> =>
       served.look(call, true, (rows) => isPrivileged(served, rows, call));
-    expect(await whoMay(may)).toEqual(['operator', 'root']);
+    expect(await whoMay(may)).toEqual(PRIVILEGED);
   });
 
   test('no mere client may install', async () => {
-    expect(await whoMay((call) => requireInstaller(store.served, call))).toEqual(installers);
+    expect(await whoMay((call) => requireInstaller(store.served, call))).toEqual(PRIVILEGED);
   });
 });

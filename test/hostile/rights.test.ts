@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { Services } from '../../shared/grpc-server/grpc-js.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { needsSecret, RIGHTS } from '../../shared/wire/rights.ts';
+import { RIGHTS } from '../../shared/wire/rights.ts';
 import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
 import { eventually } from '../e2e/cluster.ts';
 import { WRONG } from './certificates.ts';
@@ -24,6 +24,7 @@ const FOR_ALL = [
   ...['Check', 'List', 'Watch'].map((name) => `/grpc.health.v1.Health/${name}`),
   ...['v1', 'v1alpha'].map((version) => `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`),
 ];
+const isForClients = (path: string): boolean => RIGHTS.get(path)?.includes('client') === true;
 const AT = ['acceptor/1', 'proposer/1', 'learner/1'] as const;
 
 /** Written out, so that no method becomes open to readers by a slip in the table. */
@@ -213,22 +214,28 @@ describe('without TLS, where members share a secret', () => {
     expect(roles.fatals).toEqual([]);
   });
 
-  test.each(PATHS.filter(needsSecret))('%s hears only callers with the secret', async (path) => {
-    expect(await stranger?.call(path)).toEqual(refused(/the caller sent no secret|this one sent none/));
+  test.each(PATHS.filter((path) => !isForClients(path)))('%s hears only callers with the secret', async (path) => {
+    expect(await stranger?.call(path)).toEqual(refused(/and the caller is a client without a credential/));
     expect(await other?.call(path)).toEqual(refused(/the caller sent another secret/));
     expect(await member?.passes(path)).toBe(true);
   });
 
-  test.each(PATHS.filter((path) => !needsSecret(path)))(
-    '%s takes nobody without the secret for a member',
-    async (path) => {
-      for (const name of ['acceptor/1', 'proposer/1', 'learner/1']) {
-        const request = requestOf(path, headerOf(name));
-        const sender = `the message names ${name.replace('/', ' ')} as its sender, and comes from a caller without the secret`;
-        expect(await stranger?.call(path, request)).toEqual({ code: STATUS.PERMISSION_DENIED, details: sender });
-        expect((await member?.call(path, request))?.code).not.toBe(STATUS.PERMISSION_DENIED);
-      }
-      expect(await stranger?.passes(path)).toBe(true);
-    },
-  );
+  test('a client neither reads nor follows the log of a store', async () => {
+    const { read, subscribe } = LearnerServiceService;
+    const log = 'synod.machine.store.1';
+    const reading = read.requestSerialize({ ...read.requestDeserialize(Buffer.of()), log });
+    const following = subscribe.requestSerialize({ ...subscribe.requestDeserialize(Buffer.of()), log });
+    expect(await stranger?.call(read.path, reading)).toEqual(refused(/are for operators/));
+    expect(await stranger?.call(subscribe.path, following)).toEqual(refused(/are for operators/));
+  });
+
+  test.each(PATHS.filter(isForClients))('%s takes nobody without the secret for a member', async (path) => {
+    for (const name of ['acceptor/1', 'proposer/1', 'learner/1']) {
+      const request = requestOf(path, headerOf(name));
+      const sender = `the message names ${name.replace('/', ' ')} as its sender, and comes from a client without a credential`;
+      expect(await stranger?.call(path, request)).toEqual({ code: STATUS.PERMISSION_DENIED, details: sender });
+      expect((await member?.call(path, request))?.code).not.toBe(STATUS.PERMISSION_DENIED);
+    }
+    expect(await stranger?.passes(path)).toBe(true);
+  });
 });

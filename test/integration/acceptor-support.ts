@@ -35,6 +35,7 @@ import { errorOf } from '../../shared/wire/status.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { createCluster } from '../support/init.ts';
 import { until } from '../support/until.ts';
+import { SECRET } from '../support/secret.ts';
 
 export const CLUSTER = 'test';
 export const INCARNATION = '00000000000000a1';
@@ -55,6 +56,7 @@ export function configOf(change: Record<string, string> = {}, small: Partial<Acc
     cluster: CLUSTER,
     id: '1',
     listen: '127.0.0.1:0',
+    secret: SECRET,
     acceptors: '1=127.0.0.1:1',
     data: 'unused',
     ...change,

@@ -32,6 +32,7 @@ import {
   to,
 } from './acceptor-support.ts';
 import type { Started } from './acceptor-support.ts';
+import { SECRET } from '../support/secret.ts';
 
 afterEach(cleanUp);
 
@@ -58,6 +59,7 @@ async function startAll(): Promise<{ acceptors: Started[]; learners: RunningLear
     const config = learnerSettings.parse({
       cluster: CLUSTER,
       id,
+      secret: SECRET,
       listen: local(port),
       http: local(0),
       acceptors: list(acceptorPorts),
@@ -118,6 +120,7 @@ test('a port in use gets one clear sentence, and the folder is let go', async ()
   const given = {
     cluster: CLUSTER,
     id: '1',
+    secret: SECRET,
     acceptors: '1=a:1,2=b:1,3=c:1',
     proposers: '1=d:1',
     data: folder,

@@ -18,6 +18,7 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster, open } from '../support/learner.ts';
 import { until } from '../support/until.ts';
+import { SECRET } from '../support/secret.ts';
 
 let cluster: TestCluster;
 let links: LearnerLinks;
@@ -33,7 +34,7 @@ beforeEach(async () => {
   const incarnation = '00000000000000aa';
   const header: Header = { cluster: 'test', configuration, role: 'proposer', id: 1, incarnation };
   const post = (event: ProposerEvent): void => void posted.push(event);
-  const secret = new MembershipSecret(undefined);
+  const secret = new MembershipSecret(SECRET);
   const faults = new Faults({ on: false, self: header, log: silentLog });
   links = new LearnerLinks(new Map([[1, learner.address]]), {
     header,

@@ -19,6 +19,7 @@ import {
 import { LearnerServiceService, LearnerServiceStatusResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { messageOf } from '../support/message.ts';
 import { silentLog } from '../support/silent-log.ts';
+import { SECRET } from '../support/secret.ts';
 
 const header = { cluster: 'c', configuration: '', role: 'acceptor', id: 1, incarnation: undefined } as const;
 const HOST = {
@@ -26,7 +27,7 @@ const HOST = {
   log: silentLog,
   clock: realClock,
   faults: new Faults({ on: false, self: header, log: silentLog }),
-  membership: new MembershipSecret(undefined),
+  membership: new MembershipSecret(SECRET),
 };
 /** The test must not depend on how soon the fake answers. Milliseconds. */
 const ANSWER_MS = 300_000;

@@ -17,6 +17,7 @@ import { FakeAcceptor } from './fake-acceptor.ts';
 import { freePorts } from './ports.ts';
 import { silentLog } from './silent-log.ts';
 import { NO_TLS } from './no-tls.ts';
+import { SECRET } from './secret.ts';
 
 /** All members run in the process of the test, which a busy machine may hold up for long. */
 const BUSY_MS = 300_000;
@@ -113,7 +114,7 @@ export class TestCluster {
       'stop.grace': 1_000,
       reflection: false,
       faults: false,
-      secret: undefined,
+      secret: SECRET,
       ...NO_TLS,
       acceptors: new Map(this.acceptors.map((a) => [a.id, a.address])),
       // Nobody listens there.

@@ -22,6 +22,7 @@ import { createCluster } from './init.ts';
 import { freePorts } from './ports.ts';
 import { silentLog } from './silent-log.ts';
 import { until } from './until.ts';
+import { SECRET } from './secret.ts';
 
 /** All members run in the process of the test, which a busy machine may hold up for long. */
 const BUSY_MS = 300_000;
@@ -266,6 +267,7 @@ export class TestCluster {
     return {
       cluster: this.#id,
       id: String(id),
+      secret: SECRET,
       listen: (this.#addresses[role].get(id) ?? '').replace('127.0.0.1', ip),
       http: '127.0.0.1:0',
       acceptors: list('acceptors'),

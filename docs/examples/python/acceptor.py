@@ -42,9 +42,9 @@ SERVER_OPTIONS = [
     ("grpc.http2.max_ping_strikes", 0),
 ]
 CHANNEL_OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.max_reconnect_backoff_ms", 1_000)]
-# What members show one another with each call. All secrets in the list are taken, and the first is sent.
-SECRETS = [each for each in os.environ.get("SYNOD_SECRET", "").split(",") if each]
-SHOWN = tuple(("synod-secret", each) for each in SECRETS if each != "anybody")[:1]
+# What members show one another with each call.
+SECRET = os.environ["SYNOD_SECRET"]
+SHOWN = (("synod-secret", SECRET),)
 
 
 class Follower:
@@ -215,8 +215,8 @@ class Acceptor(service_grpc.AcceptorServiceServicer):
         return pb.Welcome(acceptor=self.args.id, disk=self.roster.disk, now=self.roster.now)
 
     async def check_secret(self, context):
-        shown = dict(context.invocation_metadata() or ()).get("synod-secret", "anybody")
-        if SECRETS and shown not in SECRETS:
+        shown = dict(context.invocation_metadata() or ()).get("synod-secret")
+        if shown != SECRET:
             await refuse(context, grpc.StatusCode.PERMISSION_DENIED, "only members may call this, and the caller has another secret, or none")
 
     async def check(self, header, role, context):

@@ -4,12 +4,11 @@ import type { Newcomer } from '../../../shared/node/configurations/plan.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/setting.ts';
 import { parseHostPort } from '../../../shared/platform/config/values.ts';
+import { localClusters } from '../../../shared/platform/local-clusters.ts';
 import { changeText } from '../../../shared/paxos/membership/differences.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../shared/view/configuration/operator.ts';
 import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
 import { examined } from '../../../shared/view/configuration/examined.ts';
-import { secretOf, usualDataOf } from '../../../shared/view/configuration/secret.ts';
-import type { SecretOptions } from '../../../shared/view/configuration/secret.ts';
 import {
   agreeingText,
   doneLines,
@@ -28,10 +27,10 @@ import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { readLine } from '../io.ts';
-import { START } from '../../../shared/client/local-ports.ts';
 import { showLine } from '../../../shared/view/text.ts';
 
-export interface ChangeOptions extends SecretOptions {
+export interface ChangeOptions {
+  readonly data?: string;
   readonly address?: string;
   /** Further changes in the same step: lists with commas. */
   readonly replace?: string;
@@ -51,12 +50,9 @@ const TELL_MS = 1_000;
 export async function change(verb: Verb, args: readonly string[], options: ChangeOptions, context: Context) {
   const { io, json } = context;
   const wish = wishOf(verb, args, options);
-  const secret = secretOf(options, context);
-  const acceptors = acceptorsOf(context, io.signal, secret);
-  const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context)).catch((error: unknown) => {
-    throw withSecretAdvice(error, context);
-  });
-  const plan = 'successor' in planned ? await examined(planned, context, secret) : planned;
+  const acceptors = acceptorsOf(context, io.signal);
+  const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context));
+  const plan = 'successor' in planned ? await examined(planned, context) : planned;
   if (json) io.out(JSON.stringify('successor' in plan ? plannedJson(plan) : { stage: 'found', configuration: plan }));
   else for (const line of 'successor' in plan ? planLines(plan) : foundLines(plan, wish)) io.out(showLine(line));
   if (options.dryRun === true) return OK;
@@ -118,15 +114,6 @@ function idOf(given: string): number {
   return parseNumber(given, 'the id of an acceptor', 1, 65_535);
 }
 
-function withSecretAdvice(error: unknown, { tls, endpoints }: Context): unknown {
-  if (tls !== undefined || !(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') return error;
-  const message =
-    endpoints.portBase === undefined
-      ? `${error.message}. Give the members' secret in SYNOD_SECRET or --secret, or the data folder of ${START} in --data`
-      : `give --data FOLDER, the data folder of this cluster's ${START} (or its secret in SYNOD_SECRET): ${error.message}`;
-  return new SynodError(error.code, message, 'none', error);
-}
-
 function plannedJson(plan: Plan): object {
   const { present, successor } = plan;
   const survives = {
@@ -181,7 +168,8 @@ async function agree(
 /** Prints each stage once, and what is being copied whenever that changes. */
 function teller(chosen: Configuration, { data }: ChangeOptions, { io, json, endpoints }: Context): OnProgress {
   const { number } = chosen;
-  const local = endpoints.portBase === undefined ? undefined : { data: data ?? usualDataOf(endpoints) };
+  const own = localClusters().find(({ portBase }) => portBase === endpoints.portBase);
+  const local = endpoints.portBase === undefined ? undefined : { data: data ?? own?.data };
   const tell = seldom(io.out);
   const linesOf = progressLines();
   let isClosed = false;

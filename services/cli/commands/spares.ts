@@ -1,10 +1,9 @@
 /** What `synodctl status` tells a person to do about a spare (R17). */
-import { usualDataOf } from '../../../shared/view/configuration/secret.ts';
 import type { Context } from '../context.ts';
 import { canChange } from '../../../shared/view/deciding.ts';
 import type { Deciding } from '../../../shared/view/deciding.ts';
 import type { EndpointOptions } from '../../../shared/view/endpoints.ts';
-import { DEFAULT_PORT_BASE, START } from '../../../shared/client/local-ports.ts';
+import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
 import type { Member } from '../../../shared/view/member.ts';
 import { shellText } from '../../../shared/view/text.ts';
 
@@ -32,25 +31,21 @@ export function spareAdvice(
   options: EndpointOptions,
   context: Context,
 ): { advice: string; command: string } {
-  const { endpoints, io, tls } = context;
-  const { portBase } = endpoints;
+  const { portBase } = context.endpoints;
   const isLocal = portBase !== undefined;
-  const needsData =
-    isLocal && tls === undefined && (io.env['SYNOD_SECRET'] ?? '') === '' && usualDataOf(endpoints) === undefined;
   const command = [
     isLocal && 'npx',
     `synodctl acceptor ${spare === 'lost' ? 'replace' : 'add'} ${String(id)}`,
     spare !== 'lost' && !isLocal && `--address ${shellText(place.lasting ?? place.address)}`,
     options.endpoints !== undefined && `--endpoints ${shellText(options.endpoints)}`,
     isLocal && (portBase !== DEFAULT_PORT_BASE || options.portBase !== undefined) && `--port-base ${String(portBase)}`,
-    needsData && '--data FOLDER',
   ].filter((part) => part !== false);
   const what =
     spare === 'lost'
       ? `Start acceptor ${String(id)} with the data that it had. If that is gone, make it a member again${isLocal ? '' : ' (add --address HOST:PORT if it runs elsewhere now)'}`
       : `If acceptor ${String(id)} is meant to be a member`;
   return {
-    advice: `${what}${needsData ? ` (FOLDER is the data folder of ${START})` : ''}:`,
+    advice: `${what}:`,
     command: command.join(' '),
   };
 }

@@ -1,6 +1,7 @@
 /** What the flags and the environment say about a store. */
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
+import { givenSecret, operateStore } from '../../../shared/view/credential.ts';
 import { findStore, parseUser } from '../../../shared/view/store/place.ts';
 import { timeoutOf, tlsOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
@@ -31,5 +32,7 @@ export function changeStore<T>({ io, place }: StoreContext, change: (client: Sto
 async function placeOf(options: StoreOptions, io: Io): Promise<StorePlace> {
   const tls = tlsOf(options, io.env);
   const user = parseUser(options.user, '--user', io.env);
-  return { failFast: true, user, timeoutMs: timeoutOf(options), ...(await findStore(options, tls, io)) };
+  const found = await findStore(options, tls, io);
+  const own = tls ?? (await operateStore(found.addresses, givenSecret({}, io.env)));
+  return { failFast: true, user, timeoutMs: timeoutOf(options), addresses: found.addresses, tls: own ?? found.tls };
 }

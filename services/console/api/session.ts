@@ -8,8 +8,6 @@ export interface Session {
   /** Where the cluster is, or which recording this is. */
   readonly name: string;
   readonly rights: readonly Right[];
-  /** Rights that the user would get by signing in. */
-  readonly afterLogin?: readonly Right[];
 }
 
 export interface SessionApi {

@@ -1,15 +1,14 @@
-/** The form for the token, and the button that leads to it or signs out. */
+/** The form for the token, and the button that signs out. */
 import type { VNode } from 'preact';
-import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useId, useRef, useState } from 'preact/hooks';
 import type { Failure } from '../api/protocol.ts';
 import { t } from './language.ts';
 import { Failed } from './parts/card.tsx';
 import { Notices } from './parts/notice.tsx';
 import { failureOf, signIn } from './requests.ts';
-import { useSession } from './session.ts';
 import { heldToken, holdToken } from './token.ts';
 
-function TokenForm({ onCancel }: { readonly onCancel?: () => void }): VNode {
+function TokenForm(): VNode {
   const field = useRef<HTMLInputElement>(null);
   const id = useId();
   const [failure, setFailure] = useState<Failure>();
@@ -43,11 +42,6 @@ function TokenForm({ onCancel }: { readonly onCancel?: () => void }): VNode {
         <button type="submit" class="primary">
           {t('Sign in', '登录')}
         </button>
-        {onCancel !== undefined && (
-          <button type="button" onClick={onCancel}>
-            {t('Cancel', '取消')}
-          </button>
-        )}
       </div>
     </form>
   );
@@ -70,34 +64,12 @@ export function LoginPage({ why }: { readonly why: string }): VNode {
   );
 }
 
-function LoginDialog({ onClose }: { readonly onClose: () => void }): VNode {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const id = useId();
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+/** Those who have signed in with a certificate cannot sign out. */
+export function LogoutButton(): VNode | null {
+  if (heldToken() === undefined) return null;
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
-      <h2 id={id}>{t('Sign in to make changes', '登录后才能修改')}</h2>
-      <TokenForm onCancel={() => dialog.current?.close()} />
-    </dialog>
-  );
-}
-
-export function LoginButton(): VNode | null {
-  const { afterLogin = [] } = useSession();
-  const [isOpen, setIsOpen] = useState(false);
-  if (heldToken() !== undefined)
-    return (
-      <button type="button" class="quiet" onClick={() => holdToken(undefined)}>
-        {t('Sign out', '退出登录')}
-      </button>
-    );
-  if (afterLogin.length === 0) return null;
-  return (
-    <>
-      <button type="button" class="quiet" onClick={() => setIsOpen(true)}>
-        {t('Sign in', '登录')}
-      </button>
-      {isOpen && <LoginDialog onClose={() => setIsOpen(false)} />}
-    </>
+    <button type="button" class="quiet" onClick={() => holdToken(undefined)}>
+      {t('Sign out', '退出登录')}
+    </button>
   );
 }

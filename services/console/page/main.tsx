@@ -5,7 +5,7 @@ import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from '
 import type { Session } from '../api/session.ts';
 import { linkTo, useAddress } from './address.ts';
 import { isChinese, t } from './language.ts';
-import { LoginButton, LoginPage } from './login.tsx';
+import { LogoutButton, LoginPage } from './login.tsx';
 import { MembersView } from './members/view.tsx';
 import { OverviewView } from './overview/view.tsx';
 import { Await, Failed } from './parts/card.tsx';
@@ -68,7 +68,7 @@ function Preferences({ onChange }: { readonly onChange: () => void }): VNode {
       <button type="button" class="quiet" onClick={switchTheme}>
         {isDark ? t('Light', '浅色') : t('Dark', '深色')}
       </button>
-      <LoginButton />
+      <LogoutButton />
     </div>
   );
 }

@@ -162,9 +162,7 @@ export class Answers {
 
 function requireRight({ route, user }: Asked): void {
   if (route.kind !== 'act' || user.rights.includes(route.right)) return;
-  const remedy = user.afterLogin.includes(route.right)
-    ? "sign in with the console's token"
-    : `this needs a console with --allow ${route.right}, and a user who is not a reader`;
+  const remedy = `this needs a console with --allow ${route.right}, and a user who is not a reader`;
   throw new SynodError('PERMISSION_DENIED', `you lack the right "${route.right}": ${remedy}`);
 }
 

@@ -22,12 +22,14 @@ import { errorOf, sendError } from './failure.ts';
 import { HEADERS, Refusal, requireHost, requireOwnPage } from './guard.ts';
 import { serverFor, usersOf } from './listener.ts';
 import type { Https } from './listener.ts';
-import { isLoopback, loginOf } from './login.ts';
+import { loginOf } from './login.ts';
 import type { Login, LoginOptions, User } from './login.ts';
 import { liveOverview } from './overview.ts';
 import { shared } from './polled.ts';
 import type { AnyRoute, Processes, Setting } from './route.ts';
 import { allRoutes, recordingRoutes } from './routes.ts';
+import { isLoopback } from '../../../shared/platform/loopback.ts';
+import { givenSecret, operate } from '../../../shared/view/credential.ts';
 
 export interface ConsoleOptions {
   /** Default 127.0.0.1. */
@@ -37,7 +39,7 @@ export interface ConsoleOptions {
   /** The names by which browsers reach it, in lower case, besides localhost and IP addresses. */
   readonly hosts?: readonly string[] | undefined;
   readonly https?: Https | undefined;
-  /** Default: drawn where a login is needed. */
+  /** Default: drawn, unless users sign in with certificates. */
   readonly token?: string | undefined;
   readonly env: Setting['env'];
   /** Of those who have signed in. */
@@ -48,8 +50,6 @@ export interface ConsoleOptions {
   readonly recording?: string | undefined;
   readonly processes?: Processes | undefined;
   readonly log: Log;
-  /** For tests: everybody has all `rights` without a login. No setting leads here. */
-  readonly trustsEverybody?: boolean;
   /** For tests, which no time limit may decide. */
   readonly patienceMs?: number;
   /** For tests. */
@@ -102,7 +102,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   };
   const session: Session = { version: VERSION, source, name, rights };
   const routes = (options.routes ?? (source === 'cluster' ? allRoutes : recordingRoutes))(setting, session);
-  const login = loginOf({ rights, visitors: visitorsOf(options), token: options.token, users: usersOf(https, env) });
+  const login = loginOf({ rights, token: options.token, users: usersOf(https, env) });
   const answers = new Answers({ ...LIMITS, ...options.limits }, log);
   const site = new Site(options, { session, routes: new Map(Object.entries(routes)), login, answers });
   const server = serverFor(https, log, (request, response) => void site.serve(request, response));
@@ -125,15 +125,6 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   return { url, signInUrl, close: () => (closing ??= close()) };
 }
 
-/** Visitors may look only where they could ask the members themselves, and would get the same answers. */
-function visitorsOf(options: ConsoleOptions): LoginOptions['visitors'] {
-  const { host = HOST, hosts, https, token, env, recording } = options;
-  if (!isLoopback(host)) return 'nothing';
-  if (options.trustsEverybody === true) return 'act';
-  const guarded = [hosts, https?.users, token, recording, readTls(env), env['SYNOD_USER']];
-  return guarded.every((each) => each === undefined) ? 'look' : 'nothing';
-}
-
 function hostInUrl({ host = HOST, hosts = [] }: ConsoleOptions): string {
   const bare = host.replace(/^\[|\]$/g, '');
   if (bare === '0.0.0.0' || bare === '::') return hosts[0] ?? HOST;
@@ -154,11 +145,12 @@ async function sourceOf({
     );
   // Files that cannot be used end the start, and not each request.
   securedBy(tls);
-  const reach = shared(1_000, async () => ({
-    endpoints: await findEndpoints({}, { env, listens }),
-    timeoutMs: 2_000,
-    tls,
-  }));
+  const reach = shared(1_000, async () => {
+    const endpoints = await findEndpoints({}, { env, listens });
+    // It takes the secret of a local cluster, and certificates only from its settings: they decide whom it admits.
+    if (tls === undefined) operate(endpoints, givenSecret({}, env));
+    return { endpoints, timeoutMs: 2_000, tls };
+  });
   const { endpoints } = await reach().catch((thrown: unknown) => {
     const { code, message } = errorOf(thrown, 'none');
     throw new SynodError(code, message.replace(/^SYNOD_ENDPOINTS/, '--endpoints (SYNOD_ENDPOINTS)'));
@@ -234,7 +226,7 @@ class Site {
     response.writeHead(200, { 'content-type': file.type, 'content-length': bytes.length }).end(bytes);
   }
 
-  #routeFor(name: string, { rights, afterLogin }: User): AnyRoute {
+  #routeFor(name: string, { rights }: User): AnyRoute {
     const { routes, session } = this.#parts;
     const route = routes.get(name);
     if (route === undefined)
@@ -243,7 +235,7 @@ class Site {
     return {
       kind: 'query',
       input: route.input,
-      run: () => Promise.resolve({ ...session, rights, afterLogin } satisfies Session),
+      run: () => Promise.resolve({ ...session, rights } satisfies Session),
     };
   }
 }

@@ -1,7 +1,6 @@
 /** Who asks, and what they may do. The console calls members in its own name, so it must admit nobody whom they would give less. */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Identities } from '../../../shared/platform/tls/identity.ts';
 import { knownAt } from '../../../shared/platform/tls/membership.ts';
@@ -12,8 +11,6 @@ export interface User {
   /** For the log. */
   readonly name: string;
   readonly rights: readonly Right[];
-  /** Rights that a login would add. */
-  readonly afterLogin: readonly Right[];
 }
 
 /** Users who sign in with their certificates. */
@@ -25,9 +22,7 @@ export interface CertifiedUsers {
 
 export interface LoginOptions {
   readonly rights: readonly Right[];
-  /** What those get who have not signed in. */
-  readonly visitors: 'nothing' | 'look' | 'act';
-  /** Default: drawn, if somebody needs it and has no certificate to sign in with. */
+  /** Default: drawn, unless users sign in with certificates. */
   readonly token: string | undefined;
   readonly users: CertifiedUsers | undefined;
 }
@@ -38,9 +33,8 @@ export interface Login {
   readonly userOf: (request: IncomingMessage) => User;
 }
 
-export function loginOf({ rights, visitors, token: given, users }: LoginOptions): Login {
-  const isNeeded = visitors === 'nothing' || (visitors === 'look' && rights.length > 0);
-  const isDrawn = isNeeded && given === undefined && users === undefined;
+export function loginOf({ rights, token: given, users }: LoginOptions): Login {
+  const isDrawn = given === undefined && users === undefined;
   const token = isDrawn ? randomBytes(18).toString('base64url') : given;
   const userOf = ({ headers, socket }: IncomingMessage): User => {
     const from = `at ${socket.remoteAddress ?? 'an unknown address'}`;
@@ -48,20 +42,13 @@ export function loginOf({ rights, visitors, token: given, users }: LoginOptions)
     if (shown !== undefined) {
       if (token === undefined || !timingSafeEqual(digestOf(shown), digestOf(token)))
         throw refusal('the token is not that of this console; one that it drew itself lasts until it stops');
-      return { name: `the holder of the token ${from}`, rights, afterLogin: [] };
+      return { name: `the holder of the token ${from}`, rights };
     }
     if (users !== undefined && socket instanceof TLSSocket) {
       const { name, isOperator } = certified(socket, users);
-      return { name: `${name} ${from}`, rights: isOperator ? rights : [], afterLogin: [] };
+      return { name: `${name} ${from}`, rights: isOperator ? rights : [] };
     }
-    // Whoever comes through a proxy may be anywhere.
-    const isForwarded = headers.forwarded !== undefined || headers['x-forwarded-for'] !== undefined;
-    if (visitors === 'nothing' || isForwarded)
-      throw refusal(
-        token === undefined ? 'a console behind a proxy needs --token-file' : "sign in with the console's token",
-      );
-    const name = `a visitor ${from}`;
-    return visitors === 'act' ? { name, rights, afterLogin: [] } : { name, rights: [], afterLogin: rights };
+    throw refusal("sign in with the console's token");
   };
   return { drawnToken: isDrawn ? token : undefined, userOf };
 }
@@ -77,10 +64,6 @@ function certified(socket: TLSSocket, users: CertifiedUsers): { name: string; is
       ? ": it shows more than a reader may see. One with a reader's --tls-cert and no --user admits readers"
       : '';
   throw refusal(`this console does not admit ${name}${why}`);
-}
-
-export function isLoopback(host: string): boolean {
-  return ['localhost', '::1', '[::1]'].includes(host) || (isIP(host) === 4 && host.startsWith('127.'));
 }
 
 /** Digests have equal lengths, so that the time of a comparison does not even tell the length of the token. */

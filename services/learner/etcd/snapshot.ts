@@ -21,6 +21,7 @@ import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.t
 import { writeTo } from '../streaming.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
+import { isOperator } from '../../../shared/wire/rights.ts';
 
 /** Bytes of keys and values that are read at a time, and of one message. */
 const PART_BYTES = 1024 * 1024;
@@ -35,9 +36,9 @@ export async function sendSnapshot(
 ): Promise<void> {
   // Before it takes a place.
   await store.look(call, true, (rows) => isPrivileged(store, rows, call));
-  const { source, caller } = call;
-  // Eight clients can keep all places, and must not prevent backups. Without TLS, everybody is an operator.
-  if (call.hasCertificate && caller?.role === 'operator') return sendParts(store, stream, call);
+  const { source } = call;
+  // Eight clients can keep all places, and must not prevent backups.
+  if (isOperator(call)) return sendParts(store, stream, call);
   if (!store.snapshots.take(stream, source)) throw new Refusal('too many requests');
   try {
     await sendParts(store, stream, call);

@@ -34,20 +34,15 @@ export const commonSettings = {
   ),
   secret: optional(
     setting(
-      'TEXT[,TEXT]',
+      'TEXT',
       {
-        describe:
-          'what members show one another (16 characters or more); the same for all roles. All of several are taken, and the first is sent',
+        describe: 'without TLS, on loopback: what members and operators show; npm start and synodctl init generate it',
         secret: true,
       },
-      (given) => {
-        const secrets = given.split(',');
-        return secrets.every(isSecret)
-          ? { value: secrets }
-          : {
-              must: 'must be 16 to 256 printable characters without spaces, or several of these with commas between them',
-            };
-      },
+      (given) =>
+        isSecret(given)
+          ? { value: given }
+          : { must: 'must be one secret of 16 to 256 printable characters, without spaces or commas' },
     ),
   ),
   quorum: setting(

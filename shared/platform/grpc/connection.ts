@@ -12,8 +12,10 @@ import type {
 import type { SynodError } from '../../base/errors.ts';
 import { answerDecoder } from '../../wire/raw.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
+import { hostOf } from '../loopback.ts';
 import { errorReader, namingPort } from './call-error.ts';
 import { GuardedCredentials } from './guarded-credentials.ts';
+import { withSecret } from './keyring.ts';
 import type { Method } from './methods.ts';
 import { isLookingUp, targetOf } from './names.ts';
 import { channelOptions } from './options.ts';
@@ -175,7 +177,8 @@ export class Connection {
   }
 
   #metadata(headers?: Readonly<Record<string, string>>): Metadata {
-    const usual = this.#options.metadata?.() ?? new Metadata();
+    const own = this.#options.metadata?.() ?? new Metadata();
+    const usual = this.#options.secured === undefined ? withSecret(own, this.address) : own;
     if (headers === undefined) return usual;
     const all = usual.clone();
     for (const [name, value] of Object.entries(headers)) all.set(name, value);
@@ -266,10 +269,6 @@ export class Connection {
 
 function streamOptions(call: Partial<CallTuning>): CallOptions {
   return call.timeoutMs === undefined ? {} : { deadline: Date.now() + call.timeoutMs };
-}
-
-function hostOf(address: string): string {
-  return address.slice(0, address.lastIndexOf(':')).replace(/^\[(.*)\]$/, '$1');
 }
 
 /** The same host, so many ports higher. */

@@ -1,4 +1,5 @@
 import type { Metadata, ServerDuplexStream, ServerWritableStream } from '@grpc/grpc-js';
+import { ANONYMOUS } from '../../wire/codec/header.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import { TIMER_MS_MAX } from '../clock.ts';
 
@@ -12,21 +13,18 @@ interface AnyCall {
   off(event: 'cancelled', listener: () => void): unknown;
 }
 
-/** With `tls.clients anybody`, the caller that shows none. */
-export const NO_CERTIFICATE: Caller = { role: 'client', id: undefined, name: 'a client without a certificate' };
-
 /** Whose use of this process counts together: that of a certificate, or of a connection where there is none. */
 export function sourceOf(call: Pick<AnyCall, 'identity' | 'getPeer'>, caller: Caller | undefined): string {
   return isCertified(call, caller) ? caller.name : call.getPeer();
 }
 
 function isCertified({ identity }: Pick<AnyCall, 'identity'>, caller: Caller | undefined): caller is Caller {
-  return identity !== undefined && caller !== undefined && caller !== NO_CERTIFICATE;
+  return identity !== undefined && caller !== undefined && caller !== ANONYMOUS;
 }
 
 /** What a handler may ask about the call that it answers. */
 export class CallContext {
-  /** Whose rights the call has. Without TLS, it is undefined or an operator: see `hasCertificate`. */
+  /** Whose rights the call has. */
   readonly caller: Caller | undefined;
   readonly #call: AnyCall;
   readonly #deadline: number;

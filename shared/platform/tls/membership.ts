@@ -8,15 +8,15 @@ import { SynodError } from '../../base/errors.ts';
 import { FULL_HANDSHAKES } from '../../grpc-server/handshakes.ts';
 import { peerOf } from '../../grpc-server/peer.ts';
 import type { Log } from '../../ports/telemetry.ts';
+import { ANONYMOUS } from '../../wire/codec/header.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
-import { RIGHTS } from '../../wire/rights.ts';
+import { allowedText, isOpen, requireRight, RIGHTS } from '../../wire/rights.ts';
 import type { Rights } from '../../wire/rights.ts';
 import type { SecuredPages } from '../admin/http.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
 import type { CallHead } from '../grpc/guard.ts';
 import type { ConnectOptions } from '../grpc/connection.ts';
-import { NO_CERTIFICATE } from '../grpc/context.ts';
 import type { Membership, MemberRole, ServedPort } from '../membership.ts';
 import { Certificates } from './certificates.ts';
 import { warnOfExpiry } from './expiry.ts';
@@ -41,7 +41,6 @@ export type Known = { readonly caller: Caller } | { readonly unknown: string };
 const SHOWED_NONE = 'it showed no certificate';
 /** What OpenSSL says of a certificate from an authority that it does not know. */
 const FOREIGN = /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)|SELF_SIGNED_CERT_IN_CHAIN)$/;
-const OPEN = /^\/grpc\.(health|reflection)\./;
 
 /** Whether a role is to use TLS. Throws INVALID_ARGUMENT where only some of its files are named. */
 export function usesTls(config: Partial<TlsConfig>): config is TlsConfig {
@@ -180,7 +179,7 @@ export class TlsMembership implements Membership {
   }
 
   #knownAsClient(socket: TLSSocket): Known {
-    if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
+    if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: ANONYMOUS };
     const known = this.#known(socket);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
     return {
@@ -189,17 +188,11 @@ export class TlsMembership implements Membership {
   }
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller | undefined {
-    // Health and reflection say nothing of the cluster.
-    if (OPEN.test(call.getPath())) return undefined;
-    const roles = rights.get(call.getPath()) ?? [];
+    const path = call.getPath();
+    if (isOpen(path)) return undefined;
     const known = call.identity as Known;
-    const method = call.getPath().replace(/^.*\//, '');
-    const allowed = `${method} is for ${roles.map((role) => `${role}s`).join(', ')}`;
-    if ('unknown' in known)
-      throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowed}`);
-    if (!roles.includes(known.caller.role))
-      throw new SynodError('PERMISSION_DENIED', `${allowed}, and the caller is ${known.caller.name}`);
-    return known.caller;
+    if ('caller' in known) return requireRight(known.caller, path, rights);
+    throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
   }
 
   isMember(_call: CallHead, caller: Caller | undefined): boolean {
@@ -249,20 +242,9 @@ export function knownAt(socket: TLSSocket, identities: Identities): Known {
   return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
 }
 
-/** Without TLS everybody is one. */
-export function isOperator({ caller }: { readonly caller: Caller | undefined }): boolean {
-  return caller === undefined || caller.role === 'operator';
-}
-
-/** Throws PERMISSION_DENIED for a caller that certificates do not make an operator. */
-export function requireOperator(call: { readonly caller: Caller | undefined }, what: string): void {
-  if (isOperator(call)) return;
-  throw new SynodError('PERMISSION_DENIED', `${what} are for operators, and the caller is ${call.caller?.name ?? ''}`);
-}
-
 function callerOf(identity: unknown): string | undefined {
   const known = identity as Known;
-  return 'unknown' in known || known.caller === NO_CERTIFICATE ? undefined : known.caller.name;
+  return 'unknown' in known || known.caller === ANONYMOUS ? undefined : known.caller.name;
 }
 
 /**

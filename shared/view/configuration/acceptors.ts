@@ -14,7 +14,7 @@ import { positionIn } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { connect } from '../../platform/grpc/connection.ts';
 import type { Method } from '../../platform/grpc/methods.ts';
-import { MembershipSecret } from '../../platform/membership-secret.ts';
+import { secretFor } from '../../platform/grpc/keyring.ts';
 import { readConfiguration, readHistory, writeConfiguration } from '../../wire/codec/configuration.ts';
 import { readStanding } from '../../wire/codec/succession.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
@@ -33,10 +33,6 @@ export interface AcceptorsOptions {
   readonly guessed?: readonly string[] | undefined;
   /** The files of an operator. */
   readonly tls?: TlsFiles | undefined;
-  /** Without TLS: the cluster's secret. It is never sent to addresses that only acceptors name, since anybody could have named them. */
-  readonly secret?: string | undefined;
-  /** The addresses that may be sent the secret. Default: `addresses`. */
-  readonly secretTo?: readonly string[] | undefined;
   /** How long an acceptor may take to answer a question. Milliseconds. */
   readonly timeoutMs: number;
   /** Ends all calls and waits, with CANCELLED. */
@@ -192,12 +188,10 @@ export class Acceptors {
 
   /** Asks one member after the other, until one answers or refuses for good. Plan and Change may be sent again. */
   async #askMember<Req, Res>(method: Method<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
-    const { secret, tls } = this.#options;
-    const sent = tls === undefined ? secret : undefined;
     let last: ClientError | undefined;
-    for (const address of this.#membersToAsk(await this.look(), sent !== undefined)) {
+    for (const address of this.#membersToAsk(await this.look())) {
       try {
-        return await this.#call(address, method, request, { timeoutMs, secret: sent });
+        return await this.#call(address, method, request, { timeoutMs });
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         last = last?.outcome === 'unknown' ? error.withOutcome('unknown') : error;
@@ -208,16 +202,13 @@ export class Acceptors {
   }
 
   /** Never none. Those at the addresses of the configuration come first: at others, anybody may pose as a member. */
-  #membersToAsk(seen: Seen, withSecret: boolean): string[] {
+  #membersToAsk(seen: Seen): string[] {
     const isNamed = (at: string): number => Number(seen.present.members.some(({ address }) => address === at));
     const addresses = membersIn(seen)
       .map(({ address }) => address)
       .sort((a, b) => isNamed(b) - isNamed(a));
-    const trusted = this.#options.secretTo ?? this.#options.addresses;
-    // A listener at a guessed address can repeat a member's answer.
-    const isDoubtful = (at: string): boolean =>
-      this.#options.guessed?.includes(at) === true && !isNamed(at) && addresses.some(isNamed);
-    const allowed = withSecret ? addresses.filter((at) => trusted.includes(at) && !isDoubtful(at)) : addresses;
+    const hasSecret = (at: string): boolean => this.#options.tls === undefined && secretFor(at) !== undefined;
+    const allowed = this.#options.addresses.some(hasSecret) ? addresses.filter(hasSecret) : addresses;
     if (allowed.length > 0) return allowed;
     const { number, members: named } = seen.present;
     const endpoints = named.map(({ address }) => `acceptor=${address}`).join(',');
@@ -272,12 +263,11 @@ export class Acceptors {
     address: string,
     method: Method<Req, Res>,
     request: Req,
-    call: { readonly timeoutMs: number; readonly secret?: string | undefined; readonly signal?: AbortSignal },
+    call: { readonly timeoutMs: number; readonly signal?: AbortSignal },
   ): Promise<Res> {
     const connection = connect(address, {
       fromStatus: errorReader(address, 'acceptor'),
       secured: securedBy(this.#options.tls, 'acceptor'),
-      ...(call.secret === undefined ? {} : new MembershipSecret(call.secret.split(',')).towards()),
     });
     const signal = AbortSignal.any([call.signal ?? [], this.#options.signal ?? []].flat());
     try {

@@ -8,16 +8,15 @@ import { endsLearning, heardBy } from '../paths.ts';
 import type { Reach } from '../reach.ts';
 import type { Plan } from './acceptors.ts';
 import { checkNewcomers, reachAsker } from './newcomers.ts';
-import type { Secret } from './secret.ts';
 
 /** A member that hangs must not hold the change up that replaces it. Milliseconds. */
 const STATUS_MS = 3_000;
 
 /** The plan, with what the members say to it. Never fails. */
-export async function examined(plan: Plan, reach: Reach, secret: Secret | undefined): Promise<Plan> {
+export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, STATUS_MS) };
   const members = await gather(brief, { all: false, logsMax: 0 });
-  const checked = await checkNewcomers(plan, members, reachAsker(reach, secret?.text));
+  const checked = await checkNewcomers(plan, members, reachAsker(reach));
   const heard = (role: RoleName): number[][] => answeringOf(role, members).map(({ said }) => heardBy(said));
   const isUnlearned = endsLearning(plan.present, plan.successor, heard('proposer'), heard('learner'));
   return { ...plan, cutOff: cutOffAmong(members), isUnlearned, ...checked };

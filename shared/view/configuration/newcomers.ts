@@ -6,7 +6,6 @@ import { securedBy } from '../../client/tls.ts';
 import { newcomersOf } from '../../paxos/membership/configuration.ts';
 import type { ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import { connect } from '../../platform/grpc/connection.ts';
-import { MembershipSecret } from '../../platform/membership-secret.ts';
 import { writeMember } from '../../wire/codec/configuration.ts';
 import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../wire/gen/synod/v1/proposer_service.ts';
@@ -61,13 +60,12 @@ function isVouchedFor({ place: { address, isGuessed } }: Member, members: readon
   return isGuessed !== true || members.some(names);
 }
 
-/** Asks over the network. `secret`: the cluster's, without TLS. */
-export function reachAsker({ tls, timeoutMs }: Reach, secret: string | undefined): AskReach {
+/** Asks over the network. */
+export function reachAsker({ tls, timeoutMs }: Reach): AskReach {
   return async ({ place: { role, address } }, newcomer) => {
     const connection = connect(address, {
       fromStatus: errorReader(address, role),
       secured: securedBy(tls, role),
-      ...(secret === undefined ? {} : new MembershipSecret(secret.split(',')).towards()),
     });
     const { reach: method } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
     const request = { header: clientHeader(), acceptor: writeMember(newcomer) };

@@ -8,17 +8,14 @@ import { guessedAmong } from '../endpoints.ts';
 import type { Reach } from '../reach.ts';
 import { Acceptors } from './acceptors.ts';
 import type { Wish } from './acceptors.ts';
-import type { Secret } from './secret.ts';
 
-/** Throws as `Endpoints.reachable` does. Without TLS and without the secret, the result can only look. */
-export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortSignal, secret?: Secret): Acceptors {
+/** Throws as `Endpoints.reachable` does. */
+export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortSignal): Acceptors {
   const addresses = endpoints.reachable('acceptor');
   return new Acceptors({
     addresses,
     guessed: guessedAmong(endpoints.places),
     tls,
-    secret: secret?.text,
-    secretTo: secret?.to,
     timeoutMs,
     signal,
   });

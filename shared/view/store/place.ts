@@ -3,6 +3,7 @@ import type { TlsFiles } from '../../client/index.ts';
 import { DEFAULT_PORT_BASE } from '../../client/local-ports.ts';
 import { localStores, readEndpoint, readStore } from '../../client/places.ts';
 import type { StorePlace } from '../../client/store/client.ts';
+import { localClusters } from '../../platform/local-clusters.ts';
 import { parsePortBase } from '../endpoints.ts';
 import type { EndpointOptions, Surroundings } from '../endpoints.ts';
 import { UsageError } from '../usage.ts';
@@ -23,7 +24,8 @@ export async function findStore(
   const base = options.portBase ?? (portBase === '' ? undefined : portBase);
   const source = options.portBase === undefined ? 'SYNOD_PORT_BASE' : '--port-base';
   const port = base === undefined ? DEFAULT_PORT_BASE : parsePortBase(base, source);
-  const urlAt = async (learner: string): Promise<string | undefined> => storeUrlAt?.(learner, tls);
+  const files = tls ?? localClusters().find((each) => each.portBase === port)?.tls;
+  const urlAt = async (learner: string): Promise<string | undefined> => storeUrlAt?.(learner, files);
   return { tls, addresses: await localStores(port, listens, urlAt, '--endpoint or --port-base') };
 }
 

@@ -8,7 +8,7 @@ export type Role = 'proposer' | 'acceptor' | 'learner' | 'client';
 /** Whoever is no member: it operates the cluster, uses it, or only looks at it. */
 export type Person = 'operator' | 'client' | 'reader';
 
-/** The caller that a certificate names. */
+/** Who calls, by its credential. */
 export interface Caller {
   readonly role: Exclude<Role, 'client'> | Person;
   /** Of a member, unless the certificate is for all members of a role. */
@@ -16,6 +16,11 @@ export interface Caller {
   /** For people: `operator ann`. */
   readonly name: string;
 }
+
+/** Whoever shows no credential. */
+export const ANONYMOUS: Caller = { role: 'client', id: undefined, name: 'a client without a credential' };
+/** Without TLS, the cluster's secret makes an operator, which also passes for any member. */
+export const SECRET_HOLDER: Caller = { role: 'operator', id: undefined, name: "a holder of the cluster's secret" };
 
 export interface Header {
   /** Empty if a client does not name it. */
@@ -121,7 +126,7 @@ const FIRST_CLUSTER =
   '. Without that setting, a client stays with the first cluster that answered: if that was restored or made anew, connect again';
 
 /**
- * Refuses another cluster, another configuration (R7), roles that may not call this method, and a member that its certificate does not
+ * Refuses another cluster, another configuration (R7), roles that may not call this method, and a member that its credential does not
  * name. Roles must name cluster and configuration; a client's are checked only if they are given.
  */
 export function checkHeader(
@@ -149,7 +154,7 @@ export function checkHeader(
 }
 
 function checkCaller({ role, id }: Header, caller: Caller): void {
-  const isMember = caller.role === role && (caller.id ?? id) === id;
+  const isMember = caller === SECRET_HOLDER || (caller.role === role && (caller.id ?? id) === id);
   // Members may also ask what everybody may ask, and name nothing then.
   if (isMember || role === 'client') return;
   throw new SynodError(

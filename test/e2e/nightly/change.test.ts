@@ -40,13 +40,8 @@ describe('synodctl', () => {
   });
   afterAll(() => (harness as Harness | undefined)?.stop());
 
-  test('changes nothing without the secret, without a yes, or while the acceptor has its disk', async () => {
-    const stranger = await ctl('quorum set sizes:3,1 --yes');
-    expect(stranger).toMatchObject({
-      code: 1,
-      err: expect.stringMatching(/^synodctl: give --data FOLDER.*SYNOD_SECRET/),
-    });
-    const unsure = await ctl(`quorum set sizes:3,1 --secret ${harness.cluster.secret}`, 'no\n');
+  test('changes nothing without a yes, or while the acceptor has its disk', async () => {
+    const unsure = await ctl('quorum set sizes:3,1', 'no\n');
     expect(unsure).toMatchObject({ code: 1, out: expect.stringMatching(/^after .* no loss/m) });
     const whole = await ctl('acceptor replace 3 --yes --data DATA');
     expect(whole).toMatchObject({ code: 1, err: expect.stringContaining('with an empty data folder first') });
@@ -58,9 +53,7 @@ describe('synodctl', () => {
     const before = await output(ctl('status'));
     expect(before).toMatch(/^OK: values can be chosen, although acceptor 1 has lost its disk/);
     expect(before).toMatch(/^acceptor 1 .* spare .*\n {2}.*another disk/m);
-    expect(before).toContain(
-      `\n  npx synodctl acceptor replace 1 --port-base ${harness.cluster.portBase} --data FOLDER\n`,
-    );
+    expect(before).toContain(`\n  npx synodctl acceptor replace 1 --port-base ${harness.cluster.portBase}\n`);
     const said = await output(ctl('acceptor replace 1 --data DATA', 'yes\n'));
     expect(said).toMatch(/^before .* acceptor 1 is out; survives no further loss\n[^]*^agreed [^]*^closed [^]*^done /m);
     expect(await change('acceptor replace 1')).toMatch(/^That was the last change: configuration 2[^]*^done /m);
@@ -90,8 +83,6 @@ describe('synodctl', () => {
     expect(await change('acceptor remove 2')).toContain('npm start keeps acceptor 2 running as a spare');
     expect(await calmStatus()).toMatch(/^acceptor 2 .* spare /m);
     const through = `--endpoints acceptor=${harness.member('acceptor', 2).grpc}`;
-    const unsent = await ctl(`acceptor add 2 --yes --data DATA ${through}`);
-    expect(unsent).toMatchObject({ code: 1, err: expect.stringContaining('the secret is sent to no others') });
     expect(await output(ctl(`configuration history ${through}`))).toMatch(
       /^1 .*\n2 .* 127\.0\.0\.1 +replace 1 .*\n3 .* add 5, set the quorum system .*\n4 .*\n5 .* remove 2 +1, 3, 5 +majority/m,
     );

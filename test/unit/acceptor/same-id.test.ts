@@ -20,6 +20,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { accept, classic } from '../paxos/support.ts';
+import { SECRET } from '../../support/secret.ts';
 
 afterEach(cleanUp);
 
@@ -54,7 +55,7 @@ test('a second proposer with the id of an idle one is refused, and the first one
   const { clock, seen, address, hello } = await acceptor();
   const links = new AcceptorLinks(new Map([[1, address]]), {
     ...{ header: proposer(), log: silentLog, clock, post: () => undefined, queueBytesMax: 1_000 },
-    ...{ faults: { towards: () => ({}) }, membership: new MembershipSecret(undefined) },
+    ...{ faults: { towards: () => ({}) }, membership: new MembershipSecret(SECRET) },
   } as unknown as LinkPorts);
   cleanups.push(() => links.close());
   links.start();

@@ -1,7 +1,4 @@
 /** Goal: synodctl says "done" only when no earlier disk is needed, and tells the truth about losses (R17). Method: what acceptors say is given. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
@@ -10,7 +7,7 @@ import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { checkNewcomers } from '../../../shared/view/configuration/newcomers.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { View } from '../../../shared/view/configuration/progress.ts';
-import { secretOf } from '../../../shared/view/configuration/secret.ts';
+import { showSecrets } from '../../../shared/platform/grpc/keyring.ts';
 import {
   agreeingText,
   doneLines,
@@ -226,21 +223,6 @@ test('progress is one short line, with reasons only while nothing moves', () => 
   expect(at(15_250, 3)).toHaveLength(1);
 });
 
-test('the secret of a data folder is for the ports of its acceptors, and for addresses that were named', async () => {
-  const data = mkdtempSync(join(tmpdir(), 'synod-secret-'));
-  const io = { env: {}, listens: async () => true };
-  const to = async (options: { endpoints?: string }): Promise<readonly string[] | undefined> =>
-    secretOf({ data }, { io, endpoints: await findEndpoints(options, io) })?.to;
-  try {
-    writeFileSync(join(data, 'secret'), 'word\n');
-    for (const id of [2, 5]) mkdirSync(join(data, `acceptor-${id}`));
-    expect(await to({})).toEqual(['127.0.0.1:7102', '127.0.0.1:7105']);
-    expect(await to({ endpoints: 'acceptor=host:1' })).toEqual(['host:1']);
-  } finally {
-    rmSync(data, { recursive: true });
-  }
-});
-
 test('the plan of synodctl does not count acceptors that are cut off from the proposers', () => {
   const present = after(first, '1 2 3 4 5');
   const plan = { present, successor: after(present, '2 3 4 5'), silentNow: [], silentThen: [], fullThen: [] };
@@ -387,19 +369,22 @@ describe('a listener at a free port of a local cluster', () => {
   });
 
   test.each([
-    ['is not sent the secret if it repeats the answer of a member', true, ['member']],
-    ['is sent it if an operator named its address', false, ['member', 'listener']],
+    ['is not asked for a change if the secret is not for it', true, ['member']],
+    ['is asked if it is', false, ['member', 'listener']],
   ])('%s', async (_, isGuessed, expected) => {
     const asked: string[] = [];
     const history = [firstOf(), second];
     const member = await listen(history, true, () => asked.push('member'));
     const listener = await listen(history, true, () => asked.push('listener'));
     const options = { addresses: [member, listener], guessed: isGuessed ? [listener] : [] };
-    const acceptors = new Acceptors({ ...options, secret: 'word', timeoutMs: 60_000 });
+    const acceptors = new Acceptors({ ...options, timeoutMs: 60_000 });
+    const hide = showSecrets((address) =>
+      address === member || (!isGuessed && address === listener) ? 'word' : undefined,
+    );
     const seen = await acceptors.look();
     const members = seen.present.members.map((each) => (each.acceptor === 1 ? { ...each, address: member } : each));
     jest.spyOn(acceptors, 'look').mockResolvedValue({ ...seen, present: { ...seen.present, members } });
-    await expect(acceptors.plan({ remove: [3] })).rejects.toThrow('not now');
+    await expect(acceptors.plan({ remove: [3] }).finally(hide)).rejects.toThrow('not now');
     expect(asked).toEqual(expected);
   });
 

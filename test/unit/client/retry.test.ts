@@ -306,7 +306,11 @@ test('the error of the stopped log of limits says what that means for other logs
 
 test.each<[ClientError['code'], string, boolean]>([
   ['PERMISSION_DENIED', 'the caller sent another secret than this member has', true],
-  ['PERMISSION_DENIED', 'the message names learner 1 as its sender, and comes from a caller without the secret', true],
+  [
+    'PERMISSION_DENIED',
+    'the message names learner 1 as its sender, and comes from a client without a credential',
+    true,
+  ],
   ['FAILED_PRECONDITION', 'the message is for configuration 1, and this is 2', true],
   ['PERMISSION_DENIED', 'only an operator may call this', false],
 ])('after %s "%s" at one of two addresses, the other one is tried: %s', (code, message, isTried) => {

@@ -108,22 +108,10 @@ describe('other web sites', () => {
 });
 
 describe('the login', () => {
-  test('is not needed to look at a plain cluster on loopback, but for every right', async () => {
-    const plain = await start();
-    expect(plain.signInUrl).toBe(plain.url);
-    const { url, signInUrl } = await start({ rights: ['write'] });
-    expect(JSON.parse((await send(url, 'api/session')).body)).toMatchObject({ rights: [], afterLogin: ['write'] });
-    expect(JSON.parse((await send(signInUrl, 'api/session')).body)).toMatchObject({ rights: ['write'] });
-    expect((await send(url, 'api/session', { headers: { 'x-forwarded-for': '10.0.0.1' } })).status).toBe(401);
-  });
-
   test.each<[string, Partial<ConsoleOptions>]>([
-    ['a user of the store', { env: { ...env, SYNOD_USER: 'root:secret' } }],
-    ['a name for browsers', { hosts: ['synod.example'] }],
+    ['no settings', {}],
     ['a recording', { recording }],
-    // A short form of 127.0.0.1, which the console does not know as loopback. So this test opens no port to others.
-    ['an address that is not known as loopback', { host: '127.1', trustsEverybody: true }],
-  ])('is needed to look where the console has %s', async (_, options) => {
+  ])('is needed to look, though not by probes, where the console has %s', async (_, options) => {
     const { url, signInUrl } = await start(options);
     expect((await send(url, 'api/session')).status).toBe(401);
     expect((await send(signInUrl, 'api/session')).status).toBe(200);
@@ -163,7 +151,7 @@ describe('rights', () => {
         (await send(url, `api/${name}`, { body: '0' })).error?.code,
       ];
       expect(await ask(without.signInUrl)).toEqual([name, 'PERMISSION_DENIED']);
-      expect(await ask(withIt.url)).toEqual([name, 'PERMISSION_DENIED']);
+      expect(await ask(withIt.url)).toEqual([name, 'UNAUTHENTICATED']);
       expect(await ask(withIt.signInUrl)).toEqual([name, 'INVALID_ARGUMENT']);
     }
   });
@@ -229,7 +217,7 @@ describe('errors', () => {
     ['['.repeat(1_001), 'more than 1000 parts'],
     [JSON.stringify({ more: '['.repeat(1_001) }), 'Unrecognized key'],
   ])('the parts of body %# are counted before it is parsed, but not those within strings', async (body, why) => {
-    expect((await send((await start()).url, 'api/session', { body })).error?.message).toContain(why);
+    expect((await send((await start()).signInUrl, 'api/session', { body })).error?.message).toContain(why);
   });
 
   test.each([
@@ -245,7 +233,7 @@ describe('errors', () => {
     ['%', {}, 404],
     ['main.js', {}, 503],
   ])('request %# to %s is refused with the outcome none', async (path, sent, status) => {
-    expect(await send((await start()).url, path, sent)).toMatchObject({ status, error: { outcome: 'none' } });
+    expect(await send((await start()).signInUrl, path, sent)).toMatchObject({ status, error: { outcome: 'none' } });
   });
 
   test.each([
@@ -258,7 +246,7 @@ describe('errors', () => {
   });
 
   test('the console outlives bytes that are no HTTP, and requests that break off', async () => {
-    const { url } = await start();
+    const { signInUrl: url } = await start();
     const head =
       'POST /api/session HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n';
     for (const bytes of [
@@ -322,7 +310,7 @@ describe('bounds', () => {
 
   test('nothing is done for a caller that has left before its connection was accepted', async () => {
     const asked: unknown[] = [];
-    const { url } = await start({ routes: () => ({ look: query(async (given) => asked.push(given)) }) });
+    const { signInUrl: url } = await start({ routes: () => ({ look: query(async (given) => asked.push(given)) }) });
     const head = 'POST /api/look HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2';
     const caller = `const socket = require('node:net').connect(${new URL(url).port}, '127.0.0.1');
       socket.end(${JSON.stringify(`${head}\r\n\r\n{}`)}, () => socket.destroy());`;
@@ -342,7 +330,7 @@ describe('bounds', () => {
       });
       return { route };
     };
-    const { url, close } = await start({ routes });
+    const { signInUrl: url, close } = await start({ routes });
     const read = text(await open(url, 'api/route')).catch(() => 'broken off');
     await close();
     expect([isUndone, await read]).toEqual([true, 'broken off']);
@@ -359,10 +347,9 @@ describe('settings', () => {
   }
 
   test('by default it is read-only, on loopback, at a port that follows the port base', () => {
-    const options = optionsFor('--port-base 17000', { ...env, SYNOD_SECRET: TOKEN });
+    const options = optionsFor('--port-base 17000', env);
     expect(options).toMatchObject({ host: '127.0.0.1', port: 17_701, rights: [] });
     expect(options.env).toEqual({ SYNOD_PORT_BASE: '17000' });
-    expect(optionsFor('--allow operate', { SYNOD_SECRET: TOKEN }).env['SYNOD_SECRET']).toBe(TOKEN);
   });
 
   test.each([

@@ -18,6 +18,7 @@ import { MembershipSecret } from '../../../shared/platform/membership-secret.ts'
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { STORE_MACHINE } from '../../../shared/store/machine.ts';
 import { silentLog } from '../../support/silent-log.ts';
+import { SECRET } from '../../support/secret.ts';
 
 const MACHINES = new Map([
   ['seats', { version: 2 } as StateMachine],
@@ -51,7 +52,7 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     clock: { now: () => now, after: () => NOTHING },
     random: { next: () => 0.5 },
     faults: { towards: () => ({}) },
-    membership: new MembershipSecret(undefined),
+    membership: new MembershipSecret(SECRET),
   } as unknown as MemberPorts;
   const node = {
     agreement: { setLearners: NOTHING },

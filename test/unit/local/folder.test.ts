@@ -99,7 +99,8 @@ test('a cluster whose id somebody has chosen is refused for that, not for its ve
 test.each([
   ['that is cut short is replaced', '012345678', /^[0-9a-f]{64}$/],
   ['that is partly zeros is replaced', 'a'.repeat(32) + '\0'.repeat(33), /^[0-9a-f]{64}$/],
-  ['that members take is kept', 'a-secret-of-my-own,anybody\n', /^a-secret-of-my-own,anybody$/],
+  ['that is a list is replaced', 'a-secret-of-my-own,anybody\n', /^[0-9a-f]{64}$/],
+  ['that members take is kept', 'a-secret-of-my-own\n', /^a-secret-of-my-own$/],
 ])('a secret %s', async (_, kept, wanted) => {
   await startAndStop();
   writeFileSync(join(folder, 'secret'), kept);

@@ -28,6 +28,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 import { call, frame, RawClient, uint32 } from '../grpc-server/raw-client.ts';
+import { SECRET } from '../../support/secret.ts';
 
 const HEADER: Header = {
   cluster: 'test',
@@ -60,7 +61,7 @@ beforeEach(async () => {
       listen: ANY_PORT,
       http: ANY_PORT,
       faults: true,
-      secret: undefined,
+      secret: SECRET,
       'calls.max': 10,
       'streams.max': 10,
       'call.deadline': 1_000,
@@ -232,7 +233,7 @@ describe('another member, as a role sees it', () => {
       log,
       clock,
       faults,
-      membership: new MembershipSecret(undefined),
+      membership: new MembershipSecret(SECRET),
     });
   });
   afterEach(() => {
@@ -245,7 +246,7 @@ describe('another member, as a role sees it', () => {
       log: silentLog,
       clock,
       faults: new Faults({ on: false, self: HEADER, log: silentLog }),
-      membership: new MembershipSecret(undefined),
+      membership: new MembershipSecret(SECRET),
     });
 
   test('an acceptor soon closes an unused connection that does not stand, and keeps one that does', () => {
@@ -316,7 +317,7 @@ describe('another member, as a role sees it', () => {
 
 test('a role tries 32 new acceptors at a time, and more once those have ended (R14)', async () => {
   const faults = new Faults({ on: false, self: HEADER, log: silentLog });
-  const membership = new MembershipSecret(undefined);
+  const membership = new MembershipSecret(SECRET);
   const ports = { header: HEADER, log: silentLog, clock: new ManualClock(), faults, membership };
   const newcomer = { acceptor: 4, disk: Buffer.alloc(16, 1), address: '127.0.0.1:9', pinned: true };
   const reach = (): Promise<unknown> => reachNewcomer(newcomer, new Map(), ports, 1_000);

@@ -20,6 +20,7 @@ import type { LearnerServiceStatusResponse } from '../../../shared/wire/gen/syno
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
+import { SECRET } from '../../support/secret.ts';
 
 const entry = encodeEntry({ kind: 'open-session', client: '0a'.repeat(16) });
 
@@ -113,7 +114,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
       header,
       clock,
       log: { ...silentLog, error: (fields) => void errors.push(fields) },
-      membership: new MembershipSecret(undefined),
+      membership: new MembershipSecret(SECRET),
       post: () => undefined,
       slotReaders: () => [],
       faults: new Faults({ on: false, self: header, log: silentLog }),

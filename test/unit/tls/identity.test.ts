@@ -1,7 +1,8 @@
 /** Goal: a certificate proves exactly the member or the person that its SPIFFE id names. Method: names as Node writes them. */
 import { describe, expect, test } from '@jest/globals';
-import { NO_CERTIFICATE, sourceOf } from '../../../shared/platform/grpc/context.ts';
+import { sourceOf } from '../../../shared/platform/grpc/context.ts';
 import { Identities, SPIFFE_IDS, isIdForm } from '../../../shared/platform/tls/identity.ts';
+import { ANONYMOUS } from '../../../shared/wire/codec/header.ts';
 
 const here = new Identities('Shop');
 
@@ -52,6 +53,6 @@ test.each([
 
 test('callers without a certificate are told apart by their connections, and others by their certificates', () => {
   const call = { identity: {}, getPeer: () => '127.0.0.1:5' };
-  expect(sourceOf(call, NO_CERTIFICATE)).toBe('127.0.0.1:5');
-  expect(sourceOf(call, { ...NO_CERTIFICATE, name: 'client ann' })).toBe('client ann');
+  expect(sourceOf(call, ANONYMOUS)).toBe('127.0.0.1:5');
+  expect(sourceOf(call, { ...ANONYMOUS, name: 'client ann' })).toBe('client ann');
 });

@@ -70,11 +70,12 @@ interface ActButtonProps {
 
 /** A button that is off, and says why, where the user lacks the right. The server checks again. */
 export function ActButton({ right, onClick, class: name, label, children }: ActButtonProps): VNode {
-  const { rights, afterLogin = [] } = useSession();
+  const { rights } = useSession();
   const may = rights.includes(right);
-  const why = afterLogin.includes(right)
-    ? t('Sign in to do this.', '请先登录再执行此操作。')
-    : t(`This needs the right "${right}": see --allow of the console.`, `这需要权限“${right}”：见控制台的 --allow。`);
+  const why = t(
+    `This needs the right "${right}": see --allow of the console.`,
+    `这需要权限“${right}”：见控制台的 --allow。`,
+  );
   // A title alone reaches neither a keyboard nor a finger.
   const refuse = (): void =>
     notify(t('Not allowed', '不允许'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none' });

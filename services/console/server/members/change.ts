@@ -7,8 +7,6 @@ import type { Difference } from '../../../../shared/paxos/membership/differences
 import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
 import { examined } from '../../../../shared/view/configuration/examined.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
-import { secretOf } from '../../../../shared/view/configuration/secret.ts';
-import type { Secret } from '../../../../shared/view/configuration/secret.ts';
 import { cutOffThen, lossesOf, outNow, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
 import type { Remark, Risk } from '../../../../shared/view/configuration/words.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
@@ -76,30 +74,22 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
   };
 }
 
-function secretIn(reach: Reach, { env }: Setting): Secret | undefined {
-  const data = env['SYNOD_SUPERVISED_DATA'];
-  return secretOf(data === undefined ? {} : { data }, { ...reach, io: { env } });
-}
-
 /** `timeoutMs` of the console's reach is for a look, and too short for an act. */
 function examine(plan: Plan, reach: Reach, setting: Setting): Promise<Plan> {
-  return examined(plan, { ...reach, timeoutMs: setting.patienceMs }, secretIn(reach, setting));
+  return examined(plan, { ...reach, timeoutMs: setting.patienceMs });
 }
 
 function operated(reach: Reach, setting: Setting, signal: AbortSignal): Acceptors {
-  return acceptorsOf({ ...reach, timeoutMs: setting.patienceMs }, signal, secretIn(reach, setting));
+  return acceptorsOf({ ...reach, timeoutMs: setting.patienceMs }, signal);
 }
 
 async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Promise<Plan> {
   const plan = await acceptors
     .plan(await withLocalAddresses(wishOf(wish), acceptors, reach))
     .catch((error: unknown) => {
-      if (!(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
-      const needs =
-        reach.tls === undefined
-          ? "the members' secret in SYNOD_SECRET"
-          : "an operator's certificate in SYNOD_TLS_CERT and SYNOD_TLS_KEY";
-      throw new SynodError(error.code, `${error.message}. Start the console with ${needs}`, 'none', error);
+      if (reach.tls === undefined || !(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
+      const advice = "Start the console with an operator's certificate in SYNOD_TLS_CERT and SYNOD_TLS_KEY";
+      throw new SynodError(error.code, `${error.message}. ${advice}`, 'none', error);
     });
   if ('successor' in plan) return plan;
   const again =
