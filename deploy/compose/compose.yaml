@@ -199,7 +199,8 @@ services:
   console:
     <<: *member
     command: [console]
-    environment: { <<: *node, SYNOD_LISTEN: '0.0.0.0:7701', SYNOD_ALLOW: none }
+    # Its port is published on loopback only.
+    environment: { <<: *node, SYNOD_LISTEN: '0.0.0.0:7701', SYNOD_HTTP_INSECURE: 'true', SYNOD_ALLOW: none }
     healthcheck:
       <<: *health
       test:

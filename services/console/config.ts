@@ -66,6 +66,10 @@ const each = z.object({
   'https.cert': file('the certificate that the console shows to browsers; it turns HTTPS on'),
   'https.key': file('its private key'),
   'https.users.ca': file('the authorities whose certificates sign users in'),
+  'http.insecure': yesNo({
+    describe: 'listen beyond loopback without HTTPS: behind a tunnel or a proxy that ends TLS',
+    default: 'false',
+  }),
   cluster: optional(commonSettings.cluster),
   'tls.id': commonSettings['tls.id'],
   'log.level': commonSettings['log.level'],
@@ -120,6 +124,7 @@ export function optionsOf(
     ...(config.listen ?? { host: HOST, port: usualPort }),
     env,
     hosts: config.hosts,
+    isInsecure: config['http.insecure'],
     rights: config.allow,
     recording: config.recording,
     token: config['token.file'] === undefined ? config.token : tokenIn(config['token.file']),

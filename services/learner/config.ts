@@ -8,7 +8,7 @@ import {
   discoverySettings,
   quorumFault,
 } from '../../shared/platform/config/common.ts';
-import { duration, hostPort, httpUrl, integer, optional, size, text } from '../../shared/platform/config/values.ts';
+import { duration, hostPort, httpUrl, integer, optional, size, text, yesNo } from '../../shared/platform/config/values.ts';
 
 export const learnerSettings = z
   .object({
@@ -58,6 +58,11 @@ export const learnerSettings = z
           'where clients of etcd reach this learner, HOST:PORT or a URL; needed if etcd.listen is 0.0.0.0 (default: etcd.listen)',
       }),
     ),
+    'etcd.insecure': yesNo({
+      describe:
+        'serve stores without TLS, so that whoever reaches etcd.listen is a client: behind a proxy that ends TLS, or at a port of a container that is published on loopback',
+      default: 'false',
+    }),
     'store.quota': size({
       describe: 'the size of the keys and values of a store, old revisions included, above which it takes no more',
       default: '2GiB',

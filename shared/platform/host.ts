@@ -42,11 +42,11 @@ import { EventLoop } from './telemetry/event-loop.ts';
 import { heapLimit, watchHeap, youngSpaceAdvice } from './heap.ts';
 import { watchMemory } from './memory.ts';
 import { Member } from './member.ts';
-import type { Membership, MemberRole } from './membership.ts';
-import { membershipOf } from './membership-of.ts';
+import type { Door, Membership, MemberRole } from './membership.ts';
+import { membershipOf, storeDoorOf } from './membership-of.ts';
+import type { MembershipConfig } from './membership-of.ts';
 import { Metrics } from './telemetry/metrics.ts';
 import { Tracing } from './tracing.ts';
-import type { TlsConfig } from './tls/membership.ts';
 import { VERSION } from './version.ts';
 
 /** A heap of this size is enough for the connections and calls of one full port of a store, and for the parts of the others. */
@@ -77,10 +77,7 @@ export interface RunningRole {
 }
 
 /** The settings that a host reads; all roles have them (`commonSettings`). */
-export interface HostConfig extends Partial<LimitSettings>, Partial<TlsConfig> {
-  readonly secret: string | undefined;
-  readonly listen: HostPort;
-  readonly http: HostPort | undefined;
+export interface HostConfig extends Partial<LimitSettings>, MembershipConfig {
   readonly faults: boolean;
   readonly 'calls.max': number;
   readonly 'streams.max': number;
@@ -133,6 +130,8 @@ export class Host {
   readonly eventLoop: EventLoop;
   readonly faults: Faults;
   readonly membership: Membership;
+  /** Of the ports of `serveClients`. */
+  readonly storeDoor: Door;
   readonly #options: HostOptions;
   readonly #tracing: Tracing;
   readonly #startedAt: number;
@@ -166,6 +165,7 @@ export class Host {
     this.membership = membershipOf(config, header, this.metrics, log, () => {
       for (const each of [...this.#servers, this.#pages]) each?.renew();
     });
+    this.storeDoor = storeDoorOf(config, this.membership);
     this.faults = new Faults({ on: config.faults, self: header, log, metrics: this.metrics, clock });
     exposeCallers(this.metrics, () => this.#servers.map(({ counts }) => counts));
     exposeConfiguration(this.metrics, () => this.#later?.number ?? 1);
@@ -310,7 +310,7 @@ export class Host {
     { rights, ...options }: Omit<ServeOptions, 'address' | 'facing' | 'log'> & { readonly rights: Rights },
   ): Promise<RunningServer> {
     const { config } = this.#options;
-    const [port] = this.membership.ports(listen);
+    const [port] = this.storeDoor.ports(listen);
     if (port === undefined) throw new Error('a member has no port for clients');
     const server = await serve({
       callsMax: config['calls.max'],
@@ -321,7 +321,7 @@ export class Host {
       ...options,
       facing: 'clients',
       log: this.log,
-      admit: (call) => this.membership.admit(call, rights),
+      admit: (call) => this.storeDoor.admit(call, rights),
     });
     this.#servers.push(server);
     return server;

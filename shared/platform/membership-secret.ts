@@ -4,7 +4,7 @@ import { Metadata } from '@grpc/grpc-js';
 import { SynodError } from '../base/errors.ts';
 import { ANONYMOUS, SECRET_HOLDER } from '../wire/codec/header.ts';
 import type { Caller } from '../wire/codec/header.ts';
-import { isOpen, requireRight, RIGHTS } from '../wire/rights.ts';
+import { requireRight, RIGHTS } from '../wire/rights.ts';
 import type { Rights } from '../wire/rights.ts';
 import { hostPortText } from './config/values.ts';
 import type { HostPort } from './config/values.ts';
@@ -26,8 +26,9 @@ export class MembershipSecret implements Membership {
   }
 
   /** What this process sends with its calls to other members. */
-  towards(): { readonly metadata: () => Metadata } {
+  towards(): { readonly metadata: () => Metadata; readonly isLoopbackOnly: true } {
     return {
+      isLoopbackOnly: true,
       metadata: () => {
         const metadata = new Metadata();
         metadata.set(SECRET_HEADER, this.#secret);
@@ -39,7 +40,7 @@ export class MembershipSecret implements Membership {
   admit(call: CallHead, rights: Rights = RIGHTS): Caller {
     const [given] = call.metadata.get(SECRET_HEADER);
     if (given === undefined)
-      return isOpen(call.getPath()) ? ANONYMOUS : requireRight(ANONYMOUS, call.getPath(), rights);
+      return requireRight(ANONYMOUS, call.getPath(), rights);
     if (this.#isRight(given.toString())) return SECRET_HOLDER;
     throw new SynodError(
       'PERMISSION_DENIED',

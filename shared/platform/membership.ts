@@ -12,7 +12,7 @@ export type MemberRole = Exclude<Role, 'client'>;
 
 export interface Membership {
   /** For connections to a member. Without `id`, every member of the role is right. */
-  readonly towards: (role: MemberRole, id: number | undefined) => Pick<ConnectOptions, 'metadata' | 'secured'>;
+  readonly towards: (role: MemberRole, id: number | undefined) => Pick<ConnectOptions, 'metadata' | 'secured' | 'isLoopbackOnly'>;
   /**
    * The caller, as far as its credential proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
    * the roles' own services.
@@ -27,6 +27,9 @@ export interface Membership {
   /** The role ends. */
   readonly close?: () => void;
 }
+
+/** What a port needs to be served, and to know its callers. */
+export type Door = Pick<Membership, 'ports' | 'admit' | 'pages'>;
 
 export type ServedPort = Pick<ServeOptions, 'secured' | 'hasPlace'> & {
   readonly address: string;

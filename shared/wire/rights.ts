@@ -99,7 +99,7 @@ export function isOpen(path: string): boolean {
 /** Returns the caller, or throws PERMISSION_DENIED if it may not call this method. */
 export function requireRight(caller: Caller, path: string, rights: Rights): Caller {
   const roles = rights.get(path) ?? [];
-  if (roles.includes(caller.role)) return caller;
+  if (roles.includes(caller.role) || isOpen(path)) return caller;
   throw refusal(allowedText(path, rights), caller, roles.includes('operator'));
 }
 

@@ -5,6 +5,7 @@
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { Services } from '../../shared/grpc-server/grpc-js.ts';
+import { listens } from '../../shared/platform/listens.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
@@ -197,6 +198,22 @@ describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients 
     expect([...PATHS, ...STORE_RIGHTS.keys()].filter((path) => !served.has(path))).toEqual([]);
     expect(METHODS.map(({ path }) => path).sort()).toEqual([...PATHS].sort());
   });
+});
+
+test('with etcd.insecure, a learner with TLS serves its store without it, to clients', async () => {
+  const roles = await Roles.start({ settings: { 'etcd.insecure': 'true' }, store: true });
+  const store = roles.member('learner/1').etcd!;
+  await eventually('the store is served', () => listens(store));
+  const [visit, plain] = [new StoreVisit(store, {}), new Visit(roles, 'grpc', {})];
+  try {
+    expect(await visit.tries({ path: '/etcdserverpb.KV/Put' })).toBe('heard');
+    expect(await visit.tries(JSON_METHODS.find(({ json }) => json === '/v3/kv/put')!)).toBe('heard');
+    expect((await plain.call(LearnerServiceService.status.path)).code).toBe(STATUS.UNAVAILABLE);
+  } finally {
+    visit.close();
+    plain.close();
+    await roles.stop();
+  }
 });
 
 describe('without TLS, where members share a secret', () => {

@@ -130,6 +130,7 @@ export class TestCluster {
       'compare.interval': 20,
       'etcd.listen': undefined,
       'etcd.url': undefined,
+      'etcd.insecure': false,
       'store.quota': 2 ** 31,
       'store.keep.time': undefined,
       'store.keep.revisions': undefined,

@@ -39,6 +39,8 @@ export interface ConsoleOptions {
   /** The names by which browsers reach it, in lower case, besides localhost and IP addresses. */
   readonly hosts?: readonly string[] | undefined;
   readonly https?: Https | undefined;
+  /** It may listen beyond loopback without HTTPS. Default false. */
+  readonly isInsecure?: boolean;
   /** Default: drawn, unless users sign in with certificates. */
   readonly token?: string | undefined;
   readonly env: Setting['env'];
@@ -82,6 +84,11 @@ const PATIENCE_MS = 15_000;
 /** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
   const { host = HOST, patienceMs = PATIENCE_MS, https, env, recording, processes, log } = options;
+  if (https === undefined && !isLoopback(host) && options.isInsecure !== true)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `beyond loopback the console needs HTTPS, and --listen is ${host}: give --https-cert and --https-key. If it is reached only through a tunnel or a proxy that ends TLS, give --http-insecure`,
+    );
   const rights = recording === undefined ? options.rights : [];
   const stop = new AbortController();
   // Many requests may listen at once; `LIMITS` bounds them.
@@ -107,11 +114,6 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const site = new Site(options, { session, routes: new Map(Object.entries(routes)), login, answers });
   const server = serverFor(https, log, (request, response) => void site.serve(request, response));
   const port = await listen(server, { host, port: options.port }, '--listen');
-  if (https === undefined && !isLoopback(host))
-    log.warn(
-      {},
-      'the token and all values travel unencrypted: set --https-cert, or reach the console only through a tunnel or a proxy with TLS',
-    );
   const close = async (): Promise<void> => {
     stop.abort();
     server.close().closeAllConnections();

@@ -119,7 +119,7 @@ export class StoreServer {
 
   /** Where clients would reach this store if it listened at this address. */
   urlAt(address: string): string {
-    const scheme = this.#ports.host.membership.pages === undefined ? 'http' : 'https';
+    const scheme = this.#ports.host.storeDoor.pages === undefined ? 'http' : 'https';
     const given = this.#config['etcd.url'];
     if (given === undefined) return `${scheme}://${address}`;
     return urlAbove(given.includes('://') ? given : `${scheme}://${given}`, this.#entry.port);
@@ -150,7 +150,7 @@ export class StoreServer {
     this.#server = await host.serveClients(listen, {
       ...storeServing(store, status, (members) => this.#own.withSelf(members, this.url)),
       http1: (routes) =>
-        gateway(routes, pagesOf(store, host.metrics), (call) => host.membership.admit(call, STORE_RIGHTS)),
+        gateway(routes, pagesOf(store, host.metrics), (call) => host.storeDoor.admit(call, STORE_RIGHTS)),
       rights: STORE_RIGHTS,
       setting: '--etcd-listen',
     });

@@ -38,6 +38,8 @@ export interface Secured {
 export interface ConnectOptions extends ChannelTuning {
   /** Default: no TLS. */
   readonly secured?: Secured | undefined;
+  /** Without TLS: it refuses a name that leads to another machine. Default false. */
+  readonly isLoopbackOnly?: boolean;
   /** Makes an error from a status. Default: `errorReader` of the address. */
   readonly fromStatus?: (status: ReceivedStatus) => SynodError;
   /** What every call passes through. Default: nothing. */
@@ -60,6 +62,7 @@ type StreamTuning = Partial<CallTuning>;
 const NO_ANSWER = 'No message received';
 
 const WITHOUT_TLS = new GuardedCredentials(credentials.createInsecure());
+const ON_LOOPBACK = new GuardedCredentials(credentials.createInsecure(), { isLoopbackOnly: true });
 
 /** Makes a connection; nothing is sent before the first call. */
 export function connect(address: string, options: ConnectOptions = {}): Connection {
@@ -164,11 +167,12 @@ export class Connection {
     this.#openedAt = performance.now();
     const { interceptors = [] } = this.#options;
     const options = channelOptions(this.#options);
-    const { secured } = this.#options;
-    if (secured === undefined) return new Client(targetOf(this.address), WITHOUT_TLS, { ...options, interceptors });
+    const { secured, isLoopbackOnly = false } = this.#options;
+    const plain = isLoopbackOnly ? ON_LOOPBACK : WITHOUT_TLS;
+    if (secured === undefined) return new Client(targetOf(this.address), plain, { ...options, interceptors });
     const host = hostOf(this.address);
     const target = targetOf(portAbove(this.address, secured.portOffset ?? 0));
-    return new Client(target, new GuardedCredentials(secured.credentials(host), secured.readsAhead), {
+    return new Client(target, new GuardedCredentials(secured.credentials(host), { readsAhead: secured.readsAhead }), {
       ...options,
       interceptors,
       // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.

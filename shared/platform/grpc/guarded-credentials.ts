@@ -12,6 +12,7 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
+import { isLoopback } from '../loopback.ts';
 import { guardSession } from './guarded-session.ts';
 import { ReadAhead } from './read-ahead.ts';
 
@@ -40,14 +41,20 @@ http2.connect = ((authority: string | URL, options?: ClientSessionOptions, liste
   return session;
 }) as typeof connect;
 
+interface Guards {
+  /** See `ReadAhead`; only for credentials with TLS. */
+  readonly readsAhead?: boolean | undefined;
+  /** Nothing is sent to a peer on another machine. */
+  readonly isLoopbackOnly?: boolean | undefined;
+}
+
 export class GuardedCredentials extends ChannelCredentials {
   readonly #inner: ChannelCredentials;
-  readonly #readsAhead: boolean;
+  readonly #guards: Guards;
 
-  /** `readsAhead`: see `ReadAhead`; only for credentials with TLS. */
-  constructor(inner: ChannelCredentials, readsAhead = false) {
+  constructor(inner: ChannelCredentials, guards: Guards = {}) {
     super();
-    this.#readsAhead = readsAhead;
+    this.#guards = guards;
     this.#inner = inner;
   }
 
@@ -56,18 +63,22 @@ export class GuardedCredentials extends ChannelCredentials {
   }
 
   override _equals(other: ChannelCredentials): boolean {
-    return other instanceof GuardedCredentials && this.#inner._equals(other.#inner);
+    return (
+      other instanceof GuardedCredentials &&
+      this.#guards.isLoopbackOnly === other.#guards.isLoopbackOnly &&
+      this.#inner._equals(other.#inner)
+    );
   }
 
   override _createSecureConnector(
     ...args: Parameters<ChannelCredentials['_createSecureConnector']>
   ): experimental.SecureConnector {
-    return guarded(this.#inner._createSecureConnector(...args), this.#readsAhead);
+    return guarded(this.#inner._createSecureConnector(...args), this.#guards);
   }
 }
 
 /** grpc-js destroys a connector when its channel is closed, or has dropped the address. */
-function guarded(connector: experimental.SecureConnector, readsAhead: boolean): experimental.SecureConnector {
+function guarded(connector: experimental.SecureConnector, { readsAhead = false, isLoopbackOnly = false }: Guards): experimental.SecureConnector {
   const sockets = new Set<Socket>();
   let isDestroyed = false;
   return {
@@ -76,6 +87,8 @@ function guarded(connector: experimental.SecureConnector, readsAhead: boolean): 
     async connect(socket) {
       // grpc-js destroys the socket after an error.
       if (isDestroyed) throw new Error('the channel is closed');
+      if (isLoopbackOnly && !isLoopback(socket.remoteAddress ?? ''))
+        throw new Error(`${socket.remoteAddress ?? 'it'} is beyond loopback, where members need TLS`);
       sockets.add(socket.once('close', () => sockets.delete(socket)));
       const connected = await connector.connect(socket);
       connected.socket.once('finish', () => connected.socket.destroy());

@@ -107,6 +107,15 @@ describe('other web sites', () => {
   });
 });
 
+const bearerOf = (signInUrl: string): string => `authorization: Bearer ${signInUrl.replace(/^.*#token=/, '')}`;
+
+test('beyond loopback it starts without HTTPS only if it is told to', async () => {
+  // A short form of 127.0.0.1, which the console does not know as loopback. So this test opens no port to others.
+  const host = '127.1';
+  await expect(start({ host })).rejects.toThrow(/needs HTTPS.* --https-cert .* --http-insecure/);
+  expect((await send((await start({ host, isInsecure: true })).url, 'readyz')).status).toBe(200);
+});
+
 describe('the login', () => {
   test.each<[string, Partial<ConsoleOptions>]>([
     ['no settings', {}],
@@ -248,7 +257,7 @@ describe('errors', () => {
   test('the console outlives bytes that are no HTTP, and requests that break off', async () => {
     const { signInUrl: url } = await start();
     const head =
-      'POST /api/session HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n';
+      `POST /api/session HTTP/1.1\r\nhost: localhost\r\n${bearerOf(url)}\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n`;
     for (const bytes of [
       '\0\xff',
       'CONNECT a:1 HTTP/1.1\r\n\r\n',
@@ -311,7 +320,7 @@ describe('bounds', () => {
   test('nothing is done for a caller that has left before its connection was accepted', async () => {
     const asked: unknown[] = [];
     const { signInUrl: url } = await start({ routes: () => ({ look: query(async (given) => asked.push(given)) }) });
-    const head = 'POST /api/look HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2';
+    const head = `POST /api/look HTTP/1.1\r\nhost: localhost\r\n${bearerOf(url)}\r\ncontent-type: application/json\r\ncontent-length: 2`;
     const caller = `const socket = require('node:net').connect(${new URL(url).port}, '127.0.0.1');
       socket.end(${JSON.stringify(`${head}\r\n\r\n{}`)}, () => socket.destroy());`;
     // The console runs in this process, and so accepts nothing meanwhile.

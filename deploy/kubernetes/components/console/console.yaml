@@ -45,6 +45,9 @@ spec:
           env:
             - name: SYNOD_LISTEN
               value: 0.0.0.0:7701
+            # Only probes call the pod's address. People come through kubectl port-forward, which encrypts the way.
+            - name: SYNOD_HTTP_INSECURE
+              value: 'true'
             - name: SYNOD_ALLOW
               value: none
             - name: SYNOD_TOKEN
