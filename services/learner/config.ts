@@ -8,7 +8,16 @@ import {
   discoverySettings,
   quorumFault,
 } from '../../shared/platform/config/common.ts';
-import { duration, hostPort, httpUrl, integer, optional, size, text, yesNo } from '../../shared/platform/config/values.ts';
+import {
+  duration,
+  hostPort,
+  httpUrl,
+  integer,
+  optional,
+  size,
+  text,
+  yesNo,
+} from '../../shared/platform/config/values.ts';
 
 export const learnerSettings = z
   .object({

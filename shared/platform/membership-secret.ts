@@ -39,8 +39,7 @@ export class MembershipSecret implements Membership {
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller {
     const [given] = call.metadata.get(SECRET_HEADER);
-    if (given === undefined)
-      return requireRight(ANONYMOUS, call.getPath(), rights);
+    if (given === undefined) return requireRight(ANONYMOUS, call.getPath(), rights);
     if (this.#isRight(given.toString())) return SECRET_HOLDER;
     throw new SynodError(
       'PERMISSION_DENIED',

@@ -12,7 +12,10 @@ export type MemberRole = Exclude<Role, 'client'>;
 
 export interface Membership {
   /** For connections to a member. Without `id`, every member of the role is right. */
-  readonly towards: (role: MemberRole, id: number | undefined) => Pick<ConnectOptions, 'metadata' | 'secured' | 'isLoopbackOnly'>;
+  readonly towards: (
+    role: MemberRole,
+    id: number | undefined,
+  ) => Pick<ConnectOptions, 'metadata' | 'secured' | 'isLoopbackOnly'>;
   /**
    * The caller, as far as its credential proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
    * the roles' own services.

@@ -1,9 +1,9 @@
 /** The members that init is told of. */
-import { isIP } from 'node:net';
 import type { RoleName } from '../../../shared/client/local-ports.ts';
 import { endpoints, parseHostPort } from '../../../shared/platform/config/values.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { hostsOf } from '../cert/names.ts';
+import { isLoopback } from '../../../shared/platform/loopback.ts';
 
 export interface Member {
   readonly role: RoleName;
@@ -31,5 +31,5 @@ export function addressesOf(members: readonly Member[]): Map<number, string> {
 }
 
 export function isOnLoopback({ host }: Member): boolean {
-  return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
+  return isLoopback(host);
 }

@@ -78,7 +78,10 @@ export class GuardedCredentials extends ChannelCredentials {
 }
 
 /** grpc-js destroys a connector when its channel is closed, or has dropped the address. */
-function guarded(connector: experimental.SecureConnector, { readsAhead = false, isLoopbackOnly = false }: Guards): experimental.SecureConnector {
+function guarded(
+  connector: experimental.SecureConnector,
+  { readsAhead = false, isLoopbackOnly = false }: Guards,
+): experimental.SecureConnector {
   const sockets = new Set<Socket>();
   let isDestroyed = false;
   return {

@@ -256,8 +256,7 @@ describe('errors', () => {
 
   test('the console outlives bytes that are no HTTP, and requests that break off', async () => {
     const { signInUrl: url } = await start();
-    const head =
-      `POST /api/session HTTP/1.1\r\nhost: localhost\r\n${bearerOf(url)}\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n`;
+    const head = `POST /api/session HTTP/1.1\r\nhost: localhost\r\n${bearerOf(url)}\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n`;
     for (const bytes of [
       '\0\xff',
       'CONNECT a:1 HTTP/1.1\r\n\r\n',
