@@ -20,6 +20,7 @@ import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import { idOfClient } from './proposal-id.ts';
+import { asOperator } from './operator.ts';
 import { securedBy } from './tls.ts';
 import type {
   OpenSessionRequest,
@@ -180,6 +181,7 @@ export class SynodClient {
   readonly #options: Required<Omit<ClientOptions, 'cluster' | 'user' | keyof Places>>;
   readonly #proposers: Routes;
   readonly #learners: Routes;
+  readonly #learnerAddresses: readonly string[];
   readonly #lookout: Lookout;
   /**
    * The session of each log, opened by the first proposal. Every session has its own client id. Under an old id, a leader that has not
@@ -216,6 +218,7 @@ export class SynodClient {
     this.#proposers = routes('proposer', proposers);
     this.#lookout = new Lookout(this.#proposers, this.#header);
     this.#learners = routes('learner', learners);
+    this.#learnerAddresses = learners;
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
     const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice };
@@ -378,12 +381,15 @@ export class SynodClient {
   async execute(machine: string, command: string | Uint8Array, options: CallOptions = {}): Promise<Executed> {
     checkOptions('execute', options, CALL);
     const request = { header: this.#header, machine, command: bytesOfValue(command) };
-    const { slot, result } = await this.#ask(
-      machine,
-      options,
-      (attempt) => attempt.connection.unary(LearnerServiceService.execute, request, callTuning(attempt, options)),
-      { isOnce: true, reads: false },
-    );
+    const send = (): Promise<Executed> =>
+      this.#ask(
+        machine,
+        options,
+        (attempt) => attempt.connection.unary(LearnerServiceService.execute, request, callTuning(attempt, options)),
+        { isOnce: true, reads: false },
+      );
+    const isForOperators = machine === 'retention' || machine === 'stores';
+    const { slot, result } = await (isForOperators ? asOperator(this.#learnerAddresses, send) : send());
     return { slot, result };
   }
 

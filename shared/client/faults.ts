@@ -6,6 +6,7 @@ import type { Fault } from '../wire/codec/fault.ts';
 import { FaultServiceService } from '../wire/gen/synod/v1/fault_service.ts';
 import { clientHeader } from './client.ts';
 import { errorReader } from './errors.ts';
+import { asOperator } from './operator.ts';
 import { securedBy } from './tls.ts';
 import type { TlsFiles } from './tls.ts';
 
@@ -73,7 +74,7 @@ async function withRole<T>(
     secured: securedBy(tls),
   });
   try {
-    return await run(role);
+    return await asOperator([address], () => run(role));
   } finally {
     role.close();
   }

@@ -5,23 +5,20 @@
 import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { z } from 'zod';
 import { showSecrets } from './grpc/keyring.ts';
 import { removeFile } from './whole-file.ts';
 
-const note = z.object({
-  portBase: z.number(),
+export interface LocalCluster {
+  readonly portBase: number;
   /** Its data folder, if npm start runs it. */
-  data: z.string().optional(),
+  readonly data?: string;
   /** The addresses of its members, and of its default store. Only these may be sent the credential. */
-  addresses: z.array(z.string()),
+  readonly addresses: readonly string[];
   /** Those of its learners, which know the addresses of further stores. */
-  learners: z.array(z.string()),
-  secret: z.string().optional(),
-  tls: z.object({ ca: z.string(), cert: z.string(), key: z.string() }).optional(),
-});
-
-export type LocalCluster = z.output<typeof note>;
+  readonly learners: readonly string[];
+  readonly secret?: string | undefined;
+  readonly tls?: { readonly ca: string; readonly cert: string; readonly key: string };
+}
 
 /**
  * Makes this process, and this user's tools, operators of a cluster that this process runs. Returns what ends that. The cluster also runs
@@ -53,7 +50,7 @@ export function localClusters(): LocalCluster[] {
   const names = attempt(() => (isPrivate(folder) ? readdirSync(folder) : [])) ?? [];
   return names
     .filter((name) => !name.endsWith('.tmp') && isAlive(name))
-    .flatMap((name) => attempt(() => note.parse(JSON.parse(readFileSync(join(folder, name), 'utf8')))) ?? []);
+    .flatMap((name) => attempt(() => JSON.parse(readFileSync(join(folder, name), 'utf8')) as LocalCluster) ?? []);
 }
 
 function notesFolder(): string {

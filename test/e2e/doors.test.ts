@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { built, Harness, main, scratch } from './cluster.ts';
+import { built, Harness, main, runToEnd, scratch } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 
 const STORE_LOG = 'synod.machine.store.1';
@@ -81,6 +81,18 @@ describe('without a credential, while login is on', () => {
   test('no snapshot is given, and nothing enters the log of the store', () => {
     expect(asStranger(`snapshot save ${join(elsewhere.path, 'refused')}`).code).not.toBe(0);
     expect(asStranger(`propose x --log ${STORE_LOG}`).code).not.toBe(0);
+  });
+
+  test('a program of the owner sends commands to retention, and that of a stranger is refused', async () => {
+    const program = `const synod = (await import('./dist/shared/client/index.js')).connect({ timeoutMs: 120_000 });
+      const sent = synod.execute('retention', JSON.stringify({ keep: 'orders', slots: 10 }));
+      console.log(await sent.then(() => 'done', ({ code }) => code));
+      synod.close();`;
+    const outOf = async (env: object): Promise<string> => {
+      const own = { SYNOD_PORT_BASE: String(harness.cluster.portBase), ...env };
+      return (await runToEnd(['--input-type=module', '-e', program], { env: own })).out;
+    };
+    expect([await outOf({}), await outOf({ TMPDIR: elsewhere.path })]).toEqual(['done\n', 'PERMISSION_DENIED\n']);
   });
 
   test('the secret makes an operator, who reads the log', () => {
