@@ -671,6 +671,8 @@ spec:
           env:
             - name: SYNOD_LISTEN
               value: 0.0.0.0:7701
+            - name: SYNOD_HTTP_INSECURE
+              value: "true"
             - name: SYNOD_ALLOW
               value: none
             - name: SYNOD_TOKEN
