@@ -214,7 +214,7 @@ class LocalCluster implements Cluster {
   #announce(): void {
     if (this.#stopping !== undefined) return;
     const { tls, data } = this.#options;
-    this.#withdraw?.();
+    const withdrawOld = this.#withdraw;
     this.#withdraw = announce({
       portBase: this.portBase,
       data: resolve(data),
@@ -222,6 +222,7 @@ class LocalCluster implements Cluster {
       learners: this.addresses('learner'),
       ...(tls === true ? { tls: filesFor(data, 'operator/admin') } : { secret: this.secret }),
     });
+    withdrawOld?.();
   }
 
   async start(): Promise<void> {

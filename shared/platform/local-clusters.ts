@@ -1,12 +1,16 @@
 /**
- * The clusters that this user runs on this machine. Each leaves a note with an operator's credential in a folder that only the user can
- * read, so that synodctl and the console find it from any working directory.
+ * The clusters that this user runs on this machine. Each leaves a note with an operator's credential in the temporary folder, which only
+ * the user can read, so that synodctl and the console find it from any working directory.
  */
-import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { showSecrets } from './grpc/keyring.ts';
 import { removeFile } from './whole-file.ts';
+
+/** The name of a note has the pid of its process. */
+const NOTE = /^synod-cluster\.([1-9]\d*)\./;
 
 export interface LocalCluster {
   readonly portBase: number;
@@ -25,16 +29,12 @@ export interface LocalCluster {
  * where no note can be left: a refusal then says how else to give the credential.
  */
 export function announce(cluster: LocalCluster): () => void {
-  const { secret, addresses, portBase } = cluster;
+  const { secret, addresses } = cluster;
   const hide = showSecrets((address) => (addresses.includes(address) ? secret : undefined));
-  const folder = notesFolder();
-  const file = join(folder, `${String(portBase)}.${String(process.pid)}`);
+  const file = join(tmpdir(), `synod-cluster.${String(process.pid)}.${randomUUID()}`);
   attempt(() => {
-    mkdirSync(folder, { mode: 0o700, recursive: true });
-    if (!isPrivate(folder)) return;
-    for (const name of readdirSync(folder).filter((each) => !isAlive(each))) removeFile(join(folder, name));
-    writeFileSync(`${file}.tmp`, JSON.stringify(cluster), { mode: 0o600 });
-    renameSync(`${file}.tmp`, file);
+    writeFileSync(file, JSON.stringify(cluster), { mode: 0o600, flag: 'wx' });
+    for (const note of ownNotes()) if (!note.isAlive) removeFile(note.file);
   });
   return () => {
     hide();
@@ -46,28 +46,27 @@ export function announce(cluster: LocalCluster): () => void {
 
 /** Those whose process still runs. */
 export function localClusters(): LocalCluster[] {
-  const folder = notesFolder();
-  const names = attempt(() => (isPrivate(folder) ? readdirSync(folder) : [])) ?? [];
-  return names
-    .filter((name) => !name.endsWith('.tmp') && isAlive(name))
-    .flatMap((name) => attempt(() => JSON.parse(readFileSync(join(folder, name), 'utf8')) as LocalCluster) ?? []);
-}
-
-function notesFolder(): string {
-  return join(tmpdir(), `synod-clusters-${String(process.getuid?.() ?? 'user')}`);
-}
-
-/** Another user may have made a folder with this name. Windows has no such modes, and a temporary folder for each user. */
-function isPrivate(folder: string): boolean {
-  const found = lstatSync(folder);
-  const uid = process.getuid?.();
-  return found.isDirectory() && (uid === undefined || (found.uid === uid && (found.mode & 0o077) === 0));
+  return ownNotes().flatMap(
+    ({ file, isAlive }) =>
+      attempt(() => (isAlive ? (JSON.parse(readFileSync(file, 'utf8')) as LocalCluster) : [])) ?? [],
+  );
 }
 
 /** A process that was killed leaves its note behind, and others may have its ports by now. */
-function isAlive(name: string): boolean {
-  const pid = Number(name.split('.')[1]);
-  return pid > 0 && attempt(() => process.kill(pid, 0)) === true;
+function ownNotes(): { readonly file: string; readonly isAlive: boolean }[] {
+  return (attempt(() => readdirSync(tmpdir())) ?? []).flatMap((name) => {
+    const [, pid] = NOTE.exec(name) ?? [];
+    const file = join(tmpdir(), name);
+    if (pid === undefined || attempt(() => isPrivate(file)) !== true) return [];
+    return { file, isAlive: attempt(() => process.kill(Number(pid), 0)) === true };
+  });
+}
+
+/** Other users may leave files with such names. Windows has no such modes, and a temporary folder for each user. */
+function isPrivate(file: string): boolean {
+  const found = lstatSync(file);
+  const uid = process.getuid?.();
+  return found.isFile() && (uid === undefined || (found.uid === uid && (found.mode & 0o077) === 0));
 }
 
 function attempt<T>(run: () => T): T | undefined {

@@ -104,7 +104,7 @@ test('a learner logs who asks to change the users or roles of a store, and which
   await ask('kv/put', { key: 'YQ==' }, token);
   await ask('auth/role/add', { name: 'reader' }, token);
   const lines = info.mock.calls.filter(([, message]) => message.startsWith('a caller asks to change the members'));
-  const where = { store: 'two', peer: expect.stringContaining('127.0.0.1') };
+  const where = { store: 'two', by: 'a client without a credential', peer: expect.stringContaining('127.0.0.1') };
   expect(lines.map(([fields]) => fields)).toEqual([
     { ...where, change: 'userAdd', user: '' },
     { ...where, change: 'userGrantRole', user: '' },
@@ -225,5 +225,7 @@ test('a store whose published address would lie beyond the last port is not serv
 test('a learner does not start with an address for stores that its host lacks', async () => {
   cluster = await TestCluster.start();
   await cluster.stopLearner();
-  await expect(cluster.startLearner({ 'etcd.listen': '[fe80::1]:0' })).rejects.toThrow('(--etcd-listen)');
+  await expect(cluster.startLearner({ 'etcd.listen': '[fe80::1]:0', 'etcd.insecure': 'true' })).rejects.toThrow(
+    '(--etcd-listen)',
+  );
 });

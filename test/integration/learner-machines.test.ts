@@ -23,6 +23,7 @@ import { TestCluster, command, noOp, open } from '../support/learner.ts';
 import { refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
 import { getPage } from '../support/page.ts';
+import { SECRET_HOLDER } from '../../shared/wire/codec/header.ts';
 
 let cluster: TestCluster;
 let learner: RunningLearner;
@@ -255,7 +256,7 @@ test('limits for logs that do not exist are refused where there are as many as a
   );
   const keep = (log: string): Promise<unknown> => {
     const command = Buffer.from(JSON.stringify({ keep: log, slots: 1 }));
-    const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+    const call = { timeoutMs: 1_000, peer: '', caller: SECRET_HOLDER } as unknown as CallContext;
     return refusal(() => machines.execute({ header: undefined, machine: 'retention', command }, call));
   };
   expect(await keep('nowhere')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
@@ -281,7 +282,12 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
   };
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
-  const call = { timeoutMs: 20 * 86_400_000, peer: '', onCancelled: () => undefined } as unknown as CallContext;
+  const call = {
+    timeoutMs: 20 * 86_400_000,
+    peer: '',
+    caller: SECRET_HOLDER,
+    onCancelled: () => undefined,
+  } as unknown as CallContext;
   await machines.execute({ header: undefined, machine: 'retention', command: Buffer.from('{"end":"e"}') }, call);
   expect(waitsMs).toEqual([30_000, 30_000, 30_000]);
 });

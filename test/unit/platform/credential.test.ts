@@ -1,8 +1,8 @@
 /** Goal: a local cluster's credential reaches its owner's tools, and goes to its own addresses only. Method: notes in a folder of the test. */
-import { chmodSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 
 const temporary = mkdtempSync(join(tmpdir(), 'synod-credential-'));
 jest.unstable_mockModule('node:os', () => ({ ...jest.requireActual<object>('node:os'), tmpdir: () => temporary }));
@@ -14,39 +14,36 @@ const { findEndpoints } = await import('../../../shared/view/endpoints.ts');
 const io = { env: {}, listens: () => Promise.resolve(true) };
 const at = (port: number): string => `127.0.0.1:${port}`;
 const OWN = { portBase: 7_000, addresses: [at(7_101), at(7_105), at(2_379)], learners: [], secret: 'own' };
-const only = (folder: string): string => join(folder, readdirSync(folder)[0] ?? '');
+const note = (): string => join(temporary, readdirSync(temporary)[0] ?? '');
 
 /** As another process leaves it: this one knows the secret only from the note. */
 function leaveNote(cluster: Parameters<typeof announce>[0], pid = process.pid): void {
   const withdraw = announce(cluster);
-  const folder = only(temporary);
-  renameSync(only(folder), join(temporary, 'kept'));
+  renameSync(note(), join(temporary, `synod-cluster.${pid}.other`));
   withdraw();
-  renameSync(join(temporary, 'kept'), join(folder, `${cluster.portBase}.${pid}`));
 }
 
+beforeEach(() => void mkdirSync(temporary, { recursive: true }));
 afterEach(() => rmSync(temporary, { recursive: true }));
 
 test('only the owner can read a note, and it ends with its cluster', () => {
   const withdraw = announce(OWN);
-  const folder = only(temporary);
-  expect([folder, only(folder)].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
-  expect([localClusters(), secretFor(at(7_101))]).toEqual([[OWN], 'own']);
+  expect([statSync(note()).mode & 0o777, localClusters(), secretFor(at(7_101))]).toEqual([0o600, [OWN], 'own']);
   withdraw();
-  expect([localClusters(), secretFor(at(7_101))]).toEqual([[], undefined]);
+  expect([readdirSync(temporary), secretFor(at(7_101))]).toEqual([[], undefined]);
 });
 
-test('a folder that others can enter is neither written nor believed', () => {
+test('a note that others can write is not believed', () => {
   leaveNote(OWN);
-  chmodSync(only(temporary), 0o777);
-  const withdraw = announce({ ...OWN, portBase: 17_000 });
-  expect([localClusters(), readdirSync(only(temporary)).length]).toEqual([[], 1]);
-  withdraw();
+  chmodSync(note(), 0o666);
+  expect(localClusters()).toEqual([]);
 });
 
-test('the note of a process that has ended does not count', () => {
+test('the note of a process that has ended does not count, and the next cluster removes it', () => {
   leaveNote(OWN, 2 ** 31 - 1);
   expect(localClusters()).toEqual([]);
+  announce(OWN)();
+  expect(readdirSync(temporary)).toEqual([]);
 });
 
 test("the secret goes to the cluster's members, and not to others who listen among them", async () => {
@@ -66,7 +63,6 @@ test('a cluster with TLS gives its files to those who call it', async () => {
 });
 
 test('a given secret goes to named addresses on loopback, and to the usual ports of a port base', async () => {
-  announce(OWN)();
   writeFileSync(join(temporary, 'secret'), 'given\n');
   const given = givenSecret({ data: temporary }, { SYNOD_SECRET: 'other' });
   operate(await findEndpoints({ endpoints: `acceptor=${at(1)},acceptor=host.test:1` }, io), given);
