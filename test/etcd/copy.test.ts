@@ -31,6 +31,7 @@ import {
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
+import { SECRET } from '../support/secret.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
 import { synodctl } from './synodctl.ts';
@@ -42,7 +43,7 @@ let source: LocalStore;
 let root: StoreClient;
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'synod-copy-'));
-  store = await LocalStore.start();
+  store = await LocalStore.withSecret(SECRET);
   source = await LocalStore.start();
   const user = { name: 'root', password: 'secret' };
   root = new StoreClient({ addresses: [store.address], tls: undefined, user, timeoutMs: 120_000 });
@@ -274,6 +275,9 @@ test.each([
 });
 
 test('only root installs into a store with login, which a state without login does not open', async () => {
+  // Here nobody is an operator.
+  await store.stop();
+  store = await LocalStore.start();
   await protect(store, 'here');
   const records = [user('ann'), key('a')];
   for (const login of [[], ['--user', 'ann:ann-here']])

@@ -20,6 +20,7 @@ import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
 import { synodctl as synodctlAt } from './synodctl.ts';
 import type { Result } from './synodctl.ts';
+import { SECRET } from '../support/secret.ts';
 
 let folder: string;
 let store: LocalStore;
@@ -40,7 +41,7 @@ const json = async (...args: string[]): Promise<unknown[]> =>
   (await synodctl([...args, '--json'])).out.map((line) => JSON.parse(line) as unknown);
 
 async function another(): Promise<LocalStore> {
-  const other = await LocalStore.start();
+  const other = await LocalStore.withSecret(SECRET);
   others.push(other);
   return other;
 }

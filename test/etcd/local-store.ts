@@ -7,7 +7,9 @@ import type { StoreSettings } from '../../services/learner/etcd/served-store.ts'
 import type { StoreNode } from '../../shared/node/store/node.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
-import type { RunningServer } from '../../shared/platform/grpc/server.ts';
+import type { RunningServer, ServeOptions } from '../../shared/platform/grpc/server.ts';
+import { MembershipSecret } from '../../shared/platform/membership-secret.ts';
+import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { StoreLog } from '../support/store-log.ts';
 
@@ -35,6 +37,7 @@ export class LocalStore {
     settings: Partial<StoreSettings> = {},
     log = new StoreLog(realClock),
     deafness?: () => string | undefined,
+    door: Pick<ServeOptions, 'admit'> = {},
   ): Promise<LocalStore> {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
@@ -50,9 +53,16 @@ export class LocalStore {
       http1: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined),
       address: '127.0.0.1:0',
       facing: 'clients',
+      ...door,
       log: silentLog,
     });
     return new LocalStore(server, served, log);
+  }
+
+  /** One at which callers with this secret are operators. */
+  static withSecret(secret: string): Promise<LocalStore> {
+    const door = new MembershipSecret(secret);
+    return LocalStore.start({}, undefined, undefined, { admit: (call) => door.admit(call, STORE_RIGHTS) });
   }
 
   /** Streams that are open. */

@@ -37,7 +37,10 @@ export function requestOf(path: string, header: Header): Uint8Array {
 /** A message with the header, at any depth; undefined if it has none. */
 function naming(type: string, header: Header): object | undefined {
   const { fields = [] } = MESSAGES.get(type) ?? {};
-  const values = valuesFor(header);
+  const values: Record<string, unknown> = {
+    ...valuesFor(header),
+    ...(type.endsWith('FollowHello') && { acceptor: 1 }),
+  };
   const filled = Object.fromEntries(fields.flatMap(({ name }) => (name in values ? [[name, values[name]]] : [])));
   for (const { name, typeName, repeated } of fields) {
     if (repeated || typeName === type) continue;

@@ -207,7 +207,8 @@ test('with etcd.insecure, a learner with TLS serves its store without it, to cli
   const [visit, plain] = [new StoreVisit(store, {}), new Visit(roles, 'grpc', {})];
   try {
     expect(await visit.tries({ path: '/etcdserverpb.KV/Put' })).toBe('heard');
-    expect(await visit.tries(JSON_METHODS.find(({ json }) => json === '/v3/kv/put')!)).toBe('heard');
+    const asJson = { method: 'POST', body: '{', headers: { connection: 'close' } };
+    expect((await fetch(`http://${store}/v3/kv/put`, asJson)).status).toBe(400);
     expect((await plain.call(LearnerServiceService.status.path)).code).toBe(STATUS.UNAVAILABLE);
   } finally {
     visit.close();
