@@ -127,6 +127,20 @@ test('hands on a setting of cluster.env and a revocation, and makes the folder o
   expect(facts('learner-4').id).toMatch(/learner\/4$/);
 });
 
+test('with a new authority at the top of ca.crt, issues what was deleted, and leaves the rest', async () => {
+  await init(...LISTS);
+  mark({ isFinished: true });
+  const next = await makeAuthority(record());
+  const both = `${next.certificate}\n${read('authority/ca.crt')}`;
+  writeFileSync(join(dir, 'authority/ca.crt'), both);
+  writeFileSync(join(dir, 'authority/ca.key'), next.key);
+  rmSync(join(dir, 'learner-1/tls.crt'));
+  expect(await changedBy(init)).toEqual(['learner-1/ca.crt', 'learner-1/tls.crt', 'learner-1/tls.key']);
+  expect(read('learner-1/ca.crt')).toBe(both);
+  const issued = new X509Certificate(read('learner-1/tls.crt'));
+  expect(issued.verify(new X509Certificate(next.certificate).publicKey)).toBe(true);
+});
+
 test('an id that was forgotten can be given later, until disks are bound', async () => {
   await init(...LISTS);
   expect(await init('--cluster', 'old')).toMatchObject({ code: 0 });
