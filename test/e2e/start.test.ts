@@ -31,7 +31,7 @@ describe('npm start', () => {
     const [address, url = ''] = await eventually('the console', () => /(http:\S+)#token=\S+/.exec(run.out()) ?? false);
     expect(url).toBe(`http://127.0.0.1:${portBase + 701}/`);
     expect((await send(url, '')).body).toContain('<title>Synod</title>');
-    expect((await send(url, 'api/session')).body).toContain('"rights":[]');
+    expect((await send(url, 'api/session')).status).toBe(401);
     expect((await send(address, 'api/session')).body).toContain('"rights":["write","operate"]');
     expect(run.out()).toContain(`npx synodctl propose hello --port-base ${portBase}`);
     const proposed = await synodctl(portBase, ['propose', 'hello']);

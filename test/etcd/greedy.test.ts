@@ -169,7 +169,7 @@ test.each([
 test.each([
   ["an operator's snapshot needs none of the places that clients can keep", 'operator', {}, 'sent'],
   ["control: a client's does", 'client', {}, 'etcdserver: too many requests'],
-  ['without TLS everybody is an operator, and needs a place', 'operator', undefined, 'etcdserver: too many requests'],
+  ['without TLS, neither does that of an operator by the secret', 'operator', undefined, 'sent'],
 ] as const)('%s', async (_, role, identity, outcome) => {
   const { snapshots } = store.served;
   const others = Array.from('abcdefgh', (name) => ({ name }));

@@ -24,6 +24,7 @@ import { configurationId } from '../../shared/platform/configuration.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import { createCluster } from '../support/init.ts';
 import { freePorts } from '../support/ports.ts';
+import { SECRET } from '../support/secret.ts';
 import { until } from '../support/until.ts';
 import { describeWith, Python, pythonTools } from './support.ts';
 
@@ -46,9 +47,11 @@ describeWith(tools, 'an acceptor in Python', () => {
   async function startPython(...flags: string[]): Promise<Connection> {
     const [port = 0] = await freePorts(1);
     const address = `127.0.0.1:${port}`;
-    const process = python.start('acceptor.py', [
-      ...['--id', '1', '--cluster', 'test', '--listen', address, '--acceptors', `1=${address}`, ...flags],
-    ]);
+    const process = python.start(
+      'acceptor.py',
+      [...['--id', '1', '--cluster', 'test', '--listen', address, '--acceptors', `1=${address}`, ...flags]],
+      { SYNOD_SECRET: SECRET },
+    );
     cleanups.push(async () => {
       process.child.kill('SIGTERM');
       expect(await process.ended).toBe(0);

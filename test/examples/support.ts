@@ -95,8 +95,8 @@ export class Python {
   }
 
   /** Starts a script; `lines` are those of its standard output, `said` what came on standard error. */
-  start(name: string, args: readonly string[]): Started {
-    const child = spawn(this.command, [this.script(name), ...args], { env: this.env });
+  start(name: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Started {
+    const child = spawn(this.command, [this.script(name), ...args], { env: { ...this.env, ...env } });
     this.#running.add(child);
     return started(child, () => this.#running.delete(child));
   }
