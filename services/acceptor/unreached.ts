@@ -10,7 +10,6 @@ import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts } from '../../shared/platform/member.ts';
 import { isHeard, ON_WIRE } from '../../shared/view/hearing.ts';
 import type { Said } from '../../shared/view/member.ts';
-import { endsLearning } from '../../shared/view/paths.ts';
 import { writeMember } from '../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -66,16 +65,12 @@ export async function objectionsTo(
     unreachedBy('proposer', directories.proposer, change, host, timeoutMs),
     unreachedBy('learner', directories.learner, change, host, timeoutMs),
   ]);
-  const objections = [...proposers.objections, ...learners.objections];
-  return objections.length === 0 && endsLearning(change.present, change.planned, proposers.heard, learners.heard)
-    ? ['no proposer and learner that answer would hear a quorum of acceptors in common after the change']
-    : objections;
+  return [...proposers, ...learners];
 }
 
 /**
- * `objections`: the members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one and they
+ * The members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one and they
  * outnumber those that do not answer. The pods that leave cannot wait long, so one of several members must not hold their removal back.
- * `heard`: the acceptors that each member hears; empty unless most members answer.
  */
 async function unreachedBy(
   role: Asking['role'],
@@ -83,8 +78,8 @@ async function unreachedBy(
   change: Succession,
   host: MemberPorts,
   timeoutMs: number,
-): Promise<{ objections: string[]; heard: (readonly number[])[] }> {
-  if (directory === undefined) return { objections: [], heard: [] };
+): Promise<string[]> {
+  if (directory === undefined) return [];
   const { clock, log } = host;
   for (const end = clock.now() + timeoutMs; !directory.isAsked && clock.now() < end;) await pause(clock, 10);
   // As a client, which need not name a configuration: the member may not have heard of the last change.
@@ -118,14 +113,13 @@ async function unreachedBy(
   // A member that this acceptor cannot ask may work well with those that stay.
   const silent = asked.length - effects.length;
   const objecting = losing.length > silent ? losing : [];
-  const objections = [
+  return [
     ...objecting.map(
       ({ who, heard }) =>
         `${who} hears only acceptors ${heard.join(', ')}, and no ${role} that answers would have a quorum after the change`,
     ),
     ...effects.flatMap(({ who, troubles }) => troubles.map((trouble) => `${who} ${trouble}`)),
   ];
-  return { objections, heard: effects.length > silent ? effects.map(({ heard }) => heard) : [] };
 }
 
 async function effectOn(asking: Asking, { present, planned }: Succession): Promise<Omit<Effect, 'who'>> {

@@ -34,7 +34,9 @@ export function requestsFor(log: LearnerLog, to: number, quorum: QuorumSystem, p
     note('finish');
   }
   const source = step > 0 && step % 4 === 0 ? (preferred + 1) % quorum.size : preferred;
-  const voter = chosen === undefined ? source : voterOf(chosen, source, quorum.size);
+  // The leader may not reach the source.
+  const heard = chosen ?? log.tallies.rangeAt(from)?.value.find(({ batch }) => batch === undefined);
+  const voter = heard === undefined ? source : voterOf(heard, source, quorum.size);
   const askedForValues = step >= 2 ? everybody(quorum) : 1 << voter;
   for (let acceptor = 0; acceptor < quorum.size; acceptor++) {
     const values = (askedForValues & (1 << acceptor)) !== 0;

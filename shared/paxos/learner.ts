@@ -1,7 +1,7 @@
 /**
  * The learner: counts votes until a quorum of distinct acceptors has voted for a slot at one ballot (R9), and passes on the chosen values
- * in slot order, without gaps (R11). Missing votes are fetched from acceptors or other learners. If votes alone cannot decide a slot, the
- * learner asks a proposer to complete it.
+ * in slot order, without gaps (R11). Missing votes are fetched from acceptors or other learners. Acceptors then also say at which ballot the
+ * proposer has counted a quorum, and one vote at that ballot will do. If that cannot decide a slot, the learner asks a proposer to complete it.
  */
 import { assert, assertNever, InvariantError } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
@@ -13,7 +13,7 @@ import { identityOfOne } from './identity.ts';
 import { logOf, type LearnerEffect, type LearnerEvent } from './learner-events.ts';
 import { newLog, patienceOf, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
-import type { Fetched, ToLearner, Votes } from './messages.ts';
+import type { ChosenAt, Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment } from './step.ts';
 import { takeChosen } from './taken.ts';
@@ -231,6 +231,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         identity,
         voters: (mine?.voters ?? 0) | bit,
         batch: mine?.batch ?? batch,
+        isVouchedFor: mine?.isVouchedFor,
       };
       if (mine?.batch !== undefined && batch !== undefined)
         assert(
@@ -242,6 +243,18 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       assertOneChosen(merged, this.#quorum, log.name, a, b);
       return merged;
     });
+  }
+
+  /** R9: only votes at that very ballot are for the chosen values. An acceptor outside the quorum may have an older one. */
+  #onChosenAt(log: LearnerLog, { ballot, from, to }: ChosenAt): void {
+    const matches = (tally: Tally): boolean => sameBallot(tally.ballot, ballot) && tally.identity === undefined;
+    for (const range of log.tallies.within(from, to))
+      log.tallies.update(range.from, range.to, (tallies = [], a, b) => {
+        const vouched = tallies.map((tally) => (matches(tally) ? { ...tally, isVouchedFor: true } : tally));
+        assertOneChosen(vouched, this.#quorum, log.name, a, b);
+        return vouched;
+      });
+    this.#deliver(log);
   }
 
   #onChosen(name: string, first: number, batch: Batch, ballot: Ballot): void {
@@ -331,6 +344,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   // ── gaps ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #onFetched(log: LearnerLog, fetched: Fetched): void {
+    for (const chosen of fetched.chosen ?? []) this.#onChosenAt(log, chosen);
+    // The next slot is still being voted on. A request now would be in vain, and the one after it would have to wait longer.
+    if (fetched.watermark <= log.next && log.tallies.rangeAt(log.next) !== undefined) return;
     // The whole reply was useful and more slots are missing: request the next part immediately, but only once.
     const isDone = log.next >= fetched.until && log.next > log.askedFrom && fetched.from === log.askedFrom;
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);

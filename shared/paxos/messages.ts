@@ -50,6 +50,18 @@ export interface Accept {
   readonly batch: Batch;
   /** All slots below are chosen, as far as the sender knows. */
   readonly watermark: number;
+  /** Only from a leader: the slots from here up to the watermark were chosen at this ballot. */
+  readonly chosenFrom?: number | undefined;
+}
+
+/**
+ * A proposer has counted a phase-2 quorum for the slots [from, to) at this classic ballot. Such a ballot has one value in each slot, so one
+ * vote at it is enough for a learner (R9). Like a vote, it holds only in the configuration in which it was said.
+ */
+export interface ChosenAt {
+  readonly ballot: Ballot;
+  readonly from: number;
+  readonly to: number;
 }
 
 /** The leader steps down: its grace period ends, and the log is closed. */
@@ -64,6 +76,7 @@ export interface Tell {
   readonly kind: 'tell';
   readonly log: string;
   readonly watermark: number;
+  readonly chosen?: ChosenAt | undefined;
 }
 
 /** A proposer that leads logs, but had nothing else to send, is alive. Renews the grace period of all its logs. */
@@ -204,6 +217,8 @@ export interface Fetched {
   readonly highest: number;
   readonly watermark: number;
   readonly floor: number;
+  /** What proposers have said of the requested slots. */
+  readonly chosen?: readonly ChosenAt[] | undefined;
 }
 
 export type ToLearner = Votes | Head | Fetched;

@@ -11,6 +11,8 @@ export interface Tally {
   readonly identity: string | undefined;
   readonly voters: number;
   readonly batch: Batch | undefined;
+  /** Its proposer has counted a quorum, of which this learner may hear only one. */
+  readonly isVouchedFor?: boolean | undefined;
 }
 
 /** All acceptors, as a set of voters. */
@@ -29,7 +31,8 @@ export function differ(a: Tally, b: Tally): boolean {
 }
 
 /** R9: a quorum for this kind of ballot has voted for it. */
-export function isChosen({ ballot, voters }: Tally, quorum: QuorumSystem): boolean {
+export function isChosen({ ballot, voters, isVouchedFor }: Tally, quorum: QuorumSystem): boolean {
+  if (isVouchedFor === true) return true;
   return isFast(ballot) ? quorum.isFast(voters) : quorum.isPhase2(voters);
 }
 

@@ -17,7 +17,6 @@ import type { Member, Said } from './member.ts';
 import {
   acceptorLinks,
   areProposersApart,
-  crossedPairs,
   failsCheck,
   heardBy,
   maskOf,
@@ -392,21 +391,11 @@ function judge(
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
     return allCutOff(members, 'no proposer gets answers from enough acceptors');
   if (learners.all) return unlearned;
-  return judgeRoles(members, connected, crossedPairs(members, connected, ids, quorum), [
-    silent,
-    proposers.text,
-    learners.text,
-    withoutPhase1(members, ids, quorum),
-  ]);
+  return judgeRoles(members, connected, [silent, proposers.text, learners.text, withoutPhase1(members, ids, quorum)]);
 }
 
 /** The rest of `judge`, where enough acceptors can vote. `connected`: the proposers that reach a quorum. `away`: the members that are away, in words. */
-function judgeRoles(
-  members: readonly Member[],
-  connected: readonly Reach[],
-  crossed: ReturnType<typeof crossedPairs>,
-  away: readonly string[],
-): Deciding {
+function judgeRoles(members: readonly Member[], connected: readonly Reach[], away: readonly string[]): Deciding {
   // One that lacks learners, or is not found yet, may still choose values.
   const isNoneReady = awayOf('proposer', members, isReady).all;
   const missing = missingValues(members);
@@ -416,16 +405,12 @@ function judgeRoles(
   // Each of the checks before may have been passed by another proposer.
   if (areAllAsked('proposer', members) && connected.every(({ lacksFollower }) => lacksFollower))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const common = `${names(crossed.learners, 'learner')} and ${names(crossed.proposers, 'proposer')} have no quorum of acceptors in common, so these learners may miss the logs that these proposers lead`;
-  if (crossed.areAll && areAllAsked('proposer', members) && areAllAsked('learner', members))
-    return answer(null, 'NO LEARNER', `${common}, and stores may wait`);
   return okDespite([
     ...away,
     ...unableTexts(
       members,
       connected.map(({ id }) => id),
     ),
-    crossed.learners.length === 0 ? '' : common,
   ]);
 }
 

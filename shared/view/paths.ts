@@ -61,33 +61,8 @@ export function reachedByProposers(members: readonly Member[]): Reach[] {
 }
 
 /**
- * A learner counts only votes that it hears itself. So it needs a quorum among the acceptors that the leader reaches; it is not enough that each
- * of the two has one. Returns the learners and proposers that have none in common, and whether that holds for every pair.
- */
-export function crossedPairs(
-  members: readonly Member[],
-  proposers: readonly Reach[],
-  ids: readonly number[],
-  quorum: QuorumSystem,
-): { readonly learners: number[]; readonly proposers: number[]; readonly areAll: boolean } {
-  const learners = answeringOf('learner', members)
-    .map(({ id, said }) => ({ id, heard: maskOf(ids, heardBy(said)) }))
-    .filter(({ heard }) => quorum.isPhase2(heard));
-  const pairs = learners.flatMap(({ id: learner, heard }) =>
-    proposers.flatMap(({ id: proposer, told }) =>
-      quorum.isPhase2(heard & maskOf(ids, told)) ? [] : { learner, proposer },
-    ),
-  );
-  return {
-    learners: [...new Set(pairs.map(({ learner }) => learner))],
-    proposers: [...new Set(pairs.map(({ proposer }) => proposer))],
-    areAll: pairs.length > 0 && pairs.length === learners.length * proposers.length,
-  };
-}
-
-/**
- * Whether some proposer and some learner have a quorum in common now, and none would after a change. Each member is given by the acceptors
- * that it hears. New acceptors count as heard.
+ * Whether some proposer and some learner hear quorums that have an acceptor in common now, and none would after a change. Each member is
+ * given by the acceptors that it hears. New acceptors count as heard.
  */
 export function endsLearning(
   present: Configuration,
@@ -98,7 +73,8 @@ export function endsLearning(
   const learnsIn = (of: Configuration, added: readonly number[]): boolean => {
     const [ids, quorum] = [idsOf(of), quorumOf(of)];
     const hears = (heard: readonly number[]): number => maskOf(ids, [...heard, ...added]);
-    return proposers.some((proposer) => learners.some((learner) => quorum.isPhase2(hears(proposer) & hears(learner))));
+    const quorums = (members: typeof proposers): number[] => members.map(hears).filter((set) => quorum.isPhase2(set));
+    return quorums(proposers).some((proposer) => quorums(learners).some((learner) => (proposer & learner) !== 0));
   };
   return learnsIn(present, []) && !learnsIn(successor, idsOf({ members: newcomersOf(present, successor) }));
 }

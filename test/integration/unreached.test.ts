@@ -145,12 +145,7 @@ test.each<[string, string[], number]>([
   ).toHaveLength(count);
 });
 
-test.each<[string, string[], string, number]>([
-  ['would have no quorum in common', ['1245'], '2345', 1],
-  ['would keep one, through a second proposer', ['1245', '2345'], '2345', 0],
-  ['have none to lose', ['124'], '235', 0],
-])('the objections if proposers and a learner %s', async (_, proposers, hears, count) => {
+test('there is no objection if a proposer and a learner would each keep a quorum of their own', async () => {
   const change = { present: configurationOf('12345'), planned: configurationOf('123') };
-  const fakes = proposers.map((each) => ({ hears: each }));
-  expect(await objectionsOf(change, fakes, [{ hears }])).toHaveLength(count);
+  expect(await objectionsOf(change, [{ hears: '1245' }], [{ hears: '2345' }])).toEqual([]);
 });

@@ -21,6 +21,8 @@ const IGNORED = new Set([
   ...['$heard', '$heartbeatAt', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
   ...['$voteMemory', 'promiseRoom', '$measuredBytes'],
+  // What acceptors pass on only with `fetched`, which no learner hears here.
+  'chosenAt',
   // What a proposal carries for people.
   ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', 'watched', '$preparedAt'],
   ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', '$trimmedBelow'],

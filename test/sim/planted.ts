@@ -116,6 +116,11 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replace: 'const mine = tallies[0];',
   },
   {
+    name: 'a learner takes any vote for the one that the proposer named',
+    find: 'sameBallot(tally.ballot, ballot) && tally.identity === undefined;',
+    replace: 'tally.identity === undefined;',
+  },
+  {
     name: 'messages leave before the sync, duplicates included',
     find: 'held !== undefined && held.position <= synced;',
     replace: 'held !== undefined;',

@@ -73,7 +73,9 @@ const toAcceptor: ToAcceptor[] = [
   { kind: 'accept', log, ballot: BALLOT_ZERO, first: 7, batch: batch.slice(0, 1), watermark: 2 },
   { kind: 'accept', log, ballot: { ...ballot, round: 2 ** 48 }, first: top - 3, batch, watermark: top },
   { kind: 'resign', log, ballot },
+  { kind: 'accept', log, ballot, first: 9, batch, watermark: 8, chosenFrom: 0 },
   { kind: 'tell', log, watermark: 17 },
+  { kind: 'tell', log, watermark: 17, chosen: { ballot, from: 3, to: 5 } },
   { kind: 'alive' },
   { kind: 'any', log, ballot: fast, from: 9 },
 ];
@@ -145,6 +147,8 @@ const toLearner: ToLearnerOrTip[] = [
   { kind: 'head', log, highest: 0, watermark: 1, floor: 1 },
   { kind: 'fetched', log, from: 4, until: 9, highest: 20, watermark: 9, floor: 4 },
   { kind: 'ended', log },
+  { kind: 'fetched', log, from: 4, until: 9, highest: 9, watermark: 9, floor: 4, chosen: [{ ballot, from: 0, to: 9 }] },
+  { kind: 'tip', log, id: 0, tip: -1, learners: [{ learner: 2, disk: 'ab'.repeat(16) }] },
   { kind: 'tip', log, id: 9, tip: -1 },
   { kind: 'tip', log, id: 9, tip: ENDED_TIP },
   { kind: 'tip', log, id: 10, tip: 0 },

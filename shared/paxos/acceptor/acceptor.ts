@@ -28,6 +28,7 @@ import {
   keptBy,
   mayGrow,
   newLog,
+  noteChosen,
   notFast,
   open,
   pageOf,
@@ -184,7 +185,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         return this.#onResign(message.log, message.ballot);
       case 'tell': {
         const log = this.#logs.get(message.log);
-        if (log !== undefined && message.watermark <= LIMITS.slotsMax) this.#raiseWatermark(log, message.watermark);
+        if (log === undefined || message.watermark > LIMITS.slotsMax) return;
+        if (message.chosen !== undefined) noteChosen(log, message.chosen);
+        this.#raiseWatermark(log, message.watermark);
         return;
       }
       case 'any':
@@ -336,6 +339,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       to: event.from,
       message: acceptedAt(log, ballot, first, batch),
     });
+    if (accept.chosenFrom !== undefined) noteChosen(log, { ballot, from: accept.chosenFrom, to: accept.watermark });
     this.#raiseWatermark(log, accept.watermark);
   }
 
@@ -492,6 +496,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
           },
         });
     }
+    const chosen = head.chosenAt.filter((each) => Math.max(each.from, from) < Math.min(each.to, fetch.to));
     this.#out.push({
       kind: 'reply-learner',
       to: event.from,
@@ -503,6 +508,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         highest: head.highest,
         watermark: head.watermark,
         floor: head.floor,
+        ...(chosen.length > 0 && { chosen }),
       },
     });
   }

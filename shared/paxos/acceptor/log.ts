@@ -15,7 +15,16 @@ import {
   type Owner,
 } from '../ballot.ts';
 import { identityOfOne } from '../identity.ts';
-import type { Accept, Accepted, AcceptorRecord, Held, LogState, RejectReason, ToLearner } from '../messages.ts';
+import type {
+  Accept,
+  Accepted,
+  AcceptorRecord,
+  ChosenAt,
+  Held,
+  LogState,
+  RejectReason,
+  ToLearner,
+} from '../messages.ts';
 import type { AcceptorLogStatus, AcceptorOptions } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
@@ -77,6 +86,8 @@ export interface LogRecord {
   rewriting: boolean;
   /** Learners have asked for slots below this one. */
   asked: number;
+  /** What proposers last said was chosen, the latest first. Only in memory: a learner that needs more has the slots finished. */
+  chosenAt: readonly ChosenAt[];
   /** By learner disk. */
   readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'>>;
 }
@@ -105,8 +116,17 @@ export function newLog(name: string): LogRecord {
     oldVotesVersion: 0,
     rewriting: false,
     asked: 0,
+    chosenAt: [],
     holders: new Map(),
   };
+}
+
+/** One for the leader's own slots, and some for older ones that learners have asked it to finish. */
+const CHOSEN_AT_MAX = 4;
+
+/** A leader's range grows with each Accept, and takes the place of the one before. */
+export function noteChosen(log: LogRecord, chosen: ChosenAt): void {
+  log.chosenAt = [chosen, ...log.chosenAt.filter(({ from }) => from !== chosen.from)].slice(0, CHOSEN_AT_MAX);
 }
 
 interface Range {

@@ -4,7 +4,7 @@
  */
 import type { RangeMap } from '../../base/range-map.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
-import type { Accepted, Promised } from '../messages.ts';
+import type { Accepted, ChosenAt, Promised } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
 import { countVote, newFlights, type Flight } from './flights.ts';
 import { note, type Context } from './types.ts';
@@ -88,10 +88,11 @@ export class LeaderFinishing {
     return step;
   }
 
-  /** True when all slots have their quorum. */
-  onAccepted(acceptor: number, message: Accepted): boolean {
-    if (this.#flights === undefined) return false;
+  /** The slots that were sent, once all have their quorum. */
+  onAccepted(acceptor: number, message: Accepted): ChosenAt | undefined {
+    if (this.#flights === undefined) return undefined;
     countVote(this.#ctx, this.#flights, acceptor, message);
-    return this.#flights.every((flight) => this.#ctx.quorum.isPhase2(flight.voters));
+    if (!this.#flights.every((flight) => this.#ctx.quorum.isPhase2(flight.voters))) return undefined;
+    return { ballot: this.#phase1.ballot, from: this.#flights[0]?.first ?? this.to, to: this.to };
   }
 }

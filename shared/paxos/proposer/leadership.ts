@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { RangeMap } from '../../base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, checkNoConflict, slotsUsedUp } from '../broken-log.ts';
-import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
+import type { Accepted, ChosenAt, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
 import { Claims } from './claims.ts';
@@ -258,6 +258,7 @@ export class Leadership {
       first,
       batch,
       watermark: this.watermark,
+      chosenFrom: this.#start < this.watermark ? this.#start : undefined,
     });
     if (to === undefined) this.#told = this.watermark;
   }
@@ -305,7 +306,12 @@ export class Leadership {
     this.#full.remove(acceptor);
     this.#watched.accepted(this.ballot, acceptor, message.first, message.first + message.count);
     countVote(this.#ctx, this.#flights.all, acceptor, message);
-    if (this.#finishing?.onAccepted(acceptor, message) === true) this.#finishing = undefined;
+    const finished = this.#finishing?.onAccepted(acceptor, message);
+    if (finished !== undefined) {
+      this.#finishing = undefined;
+      // Its Accepts have named the slots from `#start` on.
+      if (finished.from < this.#start) this.#tell(finished);
+    }
     this.#advance();
   }
 
@@ -424,8 +430,13 @@ export class Leadership {
   }
 
   tellWatermark(): void {
-    sendTo(this.#ctx, undefined, { kind: 'tell', log: this.#log, watermark: this.watermark });
-    this.#told = this.watermark;
+    const { ballot, watermark } = this;
+    this.#tell(this.#start < watermark ? { ballot, from: this.#start, to: watermark } : undefined);
+    this.#told = watermark;
+  }
+
+  #tell(chosen: ChosenAt | undefined): void {
+    sendTo(this.#ctx, undefined, { kind: 'tell', log: this.#log, watermark: this.watermark, chosen });
   }
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */

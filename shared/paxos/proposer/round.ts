@@ -241,10 +241,9 @@ export class Round implements Attempt {
       ms: ctx.now - since,
     });
     // Only a round that joins the chosen prefix knows a new one.
-    if (this.#from <= this.#watermark && end > this.#watermark) {
-      this.#watermark = end;
-      sendTo(ctx, undefined, { kind: 'tell', log: this.log, watermark: end });
-    }
+    if (this.#from <= this.#watermark) this.#watermark = Math.max(this.#watermark, end);
+    const chosen = { ballot, from: first, to: end };
+    sendTo(ctx, undefined, { kind: 'tell', log: this.log, watermark: this.#watermark, chosen });
     this.#end({
       kind: 'chosen',
       from: this.#from,

@@ -78,7 +78,7 @@ const RISKS = {
     'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
   noQuorumThen: 'too few of the later acceptors can take part, so the change will be refused.',
   unlearned:
-    'afterwards, no proposer and learner that answer would hear a quorum of acceptors in common, so nothing could be learned.',
+    'afterwards, no proposer and learner that answer would hear quorums with an acceptor in common, so nothing could be learned.',
   noReserve: 'afterwards, the loss of one more acceptor can stop the cluster.',
   weaker: 'afterwards, the cluster survives fewer losses.',
   noGain: 'the cluster gets more acceptors, and survives no more losses than before.',

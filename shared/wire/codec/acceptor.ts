@@ -10,6 +10,7 @@ import { formatBallot, isFast, type Ballot } from '../../paxos/ballot.ts';
 import type {
   Accept,
   Accepted,
+  ChosenAt,
   FromAcceptor,
   LogState,
   Prepare,
@@ -142,7 +143,12 @@ export function writeToAcceptor(m: ToAcceptor): wire.ToAcceptor {
     case 'resign':
       return { message: { $case: 'resign', value: { log: m.log, ballot: writeBallot(m.ballot) } } };
     case 'tell':
-      return { message: { $case: 'tell', value: { log: m.log, watermark: m.watermark } } };
+      return {
+        message: {
+          $case: 'tell',
+          value: { log: m.log, watermark: m.watermark, chosen: m.chosen && writeChosenAt(m.chosen) },
+        },
+      };
     case 'alive':
       return { message: { $case: 'alive', value: {} } };
     case 'any':
@@ -163,7 +169,12 @@ export function readToAcceptor(frame: wire.ToAcceptor): ToAcceptor {
     case 'resign':
       return { kind: 'resign', log: logName(m.value.log), ballot: readBallot(m.value.ballot, 'resign.ballot') };
     case 'tell':
-      return { kind: 'tell', log: logName(m.value.log), watermark: whole(m.value.watermark, 'tell.watermark') };
+      return {
+        kind: 'tell',
+        log: logName(m.value.log),
+        watermark: whole(m.value.watermark, 'tell.watermark'),
+        ...(m.value.chosen && { chosen: readChosenAt(m.value.chosen) }),
+      };
     case 'alive':
       return { kind: 'alive' };
     case 'any': {
@@ -233,6 +244,7 @@ export function writeAccept(m: Accept): wire.Accept {
     count: m.batch.count,
     values: m.batch.bytes,
     watermark: m.watermark,
+    chosenFrom: m.chosenFrom,
   };
 }
 
@@ -252,7 +264,16 @@ export function readAccept(m: wire.Accept): Accept {
     first: m.first,
     batch,
     watermark: whole(m.watermark, 'accept.watermark'),
+    ...(m.chosenFrom !== undefined && { chosenFrom: whole(m.chosenFrom, 'accept.chosen_from') }),
   };
+}
+
+export function writeChosenAt({ ballot, from, to }: ChosenAt): wire.ChosenAt {
+  return { ballot: writeBallot(ballot), from, to };
+}
+
+export function readChosenAt({ ballot, from, to }: wire.ChosenAt): ChosenAt {
+  return { ballot: readBallot(ballot, 'chosen.ballot'), from: whole(from, 'chosen.from'), to: whole(to, 'chosen.to') };
 }
 
 // ── acceptor → proposer ───────────────────────────────────────────────────────────────────────────────────────────────

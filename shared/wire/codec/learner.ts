@@ -39,6 +39,7 @@ import {
   writeBallot,
   writeOrNone,
 } from './fields.ts';
+import { readChosenAt, writeChosenAt } from './acceptor.ts';
 import { readNotice, writeConfiguration } from './configuration.ts';
 import { joinFrames, lengthTag, withValues } from './framing.ts';
 import type { Nesting } from './framing.ts';
@@ -342,7 +343,15 @@ function readHead(m: wire.Head): Head | Ended {
 
 function writeFetched(m: Fetched): wire.Fetched {
   const { log, from, until, watermark, floor } = m;
-  return { log, from, until, highest: writeOrNone(m.highest), watermark, floor };
+  return {
+    log,
+    from,
+    until,
+    highest: writeOrNone(m.highest),
+    watermark,
+    floor,
+    chosen: (m.chosen ?? []).map(writeChosenAt),
+  };
 }
 
 function readFetched(m: wire.Fetched): Fetched {
@@ -355,5 +364,6 @@ function readFetched(m: wire.Fetched): Fetched {
     highest: readOrNone(m.highest, 'fetched.highest'),
     watermark: whole(m.watermark, 'fetched.watermark'),
     floor: whole(m.floor, 'fetched.floor'),
+    ...(m.chosen.length > 0 && { chosen: m.chosen.map(readChosenAt) }),
   };
 }

@@ -231,7 +231,7 @@ test('the plan of synodctl does not count acceptors that are cut off from the pr
   );
 });
 
-test('the plan warns of a change after which learners would hear no quorum of what proposers hear', () => {
+test('the plan warns of a change after which learners would hear no quorum', () => {
   const present = after(first, '1 2 3 4 5');
   const successor = after(present, '1 2 3');
   const plan = { present, successor, silentNow: [], silentThen: [], fullThen: [], noLearner: false };

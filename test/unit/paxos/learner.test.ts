@@ -41,6 +41,45 @@ function asked(effects: readonly LearnerEffect[]): string[] {
   });
 }
 
+describe('R9: when the proposer has counted a quorum', () => {
+  /** An answer that has no votes, and says that slots 0 and 1 were chosen at ballot 2. */
+  const named = (r: Rig): string[] => {
+    const ends = { from: 0, until: 3, highest: 2, watermark: 2, floor: 0 };
+    const message: ToLearner = { kind: 'fetched', log: LOG, ...ends, chosen: [{ ballot: classic(2), from: 0, to: 2 }] };
+    return chosenIn(r.step({ kind: 'acceptor', from: 1, message }));
+  };
+
+  test('one vote at its ballot is enough, in the slots that it names', () => {
+    const r = new Rig();
+    expect(r.vote(1, votes(classic(2), 0, 'a b c'))).toEqual([]);
+    expect(named(r)).toEqual(['0@2 a b']);
+  });
+
+  test('a vote at another ballot is not: it may be for a value that lost', () => {
+    const r = new Rig();
+    r.vote(0, votes(classic(1), 0, 'x y'));
+    expect(named(r)).toEqual([]);
+    r.vote(1, votes(classic(2), 0, 'a b'));
+    expect(named(r)).toEqual(['0@2 a b']);
+  });
+
+  test('a vote without its value is fetched from the acceptor that has it', () => {
+    const r = new Rig();
+    r.vote(1, votes(classic(2), 0, 'a b', false));
+    expect(asked(r.tick(50))).toContain('fetch 0,2 of 1 values');
+    expect(named(r)).toEqual([]);
+    expect(r.vote(1, votes(classic(2), 0, 'a b'))).toEqual(['0@2 a b']);
+  });
+
+  test('its word ends with the configuration (R17)', () => {
+    const r = new Rig();
+    r.vote(1, votes(classic(2), 0, 'a b', false));
+    named(r);
+    r.step({ kind: 'configured', quorum: majority(3), source: 0 });
+    expect(r.vote(1, votes(classic(2), 0, 'x y'))).toEqual([]);
+  });
+});
+
 describe('R9: a value is chosen', () => {
   test('when a quorum of distinct acceptors voted for it at one ballot', () => {
     const r = new Rig();

@@ -91,7 +91,12 @@ describe('a decree', () => {
     const rig = new ProposerRig();
     const { ballot } = prepared(rig);
     for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
-    expect(only(rig.take('tell'))).toEqual({ kind: 'tell', log: LOG, watermark: 1 });
+    expect(only(rig.take('tell'))).toEqual({
+      kind: 'tell',
+      log: LOG,
+      watermark: 1,
+      chosen: { ballot, from: 0, to: 1 },
+    });
   });
 
   test('takes a no-op, and is refused, where a slot above it is voted: its log is a sequence', () => {
@@ -453,7 +458,7 @@ describe('finishing slots that nobody finishes', () => {
       for (const [first, count] of heard) for (const a of [0, 1]) rig.from(a, accepted(ballot, first, count));
       return rig.take('tell');
     };
-    const done = [{ kind: 'tell', log: LOG, watermark: 3 }];
+    const done = [{ kind: 'tell', log: LOG, watermark: 3, chosen: expect.objectContaining({ from: 0, to: 3 }) }];
     expect(told([0, 1])).toEqual([]);
     expect(told([2, 1])).toEqual([]);
     expect(told([1, 2])).toEqual([]);
@@ -462,7 +467,7 @@ describe('finishing slots that nobody finishes', () => {
     expect(told([1, 2], [0, 1])).toEqual(done);
   });
 
-  test('tells a watermark only where it joins the chosen prefix, and goes beyond it', () => {
+  test('tells a new watermark only where it joins the chosen prefix, and goes beyond it', () => {
     const told = (from: number, watermark: number): number[] => {
       const { rig, ballot } = finishing(from, from + 2);
       for (const a of [0, 1])
@@ -472,12 +477,12 @@ describe('finishing slots that nobody finishes', () => {
       expect(rig.notes()).toContainEqual(expect.objectContaining({ phase: 'accept', outcome: 'reached' }));
       return rig.take('tell').map((t) => t.watermark);
     };
-    expect(told(3, 0)).toEqual([]);
-    expect(told(3, 2)).toEqual([]);
+    expect(told(3, 0)).toEqual([0]);
+    expect(told(3, 2)).toEqual([2]);
     expect(told(3, 3)).toEqual([5]);
     expect(told(3, 4)).toEqual([5]);
-    expect(told(3, 5)).toEqual([]);
-    expect(told(3, 9)).toEqual([]);
+    expect(told(3, 5)).toEqual([5]);
+    expect(told(3, 9)).toEqual([9]);
   });
 
   test('asks an acceptor that has more to report from where its page ended', () => {

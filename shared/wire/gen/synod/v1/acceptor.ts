@@ -199,6 +199,18 @@ export interface Accept {
   values: Uint8Array;
   /** All slots below are chosen, as far as the sender knows. */
   watermark: number;
+  /** Only from a leader: the slots from here up to the watermark were chosen at this ballot. */
+  chosenFrom?: number | undefined;
+}
+
+/**
+ * A proposer has counted a phase-2 quorum for the slots [from, to) at this classic ballot, in the configuration of the stream. So one vote
+ * at this ballot is enough for a learner (R9). Acceptors keep the last few of each log in memory, and pass them on in Fetched.
+ */
+export interface ChosenAt {
+  ballot: Ballot | undefined;
+  from: number;
+  to: number;
 }
 
 /** The acceptor has voted for all of [first, first + count) at the ballot, durably. */
@@ -245,6 +257,7 @@ export interface Resign {
 export interface Tell {
   log: string;
   watermark: number;
+  chosen?: ChosenAt | undefined;
 }
 
 /**
@@ -458,6 +471,8 @@ export interface Fetched {
   highest?: number | undefined;
   watermark: number;
   floor: number;
+  /** What proposers have said of the requested slots. */
+  chosen: ChosenAt[];
 }
 
 export interface Tip {
@@ -1165,7 +1180,15 @@ export const Rejected: MessageFns<Rejected> = {
 };
 
 function createBaseAccept(): Accept {
-  return { log: "", ballot: undefined, first: 0, count: 0, values: new Uint8Array(0), watermark: 0 };
+  return {
+    log: "",
+    ballot: undefined,
+    first: 0,
+    count: 0,
+    values: new Uint8Array(0),
+    watermark: 0,
+    chosenFrom: undefined,
+  };
 }
 
 export const Accept: MessageFns<Accept> = {
@@ -1187,6 +1210,9 @@ export const Accept: MessageFns<Accept> = {
     }
     if (message.watermark !== 0) {
       writer.uint32(48).uint64(message.watermark);
+    }
+    if (message.chosenFrom !== undefined) {
+      writer.uint32(56).uint64(message.chosenFrom);
     }
     return writer;
   },
@@ -1250,6 +1276,82 @@ export const Accept: MessageFns<Accept> = {
             }
 
             message.watermark = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.chosenFrom = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChosenAt(): ChosenAt {
+  return { ballot: undefined, from: 0, to: 0 };
+}
+
+export const ChosenAt: MessageFns<ChosenAt> = {
+  encode(message: ChosenAt, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ballot !== undefined) {
+      Ballot.encode(message.ballot, writer.uint32(10).fork()).join();
+    }
+    if (message.from !== 0) {
+      writer.uint32(16).uint64(message.from);
+    }
+    if (message.to !== 0) {
+      writer.uint32(24).uint64(message.to);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChosenAt {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChosenAt();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ballot = Ballot.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.from = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.to = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1568,7 +1670,7 @@ export const Resign: MessageFns<Resign> = {
 };
 
 function createBaseTell(): Tell {
-  return { log: "", watermark: 0 };
+  return { log: "", watermark: 0, chosen: undefined };
 }
 
 export const Tell: MessageFns<Tell> = {
@@ -1578,6 +1680,9 @@ export const Tell: MessageFns<Tell> = {
     }
     if (message.watermark !== 0) {
       writer.uint32(16).uint64(message.watermark);
+    }
+    if (message.chosen !== undefined) {
+      ChosenAt.encode(message.chosen, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1609,6 +1714,14 @@ export const Tell: MessageFns<Tell> = {
             }
 
             message.watermark = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.chosen = ChosenAt.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -2983,7 +3096,7 @@ export const Head: MessageFns<Head> = {
 };
 
 function createBaseFetched(): Fetched {
-  return { log: "", from: 0, until: 0, highest: undefined, watermark: 0, floor: 0 };
+  return { log: "", from: 0, until: 0, highest: undefined, watermark: 0, floor: 0, chosen: [] };
 }
 
 export const Fetched: MessageFns<Fetched> = {
@@ -3005,6 +3118,9 @@ export const Fetched: MessageFns<Fetched> = {
     }
     if (message.floor !== 0) {
       writer.uint32(48).uint64(message.floor);
+    }
+    for (const v of message.chosen) {
+      ChosenAt.encode(v!, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -3068,6 +3184,14 @@ export const Fetched: MessageFns<Fetched> = {
             }
 
             message.floor = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.chosen.push(ChosenAt.decode(reader, reader.uint32()));
             continue;
           }
         }
