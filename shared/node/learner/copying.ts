@@ -206,12 +206,6 @@ export class Copying {
     });
   }
 
-  /** A copy with no more slots than this has nothing that is missing here. 0 for a damaged log, which is needed whole. */
-  soundSlots(log: string): number {
-    const { next, isWhole } = this.#questionAbout(log);
-    return isWhole ? 0 : next;
-  }
-
   /**
    * A learner has connected. It may run on another data folder now, so what it lacked before counts no more. Those of the `missing` logs
    * that were asked for in vain are asked of it at once.

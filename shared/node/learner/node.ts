@@ -334,11 +334,6 @@ export class LearnerNode {
     );
   }
 
-  /** See `Copying.soundSlots`. */
-  soundSlots(log: string): number {
-    return this.#copying.soundSlots(log);
-  }
-
   /** While no other learner is known, one may still be found. */
   #isLackedByAll(log: string, others: readonly number[]): boolean {
     return (others.length > 0 || this.agreement.isAlone) && this.#copying.isLost(log, others);

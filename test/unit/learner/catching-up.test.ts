@@ -626,21 +626,17 @@ test('a learner holds nothing of a damaged log, and keeps its old rows, until th
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
   await learners.choose([first, await learners.start(2)], 100, 'plain');
-  const state = () => [
-    first.store.progress('plain')?.held,
-    first.soundSlots('plain'),
-    first.store.read('plain', 0, EVERYTHING).length,
-  ];
-  expect(state()).toEqual([100, 100, 100]);
+  const state = () => [first.store.progress('plain')?.held, first.store.read('plain', 0, EVERYTHING).length];
+  expect(state()).toEqual([100, 100]);
   let goOn = (): void => undefined;
   learners.beforePart = (part) => (part === 3 ? new Promise((resolve) => (goOn = resolve)) : undefined);
   damageSlot(disk, 50);
   expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
   await learners.pass(3_000);
-  expect(state()).toEqual([0, 0, 50]);
+  expect(state()).toEqual([0, 50]);
   goOn();
   await learners.pass(1_000);
-  expect([learners.copies, state()]).toEqual([['snapshot'], [100, 100, 100]]);
+  expect([learners.copies, state()]).toEqual([['snapshot'], [100, 100]]);
 });
 
 test.each([
