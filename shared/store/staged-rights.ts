@@ -9,7 +9,7 @@ import { Refusal } from './errors.ts';
 import { readRights, roleOf, ROOT, userOf, writeRights } from './rights.ts';
 import { STORE_KEY_BYTES_MAX } from './rows.ts';
 import type { Steps } from './steps.ts';
-import { byBytes, GRANTS_MAX, namesOf, putRole, putUser } from './users.ts';
+import { byBytes, deleteUsersAndRoles, GRANTS_MAX, namesOf, putRole, putUser } from './users.ts';
 
 /** Users that an answer names. */
 const NAMED_MAX = 1_000;
@@ -68,8 +68,9 @@ export function* settleRights(
   return { auth, withoutPassword };
 }
 
-/** The users of a source without login protected nothing, so those of this store stay, and win where names are the same. */
+/** Anybody may have made the users of a source without login, and given them any role. So those of this store stay in their place. */
 function* keepRights(idle: WritableRows, live: ReadableRows): Steps<void> {
+  yield* deleteUsersAndRoles(idle);
   for (const name of yield* namesOf(live, 'role')) {
     putRole(idle, roleOf(live, name) as Role);
     yield;

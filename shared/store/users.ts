@@ -166,6 +166,14 @@ export function putRole(rows: WritableRows, role: Role): void {
   changed(rows);
 }
 
+export function* deleteUsersAndRoles(rows: WritableRows): Steps<void> {
+  for (const kind of ['user', 'role'] as const)
+    for (const name of yield* namesOf(rows, kind)) {
+      replace(rows, rowKeys[kind](name), undefined);
+      yield;
+    }
+}
+
 /** Writes or deletes the row of a user or role. Throws a Refusal if there is no room for it. */
 function replace(rows: WritableRows, key: Uint8Array, row: Uint8Array | undefined): void {
   count(rows, 'rights', sizeOfRights(key, row) - sizeOfRights(key, rows.get(key)));

@@ -287,6 +287,23 @@ test('only root installs into a store with login, which a state without login do
   expect(await readers('', 'root:root-here', 'ann:ann-here')).toEqual(['root:root-here', 'ann:ann-here']);
 });
 
+test('the users of a source without login do not get into a store with login', async () => {
+  // Only the snapshot of an operator has their passwords.
+  await source.stop();
+  source = await LocalStore.withSecret(SECRET);
+  await kv(source, 'put', 'a', '1');
+  const peer = new Peer(source.address);
+  await peer.call(AuthService.userAdd, { name: 'trial', password: 'trial', hashedPassword: '' });
+  await peer.call(AuthService.userGrantRole, { user: 'trial', role: 'root' });
+  peer.close();
+  await protect(store, 'here');
+  const file = fileOf([]);
+  expect(await synodctl(source.address, ['snapshot', 'save', file])).toMatchObject({ code: 0 });
+  const restored = await synodctl(store.address, ['snapshot', 'restore', file, '--user', 'root:root-here']);
+  expect(restored).toMatchObject({ code: 0 });
+  expect(await readers('trial:trial', 'ann:ann-here')).toEqual(['ann:ann-here']);
+});
+
 test('users who come without passwords keep those of a store with login, and its tokens end', async () => {
   await protect(store, 'here');
   const peer = new Peer(store.address);
