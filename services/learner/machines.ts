@@ -14,7 +14,8 @@ import { bytesOfMachine } from '../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 import { isStoreLog, stores } from '../../shared/machine/stores.ts';
 import type { StoresCommand, StoresList } from '../../shared/machine/stores.ts';
-import { readHead, revisionOfTime } from '../../shared/store/head.ts';
+import { revisionBeyond } from '../../shared/store/first-revision.ts';
+import { readHead } from '../../shared/store/head.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../../shared/node/learner/applier.ts';
@@ -202,12 +203,16 @@ function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): 
   );
 }
 
-/** Revisions that a store may still get while it is being deleted, and those of one that cannot be read. */
+/** Revisions that a store may still get while it is being deleted. */
 const LATE_REVISIONS = 1_000_000;
-const UNREAD_REVISIONS = 1_000_000_000_000;
 
 /** A command that deletes a store says how far its revisions went, and one that creates a store which numbers have been used. */
-async function settle(node: LearnerNode, listOf: ListOf, command: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+export async function settle(
+  node: LearnerNode,
+  listOf: ListOf,
+  command: Uint8Array,
+  timeoutMs: number,
+): Promise<Uint8Array> {
   const wanted = decodeJson(command) as StoresCommand;
   if ('set' in wanted) return command;
   await node.barrier.linearizable(STORES_LOG, Infinity, timeoutMs / 4);
@@ -219,9 +224,8 @@ async function settle(node: LearnerNode, listOf: ListOf, command: Uint8Array, ti
   const store = known.find(({ name }) => name === wanted.delete);
   if (store === undefined) return command;
   const log = storeLog(store.number);
-  // A restore may have moved it to the revision of its time.
   if (!(await canRead(node, log, timeoutMs / 4)))
-    return encodeJson({ ...wanted, revision: Math.max(store.from + UNREAD_REVISIONS, revisionOfTime(Date.now())) });
+    return encodeJson({ ...wanted, revision: revisionBeyond(store.from, Date.now()) });
   const { revision } = node.store.view(log, readHead);
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
 }

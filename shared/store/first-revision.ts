@@ -19,3 +19,11 @@ export function firstRevisionAfter(known: number, unixMs: number): number {
   // A watch that is up to date waits for the revision after `known`, which must be among the compacted ones.
   return Math.max(known + 2, Math.min(Math.max(known, time) + margin, LIMITS.firstRevisionMax));
 }
+
+/** Installs put a store ahead of the clock. This covers hundreds of them in a row. */
+const UNREAD_REVISIONS = 1_000_000_000_000;
+
+/** A revision beyond which a store did not get that began at `from`, and cannot be read. */
+export function revisionBeyond(from: number, unixMs: number): number {
+  return Math.max(from, revisionOfTime(unixMs)) + UNREAD_REVISIONS;
+}

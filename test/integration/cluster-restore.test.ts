@@ -30,7 +30,8 @@ import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore, readLearnerStore } from '../../shared/platform/lmdb/open.ts';
 import { LmdbRows, WriteFailure } from '../../shared/platform/lmdb/rows.ts';
 import { keys } from '../../shared/replica/rows.ts';
-import { readHead, revisionOfTime } from '../../shared/store/head.ts';
+import { firstRevisionAfter } from '../../shared/store/first-revision.ts';
+import { readHead } from '../../shared/store/head.ts';
 import { storeLog, withStores } from '../../shared/store/log.ts';
 import { shellText } from '../../shared/view/text.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -527,8 +528,8 @@ describe('a restore', () => {
       last: 11,
     });
     expect(ends).toEqual([5, 3, 3]);
-    // A later store gives no revision of a deleted one again.
-    expect(past.revision).toBeGreaterThan(revisionOfTime(Date.now() - 86_400_000));
+    // A later store gives no revision of a deleted one again, even if that was just restored.
+    expect(past.revision).toBeGreaterThan(firstRevisionAfter(1, Date.now()));
     // No slot of the new list is decided again.
     const lines: string[] = [];
     await dump(join(into, 'acceptor-1'), {}, { out: (line: string) => lines.push(line) } as unknown as Io);

@@ -15,7 +15,7 @@ import {
 } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresCommand } from '../../../shared/machine/stores.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { revisionOfTime } from '../../../shared/store/head.ts';
+import { revisionBeyond } from '../../../shared/store/first-revision.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { appendCommands } from './revisions.ts';
 
@@ -39,13 +39,13 @@ export function relisted(logs: Iterable<string>): Relisted {
 
 /**
  * The names and revisions of deleted stores went with the old list. So one more store comes and goes nameless, and all later
- * ones begin at the revision of the present time, like a restored store.
+ * ones begin above any revision that those can have reached.
  */
 function commandsFor(list: Relisted): StoresCommand[] {
   return [
     ...list.map(({ name, number, port }) => ({ create: name, used: number - 1, port, version: STORES_VERSION })),
     { create: 'deleted' },
-    { delete: 'deleted', revision: Math.max(0, revisionOfTime(Date.now())) },
+    { delete: 'deleted', revision: revisionBeyond(DEFAULT_STORE.from, Date.now()) },
   ];
 }
 
