@@ -148,6 +148,7 @@ export class Core {
   start(): void {
     const { roster, isListed } = this.#options;
     const learners = this.machine.learners.filter(({ learner }) => isListed?.(learner) ?? true);
+    learners.sort((a, b) => a.learner - b.learner);
     this.membership.start(roster, this.journal.newest, learners);
   }
 
