@@ -4,8 +4,7 @@
 //   node deploy/local/proto-check.mjs --release  afterwards make the current files the new baseline
 //
 // The baseline, proto/baseline.binpb, is the image of the files as of the last release. It is kept in the repository, because a
-// clone in CI may have neither the history nor a network to fetch it from. `rpc Answers` of the learner, which no program called,
-// was taken out of it when it was deleted from the files.
+// clone in CI may have neither the history nor a network to fetch it from.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

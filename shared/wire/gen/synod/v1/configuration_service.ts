@@ -1373,7 +1373,7 @@ export const ListResponse: MessageFns<ListResponse> = {
       writer.uint32(24).bool(message.more);
     }
     for (const v of message.learners) {
-      RecordedLearner.encode(v!, writer.uint32(34).fork()).join();
+      RecordedLearner.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1415,8 +1415,8 @@ export const ListResponse: MessageFns<ListResponse> = {
             message.more = reader.bool();
             continue;
           }
-          case 4: {
-            if (tag !== 34) {
+          case 5: {
+            if (tag !== 42) {
               break;
             }
 
