@@ -18,7 +18,7 @@ labels:
     includeTemplates: true
 images:
   - name: synod
-    newTag: 0.1.0
+    newTag: 0.3.0-dev
 # The name carries a hash of the settings: who changes one rolls the pods that read it.
 configMapGenerator:
   - name: synod

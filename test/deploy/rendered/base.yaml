@@ -254,7 +254,7 @@ spec:
           envFrom:
             - configMapRef:
                 name: synod-f47bgt5gc4
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           name: ctl
           resources:
@@ -349,7 +349,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-f47bgt5gc4
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           livenessProbe:
             failureThreshold: 6
@@ -495,7 +495,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-f47bgt5gc4
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:
@@ -640,7 +640,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-f47bgt5gc4
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:
@@ -758,7 +758,7 @@ spec:
                     name: synod-init-flags-cm967bgck7
                 - configMapRef:
                     name: synod-f47bgt5gc4
-              image: synod:0.1.0
+              image: synod:0.3.0-dev
               imagePullPolicy: IfNotPresent
               name: init
               resources:
@@ -894,7 +894,7 @@ spec:
                 name: synod-init-flags-cm967bgck7
             - configMapRef:
                 name: synod-f47bgt5gc4
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           name: init
           resources:

@@ -369,7 +369,7 @@ spec:
           envFrom:
             - configMapRef:
                 name: synod-kgdm6997gt
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           name: ctl
           resources:
@@ -446,7 +446,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-kgdm6997gt
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           livenessProbe:
             failureThreshold: 6
@@ -605,7 +605,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-kgdm6997gt
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:
@@ -769,7 +769,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-kgdm6997gt
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:
@@ -930,7 +930,7 @@ spec:
                 name: synod-cluster
             - configMapRef:
                 name: synod-kgdm6997gt
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           lifecycle:
             preStop:
@@ -1064,7 +1064,7 @@ spec:
                     name: synod-init-flags-cm967bgck7
                 - configMapRef:
                     name: synod-kgdm6997gt
-              image: synod:0.1.0
+              image: synod:0.3.0-dev
               imagePullPolicy: IfNotPresent
               name: init
               resources:
@@ -1200,7 +1200,7 @@ spec:
                 name: synod-init-flags-cm967bgck7
             - configMapRef:
                 name: synod-kgdm6997gt
-          image: synod:0.1.0
+          image: synod:0.3.0-dev
           imagePullPolicy: IfNotPresent
           name: init
           resources:

@@ -28,7 +28,7 @@ components:
 images:
   - name: synod
     newName: synod
-    newTag: 0.1.0
+    newTag: 0.3.0-dev
 configMapGenerator:
   - name: synod
     behavior: merge
