@@ -7,10 +7,13 @@ import { partitionPoint } from '../base/search.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { PutRequest, RangeRequest, RequestOp } from '../wire/gen-store/etcd/rpc.ts';
+import { deletionsOf } from './deletions.ts';
+import type { Extents } from './deletions.ts';
 import { Refusal } from './errors.ts';
 import type { Head } from './head.ts';
 import { weightOf } from './long-keys.ts';
-import { boundsOf, eachKey, stateOf } from './reading.ts';
+import { ATOMIC_VERSION, MARK_ABOVE, UNSETTLED_MAX } from './marks.ts';
+import { boundsOf, eachKey, sizeOfKey, stateOf } from './reading.ts';
 import type { AnswerRows, Bounds, Found } from './reading.ts';
 import type { Steps } from './steps.ts';
 import type { Work } from './work.ts';
@@ -18,12 +21,10 @@ import type { Work } from './work.ts';
 /** Of one request, and of all requests of a command. */
 const BYTES_MAX = 16 * 1024 * 1024;
 const COMMAND_BYTES_MAX = 32 * 1024 * 1024;
-/** What a key needs beyond its name and value. */
-const KEY_BYTES = 64;
 
 /**
- * Rows that a transaction, and all of a command, may look at before it changes anything: those of all its ranges, whether they are answered,
- * counted or deleted.
+ * Rows that a transaction, and all of a command, may look at before it changes anything: those of all its ranges, whether they are answered or
+ * counted. Up to version 8, also those of its deletions, and of keys that were deleted before.
  */
 const ROWS_MAX = 100_000;
 const COMMAND_ROWS_MAX = 200_000;
@@ -40,10 +41,10 @@ const FREE = 4 * LOOKUP;
 const PAUSE_ROWS = 2_500;
 
 /**
- * Keys that one command may delete: all its changes are in memory until its end, some kilobytes for each key. A single short key counts
+ * Keys that one command may delete without marks: all its changes are in memory until its end, some kilobytes for each key. A single short key counts
  * only for others.
  */
-export const DELETED_MAX = 20_000;
+const DELETED_MAX = 20_000;
 
 /** What a request needs of what its command has. */
 export interface Size {
@@ -66,8 +67,13 @@ export class Answers {
   readonly #deletionRowsMax: number;
   /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
   readonly countsAll: boolean;
+  readonly version: number;
+  /** A deletion of more keys, by their weights, leaves a mark. */
+  readonly markAbove: number;
 
-  constructor(version: number, work: Work) {
+  constructor(version: number, work: Work, markAbove = MARK_ABOVE) {
+    this.version = version;
+    this.markAbove = markAbove;
     this.#work = work;
     this.#deletionRowsMax = version >= 3 ? ROWS_MAX : Infinity;
     this.#rowBytes = version >= 3 ? ROW_BYTES : ROW_BYTES_BEFORE_3;
@@ -94,6 +100,24 @@ export class Answers {
     this.#deleted += deleted;
   }
 
+  /**
+   * The same for the operations of a request. If their deletions are to leave marks, it returns what it has counted of them. `looked`: the
+   * rows, from `limited` or `counted`.
+   */
+  *takeFor(rows: ReadableRows, looked: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps<Extents | undefined> {
+    if (this.version < ATOMIC_VERSION) {
+      this.take(yield* sizeOf(looked, head, ops));
+      return undefined;
+    }
+    const others = ops.filter(({ request }) => request?.$case !== 'requestDeleteRange');
+    const size = yield* sizeOf(looked, head, others);
+    const { weight, bytes, extents } = yield* deletionsOf(rows, head, ops);
+    const isLarge = weight > this.markAbove || size.bytes + bytes > BYTES_MAX;
+    if (isLarge && head.marks.length >= UNSETTLED_MAX) throw new Refusal('too many requests');
+    this.take(isLarge ? size : { ...size, bytes: size.bytes + bytes, deleted: weight });
+    return isLarge ? extents : undefined;
+  }
+
   /** The same rows for a transaction of so many operations, until too many were looked at; then it throws a Refusal. */
   limited(rows: ReadableRows, ops: number): AnswerRows {
     let looked = 0;
@@ -105,7 +129,7 @@ export class Answers {
       this.#rows += cost;
       if (this.#rows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     };
-    return {
+    const limited: AnswerRows = {
       isTimeToPause: () => rows.isTimeToPause?.() === true,
       expectValue: (bytes) => {
         this.#work.expectValue(bytes);
@@ -123,13 +147,20 @@ export class Answers {
         }
       },
     };
+    if (this.version < ATOMIC_VERSION) return limited;
+    // Only the keys that it finds count, not those that were deleted.
+    const hold = (): void => {
+      look(1);
+    };
+    return { ...limited, range: (from, below) => rows.range(from, below), hold };
   }
 
   /**
    * The same rows for a deletion, which throw a Refusal if it, or those before it in the command, looked at too
-   * many. To be used for reading before the first change.
+   * many. To be used for reading before the first change. From version 9 on, only its keys have a limit.
    */
   counted(rows: WritableRows): WritableRows {
+    if (this.version >= ATOMIC_VERSION) return rows;
     let looked = 0;
     const look = (): void => {
       looked++;
@@ -159,12 +190,12 @@ export class Answers {
 }
 
 /** The answer to a put, or the value that it copies. */
-export function bytesOfPut(rows: ReadableRows, { key, prevKv, ignoreValue }: PutRequest): number {
-  return prevKv || ignoreValue ? sizeOfKey(key, stateOf(rows, key)?.size ?? 0) : 0;
+export function bytesOfPut(rows: ReadableRows, head: Head, { key, prevKv, ignoreValue }: PutRequest): number {
+  return prevKv || ignoreValue ? sizeOfKey(key, stateOf(rows, head, key)?.size ?? 0) : 0;
 }
 
 /** The answers to these operations, at most, with the values that they copy. */
-export function* sizeOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[]): Steps<Size> {
+function* sizeOf(rows: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps<Size> {
   const { revision } = head;
   let bytes = 0;
   let deleted = 0;
@@ -173,7 +204,7 @@ export function* sizeOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[
   for (const { request } of ops) {
     if (request?.$case !== 'requestPut') continue;
     const { key, value, ignoreValue } = request.value;
-    bytes += bytesOfPut(rows, request.value);
+    bytes += bytesOfPut(rows, head, request.value);
     if (!ignoreValue) written.push({ key, size: sizeOfKey(key, value.length) });
   }
   const writtenIn = sizesWithin(written);
@@ -181,14 +212,14 @@ export function* sizeOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[
   for (const { request } of ops)
     if (request?.$case === 'requestRange') {
       const { countOnly, key, rangeEnd } = request.value;
-      bytes += yield* sizeOfRange(rows, revision, request.value);
+      bytes += yield* sizeOfRange(rows, head, request.value);
       // It may look at what is put beside it, and answer with that.
       keysIn ??= sizesWithin(written.map((each) => ({ key: each.key, size: 1 })));
       ownRows += Math.max(0, keysIn(boundsOf(key, rangeEnd)) - FREE);
       if (!countOnly) bytes += writtenIn(boundsOf(key, rangeEnd));
     } else if (request?.$case === 'requestDeleteRange') {
       const { key, rangeEnd, prevKv } = request.value;
-      yield* eachKey(rows, boundsOf(key, rangeEnd), revision, (found) => {
+      yield* eachKey(rows, head, boundsOf(key, rangeEnd), revision, (found) => {
         deleted += weightOf(head, found.key);
         if (prevKv) bytes += sizeOfKey(found.key, found.state.size);
       });
@@ -212,20 +243,18 @@ function sizesWithin(written: Written[]): (bounds: Bounds) => number {
     Math.max(0, (below === undefined ? (sums.at(-1) ?? 0) : sumBelow(below)) - sumBelow(from));
 }
 
-function* sizeOfRange(rows: ReadableRows, now: number, request: RangeRequest): Steps<number> {
+function* sizeOfRange(rows: AnswerRows, head: Head, request: RangeRequest): Steps<number> {
+  const now = head.revision;
   const revision = request.revision > 0n && request.revision < now ? Number(request.revision) : now;
   const sizes: number[] = [];
   // Whoever sorts by values has all of them in memory, however few are answered.
   const readsAll = request.sortTarget === Target.VALUE;
-  yield* eachKey(rows, boundsOf(request.key, request.rangeEnd), revision, ({ key, state }: Found) => {
+  yield* eachKey(rows, head, boundsOf(request.key, request.rangeEnd), revision, ({ key, state }: Found) => {
+    rows.hold?.();
     if (!request.countOnly) sizes.push(sizeOfKey(key, request.keysOnly && !readsAll ? 0 : state.size));
   });
   // Whatever the order is by which the first ones are chosen.
   const limit = request.limit > 0n && !readsAll ? Number(request.limit) : Infinity;
   const largest = sizes.length > limit ? sizes.sort((a, b) => b - a).slice(0, limit) : sizes;
   return largest.reduce((sum, size) => sum + size, 0);
-}
-
-function sizeOfKey(key: Uint8Array, value: number): number {
-  return key.length + value + KEY_BYTES;
 }

@@ -5,9 +5,10 @@
 import type { WritableRows } from '../machine/state-machine.ts';
 import type { Head } from './head.ts';
 import { Refusal } from './errors.ts';
-import { eventAt } from './reading.ts';
-import { KIND, placeIn, readEvent, readKey, rowKeys } from './rows.ts';
-import type { Event, Place } from './rows.ts';
+import { marksOf } from './marks.ts';
+import { eventAt, newestOf } from './reading.ts';
+import { KIND, placeIn, readEvent, rowKeys } from './rows.ts';
+import type { Event, Mark, Place } from './rows.ts';
 
 /** Values that one sweep reads, and values that it removes. Part of what the command means: never change it. */
 const BYTES_MAX = 4 * 1024 * 1024;
@@ -20,17 +21,18 @@ export function compact(head: Head, revision: bigint): void {
   head.compacted = Number(revision);
 }
 
-/** Whether there is something to sweep. */
-export function isSwept({ compacted, swept, hasLeftovers }: Head): boolean {
-  return swept === compacted && !hasLeftovers;
+/** Whether nothing is left for a sweep to do. */
+export function isSwept({ compacted, swept, hasLeftovers, marks }: Head): boolean {
+  return swept === compacted && !hasLeftovers && marks.length === 0;
 }
 
 /**
  * Looks at up to `count` events up to the compaction, and removes what each of them replaced. A DELETE goes too, except one at the very
- * revision of the compaction: who watches from there must still see it.
+ * revision of the compaction: who watches from there must still see it. All marks must be settled.
  */
 export function sweep(rows: WritableRows, head: Head, count: number): void {
   if (head.swept === head.compacted) return;
+  if (head.markedAt > 0 && !sweepMarks(rows, head, count)) return;
   const { compacted } = head;
   const events: Event[] = [];
   let bytes = 0;
@@ -58,14 +60,22 @@ export function sweep(rows: WritableRows, head: Head, count: number): void {
     remove(rows, head, replaced);
     if (event.version > 0 || event.revision === compacted) continue;
     remove(rows, head, event);
-    const newest = rows.get(rowKeys.key(event.key));
-    if (newest === undefined || !isSame(readKey(newest), event)) continue;
-    rows.delete(rowKeys.key(event.key));
-    rows.delete(rowKeys.gone(event.key));
+    const newest = newestOf(rows, head, event.key);
+    if (newest === undefined || !isSame(newest, event)) continue;
+    if (newest.isApart === true) rows.delete(rowKeys.deleted(event.key));
+    else for (const kind of ['key', 'gone'] as const) rows.delete(rowKeys[kind](event.key));
   }
   if (next === undefined) head.swept = compacted;
   // The next compaction looks at this revision again, for its DELETEs.
   head.sweepAt = next ?? { revision: Math.max(0, compacted), sub: 0 };
+}
+
+/** Marks go before their events, so one that is there can be read whole. Returns whether none is left before the compaction. */
+function sweepMarks(rows: WritableRows, { compacted }: Head, count: number): boolean {
+  const marks: Mark[] = [];
+  for (const mark of marksOf(rows, 0, compacted - 1)) if (marks.push(mark) === count) break;
+  for (const mark of marks) rows.delete(rowKeys.mark(mark));
+  return marks.length < count;
 }
 
 function remove(rows: WritableRows, head: Head, event: Event | undefined): void {

@@ -45,6 +45,7 @@ export const REFUSALS = {
   'invalid auth management': 'INVALID_ARGUMENT',
   'revision of auth store is old': 'INVALID_ARGUMENT',
   // Limits that etcd does not have.
+  'too many keys on the lease': 'RESOURCE_EXHAUSTED',
   'too many leases': 'RESOURCE_EXHAUSTED',
   'too many users, roles and permissions': 'RESOURCE_EXHAUSTED',
   // Of installs.

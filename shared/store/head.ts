@@ -1,8 +1,16 @@
 /** What a store keeps about itself, in one row that every command may change. */
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
-import { rowKeys } from './rows.ts';
-import type { Place } from './rows.ts';
+import { readMark, rowKeys, writeMark } from './rows.ts';
+import type { Mark, Place } from './rows.ts';
+
+/** A mark whose deletions do not all have their rows yet. */
+export interface Unsettled extends Mark {
+  /** So many have. */
+  settled: number;
+  /** All below this key have. */
+  next: Uint8Array;
+}
 
 export interface Head {
   /** Of the last change of a key. An empty store is at 1. */
@@ -30,6 +38,11 @@ export interface Head {
   /** Which bank of rows is live, and whether the other one has rows that are to be removed (`banks.ts`). */
   isUpper: boolean;
   hasLeftovers: boolean;
+  /** The last revision with a `deleted` row, and the last with a mark; 0 for none. */
+  deletedAt: number;
+  markedAt: number;
+  /** In the order of their places. */
+  marks: Unsettled[];
 }
 
 /** The least that an advance may count. Milliseconds. */
@@ -58,6 +71,9 @@ export function readHead(rows: ReadableRows): Head {
       bytes: 0,
       full: 0,
       ...flagsIn(0),
+      deletedAt: 0,
+      markedAt: 0,
+      marks: [],
     };
   const from = new ByteReader(row, 'the head of the store');
   return {
@@ -72,7 +88,17 @@ export function readHead(rows: ReadableRows): Head {
     bytes: from.varint(),
     full: from.varint(),
     ...flagsIn(from.ended ? 0 : from.varint()),
+    deletedAt: from.ended ? 0 : from.varint(),
+    markedAt: from.ended ? 0 : from.varint(),
+    marks: unsettledIn(from),
   };
+}
+
+function unsettledIn(from: ByteReader): Unsettled[] {
+  const marks: Unsettled[] = [];
+  while (!from.ended)
+    marks.push({ ...readMark(from.raw(from.varint())), settled: from.varint(), next: from.raw(from.varint()) });
+  return marks;
 }
 
 function flagsIn(bits: number): Pick<Head, 'hasLongKeys' | 'isUpper' | 'hasLeftovers'> {
@@ -89,6 +115,11 @@ export function writeHead(rows: WritableRows, head: Head): void {
     .varint(sweepAt.sub);
   to.varint(round).varint(clock).varint(stepMax).varint(unmoved).varint(bytes).varint(full);
   const flags = Number(head.hasLongKeys) + 2 * Number(head.isUpper) + 4 * Number(head.hasLeftovers);
-  if (flags > 0) to.varint(flags);
+  if (head.deletedAt + head.markedAt > 0) to.varint(flags).varint(head.deletedAt).varint(head.markedAt);
+  else if (flags > 0) to.varint(flags);
+  for (const mark of head.marks) {
+    const row = writeMark(mark);
+    to.varint(row.length).raw(row).varint(mark.settled).varint(mark.next.length).raw(mark.next);
+  }
   rows.set(rowKeys.head, to.done());
 }

@@ -121,6 +121,7 @@ function* publish(
   const rights = yield* settleRights(idleRowsOf(all, head), liveRowsOf(all, head), login);
   head.isUpper = !head.isUpper;
   head.bytes = staged.bytes;
+  head.marks = [];
   head.hasLongKeys = staged.hasLongKeys;
   head.clock = Math.max(head.clock, staged.clock);
   head.stepMax = STEP_MS;
@@ -144,7 +145,7 @@ function discard(installs: Installs, head: Head): void {
 }
 
 function* requireNoKeys(all: WritableRows, head: Head): Steps<void> {
-  yield* eachKey(liveRowsOf(all, head), { from: new Uint8Array(0), below: undefined }, head.revision, () => {
+  yield* eachKey(liveRowsOf(all, head), head, { from: new Uint8Array(0), below: undefined }, head.revision, () => {
     throw new Refusal('the store has keys');
   });
 }

@@ -7,16 +7,20 @@
  * clock. If another one came before it, the next advance may still count some time from before the lease, so the lease gets that much more.
  * Later ones count no more of that time than the lease still allows for (`Timekeeper`).
  */
+import { after } from '../base/bytes.ts';
+import { idKey } from '../base/id-key.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
+import type { PutRequest } from '../wire/gen-store/etcd/rpc.ts';
 import type { Answers } from './answers.ts';
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
 import { Refusal } from './errors.ts';
 import { weightOf } from './long-keys.ts';
+import { ATOMIC_VERSION, Extent, KEYS_MAX, UNSETTLED_MAX } from './marks.ts';
 import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from './rows.ts';
 import type { Lease } from './rows.ts';
-import { eachRow } from './reading.ts';
-import type { AnswerRows } from './reading.ts';
+import { eachRow, isMarked, stateOf } from './reading.ts';
+import type { AnswerRows, Page, Readable } from './reading.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { count, usageOf } from './usage.ts';
@@ -24,11 +28,12 @@ import { Writing } from './writing.ts';
 
 /** Seconds. Longer ones are refused, as in etcd. */
 export const TTL_MAX = 9_000_000_000n;
-/** So many leases, and keys with them, end in one command at most; the next one goes on. */
+/** After so many leases, or keys with them, a command ends no further one; the next command goes on. */
 const ENDED_MAX = 1_000;
 const ENDED_KEYS_MAX = 20_000;
 /** An advance may count this part of what the next lease has left, if that is more than `STEP_MS`. */
 const STEP_PART = 4;
+const NOTHING = new Uint8Array(0);
 /**
  * Seconds. A lease that is renewed or revoked leaves its `due` row where it is, which saves writes. Those of longer leases would pile up, so
  * they move and go with the lease.
@@ -65,17 +70,19 @@ export class Clock {
   }
 
   /** Ends the leases whose time is over, the oldest first. To be called last, so that a renewal in the same command comes first. */
-  *end(rows: WritableRows): Steps<void> {
+  *end(rows: WritableRows, answers: Answers): Steps<void> {
     const head = this.#head;
     let left = ENDED_KEYS_MAX;
     for (const { key, id } of dueUpTo(rows, head.clock)) {
-      if (left === 0) break;
+      if (left <= 0 || head.marks.length >= UNSETTLED_MAX) break;
       rows.delete(key);
       const lease = storedLease(rows, id);
       if (lease === undefined) continue;
       // If it was renewed, it has a later deadline.
       if (lease.deadline > head.clock) rows.set(rowKeys.due(lease.deadline, id), PRESENT);
-      else left -= yield* remove(rows, head, id, left);
+      else if (answers.version < ATOMIC_VERSION)
+        left -= yield* removeSome(new Writing(rows, head, answers.version), id, left);
+      else left -= yield* remove(rows, head, id, yield* extentOf(rows, head, id), answers);
     }
     if (!this.isMoved) return;
     const next = nextDue(rows);
@@ -83,7 +90,7 @@ export class Clock {
   }
 }
 
-/** A lease that lives. One that has ended may still have keys, which go with the next commands. */
+/** A lease that lives. One that a command up to version 8 has ended may still have keys, which go with the next commands. */
 export function leaseOf(rows: ReadableRows, id: bigint): Lease | undefined {
   const lease = storedLease(rows, id);
   return lease?.ttl === ENDED_TTL ? undefined : lease;
@@ -117,7 +124,7 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
   const lease = leaseOf(rows, id);
   if (lease === undefined) return 0;
   const deadline = Math.max(lease.deadline, clock.deadlineIn(lease.ttl));
-  rows.set(rowKeys.lease(id), writeLease({ ttl: lease.ttl, deadline }));
+  rows.set(rowKeys.lease(id), writeLease({ ...lease, deadline }));
   if (isDueExact(rows, lease)) {
     rows.delete(rowKeys.due(lease.deadline, id));
     rows.set(rowKeys.due(deadline, id), PRESENT);
@@ -125,17 +132,46 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
   return lease.ttl;
 }
 
-/** Ends a lease, and deletes its keys at one revision; if there are very many, the rest follows. They count as deletions of the command. */
+/** Ends a lease, and deletes its keys at one revision. Unless they leave a mark, they count as deletions of the command. */
 export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers): Steps<void> {
   const lease = leaseOf(rows, id);
   if (lease === undefined) throw new Refusal('requested lease not found');
-  if (answers.countsAll) {
+  const extent = answers.version >= ATOMIC_VERSION ? yield* extentOf(rows, head, id) : undefined;
+  if (extent !== undefined) answers.take({ bytes: 0, deleted: extent.weight > answers.markAbove ? 0 : extent.weight });
+  else if (answers.countsAll) {
     const deleted = firstKeys(answers.counted(rows), head, id, ENDED_KEYS_MAX).weight;
     if (deleted > PAGE) yield;
     answers.take({ bytes: 0, deleted });
   }
   if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
-  yield* remove(rows, head, id, ENDED_KEYS_MAX);
+  if (extent !== undefined) yield* remove(rows, head, id, extent, answers);
+  else yield* removeSome(new Writing(rows, head, answers.version), id, ENDED_KEYS_MAX);
+}
+
+/**
+ * Notes the keys that these puts will hang on leases. Throws a Refusal, before any change, if a lease would have too many. A lease is not told
+ * of keys that go, so its keys are counted anew when its number reaches the limit.
+ */
+export function* reserveKeys({ rows, head, version }: Writing, puts: readonly PutRequest[]): Steps<void> {
+  if (version < ATOMIC_VERSION) return;
+  const byLease = new Map<string, { readonly id: bigint; readonly keys: Uint8Array[] }>();
+  for (const { key, lease: id } of puts) {
+    if (id === 0n) continue;
+    const { keys } = byLease.get(idKey(id)) ?? { keys: [] as Uint8Array[] };
+    keys.push(key);
+    byLease.set(idKey(id), { id, keys });
+  }
+  const counted: [bigint, Lease][] = [];
+  for (const { id, keys } of byLease.values()) {
+    const lease = leaseOf(rows, id) as Lease;
+    let [held, added] = [lease.keysAtMost ?? Infinity, keys.length];
+    if (held + added > KEYS_MAX) added = keys.filter((key) => stateOf(rows, head, key)?.lease !== id).length;
+    if (added === 0) continue;
+    if (held + added > KEYS_MAX) held = (yield* extentOf(rows, head, id)).count;
+    if (held + added > KEYS_MAX) throw new Refusal('too many keys on the lease');
+    counted.push([id, { ...lease, keysAtMost: held + added }]);
+  }
+  for (const [id, lease] of counted) rows.set(rowKeys.lease(id), writeLease(lease));
 }
 
 /** Whether its `due` row follows its deadline. Before version 2, none did. */
@@ -156,16 +192,41 @@ export function* leasesOf(rows: AnswerRows): Steps<bigint[]> {
 }
 
 /** The keys that hang on a lease, in order. */
-export function* keysOf(rows: AnswerRows, id: bigint): Steps<Uint8Array[]> {
+export function* keysOf(rows: AnswerRows, now: Readable, id: bigint): Steps<Uint8Array[]> {
   const keys: Uint8Array[] = [];
-  yield* eachRow(rows, rowKeys.attachedTo(id), ({ key }) => {
+  yield* eachKeyOf(rows, now, id, (key) => {
     rows.hold?.(key.length);
-    keys.push(keyIn(key));
+    keys.push(key);
   });
   return keys;
 }
 
-/** The first of these keys from `from` on. */
+function* extentOf(rows: ReadableRows, head: Head, id: bigint): Steps<Extent> {
+  const extent = new Extent();
+  yield* eachKeyOf(rows, head, id, (key) => {
+    extent.add(head, key);
+  });
+  return extent;
+}
+
+function* eachKeyOf(rows: ReadableRows, now: Readable, id: bigint, visit: (key: Uint8Array) => void): Steps<void> {
+  for (let from: Uint8Array | undefined = NOTHING; from !== undefined;) {
+    const { items, next } = pageOfLease(rows, id, from);
+    for (const key of items) if (!isMarked(rows, now, key)) visit(key);
+    from = next;
+    if (from !== undefined || rows.isTimeToPause?.() === true) yield;
+  }
+}
+
+/** The first keys from `from` on that have an `attached` row for this lease. A mark may have deleted them. */
+export function pageOfLease(rows: ReadableRows, id: bigint, from: Uint8Array): Page<Uint8Array> {
+  const items: Uint8Array[] = [];
+  for (const { key } of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1]))
+    if (items.push(keyIn(key)) === PAGE) return { items, next: after(keyIn(key)) };
+  return { items, next: undefined };
+}
+
+/** Only the first of them. */
 export function keyFrom(rows: ReadableRows, id: bigint, from: Uint8Array): Uint8Array | undefined {
   for (const { key } of rows.range(rowKeys.attached(id, from), rowKeys.attachedTo(id)[1])) return keyIn(key);
   return undefined;
@@ -188,9 +249,20 @@ function firstKeys(rows: ReadableRows, head: Head, id: bigint, most: number): { 
   return { keys, weight };
 }
 
-/** Returns the weight of the keys that were deleted, `most` at most. */
-function* remove(rows: WritableRows, head: Head, id: bigint, most: number): Steps<number> {
-  const writing = new Writing(rows, head);
+/** Removes a lease with its keys, and returns their weight. */
+function* remove(rows: WritableRows, head: Head, id: bigint, extent: Extent, answers: Answers): Steps<number> {
+  const writing = new Writing(rows, head, answers.version);
+  if (extent.weight > answers.markAbove) writing.mark(extent, id);
+  else if (extent.count > 0) yield* writing.delete(yield* keysOf(rows, head, id));
+  writing.end();
+  count(rows, 'leases', -1);
+  rows.delete(rowKeys.lease(id));
+  return extent.weight;
+}
+
+/** The same up to version 8: keys beyond a weight of `most` go with later commands, at other revisions. */
+function* removeSome(writing: Writing, id: bigint, most: number): Steps<number> {
+  const { rows, head } = writing;
   const { keys, weight } = firstKeys(rows, head, id, most);
   yield* writing.delete(keys);
   writing.end();

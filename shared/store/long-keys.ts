@@ -10,7 +10,7 @@ export const LONG_KEYS_VERSION = 6;
 /** It decides results, so it belongs to that version of commands. */
 const SHORT_BYTES_MAX = 256;
 
-/** How many keys this one counts as when it is deleted. */
+/** How many keys this one counts as when a command deletes it. */
 export function weightOf({ hasLongKeys }: Pick<Head, 'hasLongKeys'>, key: Uint8Array): number {
   return hasLongKeys && key.length > SHORT_BYTES_MAX ? Math.ceil(key.length / SHORT_BYTES_MAX) : 1;
 }

@@ -9,7 +9,7 @@ import { AlarmRequest_AlarmAction, AlarmType, RangeRequest, RangeResponse } from
 import type { AlarmMember, AlarmRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Command, Outcome } from '../wire/gen-store/synod/store/v1/store.ts';
 import type { Request, Result } from '../wire/gen-store/synod/store/v1/store.ts';
-import { Answers, bytesOfPut, sizeOf } from './answers.ts';
+import { Answers, bytesOfPut } from './answers.ts';
 import { clearIdle, liveRows, liveRowsOf } from './banks.ts';
 import { compact, sweep } from './compaction.ts';
 import { Refusal } from './errors.ts';
@@ -18,10 +18,12 @@ import type { Head } from './head.ts';
 import { install } from './install.ts';
 import { Clock, grant, renew, revoke } from './leases.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
+import { ATOMIC_VERSION } from './marks.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
 import { Permits, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
+import { settle } from './settling.ts';
 import { atOnce } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { deleteRange, put, txn } from './txn.ts';
@@ -49,6 +51,7 @@ import { Writing } from './writing.ts';
  * promotes members, and version 5 does not remove the last one (`members.ts`). Version 6 reads earlier revisions before a transaction
  * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`). Version 7 sweeps the
  * history that `begin` compacts. Version 8 limits the searches for keys of leases that the rights of a request take (`rights.ts`).
+ * Version 9 deletes up to a million keys at one revision (`marks.ts`), and no longer counts deleted keys against a request.
  */
 export const STORE_VERSION = 9;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
@@ -77,7 +80,7 @@ export const store: StateMachine = {
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
     const { version } = command;
     const work = new Work(rows, version >= 3 ? command.budget : undefined);
-    const answers = new Answers(version, work);
+    const answers = new Answers(version, work, command.markAbove);
     const state: State = { version, all, rows: work.rows, head, clock, work, answers, permits: undefined };
     const results: Result[] = [];
     let pauseAt = PAUSE_WORK;
@@ -88,7 +91,7 @@ export const store: StateMachine = {
       pauseAt = work.read + PAUSE_WORK;
       yield;
     }
-    yield* clock.end(rows);
+    yield* clock.end(rows, answers);
     writeHead(rows, head);
     return Outcome.encode({ results, clock: clock.isMoved ? BigInt(head.clock) : 0n }).finish();
   },
@@ -140,11 +143,12 @@ function* one(state: State, request: Request, at: number): Steps<Result> {
 function* perform(state: State, { request, user, authRevision, login }: Request): Steps<Response> {
   const { rows, head, clock } = state;
   const asker = { user, revision: Number(authRevision) };
-  const permits = state.permits?.isOf(asker) === true ? state.permits : new Permits(rows, asker);
+  const permits = state.permits?.isOf(asker) === true ? state.permits : new Permits(rows, asker, head);
   // To find out what another user may do can take long.
   if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
-  if (state.version >= SEARCHES_VERSION) permits.limitSearches();
+  if (state.version >= SEARCHES_VERSION)
+    permits.limitSearches(state.version < ATOMIC_VERSION || request?.$case !== 'leaseRevoke');
   yield* admit(head, request, permits);
   if (login !== undefined && state.version >= 3) permits.requireLogin(login);
   switch (request?.$case) {
@@ -167,7 +171,8 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
     case 'sweep':
       // It changes the head while it reads.
       state.work.commit();
-      sweep(rows, head, request.value.events);
+      if (head.marks.length > 0) yield* settle(rows, head);
+      else sweep(rows, head, request.value.events);
       clearIdle(state.all, head);
       return undefined;
     case 'install':
@@ -256,18 +261,18 @@ function begin(head: Head, revision: number, version: number): void {
 function* changeKeys({ rows, head, answers, version }: State, request: KeyChange): Steps<Response> {
   // A long deletion keeps the whole log waiting, at every learner.
   const looked = request.$case === 'deleteRange' ? answers.counted(rows) : rows;
-  const writing = new Writing(looked, head);
+  const writing = new Writing(looked, head, version);
   let response: Response;
   if (request.$case === 'put') {
-    answers.take({ bytes: bytesOfPut(rows, request.value), deleted: 0 });
-    response = { $case: 'put', value: put(writing, request.value) };
+    answers.take({ bytes: bytesOfPut(rows, head, request.value), deleted: 0 });
+    response = { $case: 'put', value: yield* put(writing, request.value) };
   } else if (request.$case === 'deleteRange') {
     const { rangeEnd, prevKv } = request.value;
     const op = { request: { $case: 'requestDeleteRange', value: request.value } } as const;
-    if (prevKv || rangeEnd.length > 0) answers.take(yield* sizeOf(looked, head, [op]));
-    response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value) };
+    const extents = prevKv || rangeEnd.length > 0 ? yield* answers.takeFor(rows, looked, head, [op]) : undefined;
+    response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value, extents) };
   } else {
-    response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers, version }) };
+    response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers }) };
   }
   writing.end();
   head.hasLongKeys ||= version >= LONG_KEYS_VERSION && putsLongKey({ request });

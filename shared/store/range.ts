@@ -9,15 +9,9 @@ import {
 import type { RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { boundsOf, countKeys, eachKey, keyValue, PAUSE_BYTES, withValues } from './reading.ts';
-import type { AnswerRows, Found } from './reading.ts';
+import type { AnswerRows, Found, Readable } from './reading.ts';
 import type { KeyState } from './rows.ts';
 import type { Steps } from './steps.ts';
-
-/** Which revisions can be read: those from `compacted` to `revision`. */
-export interface Readable {
-  readonly revision: number;
-  readonly compacted: number;
-}
 
 const NOTHING = new Uint8Array(0);
 
@@ -39,7 +33,7 @@ export function* range(
   // Without an order, as in etcd, only the first keys are sorted.
   const isCutEarly = (!isSorted(request) || request.sortOrder === Order.NONE) && !hasFilters(request);
   const bounds = boundsOf(request.key, request.rangeEnd);
-  const counting = countKeys(rows, bounds, revision, now.revision, answered.hold);
+  const counting = countKeys(rows, bounds, revision, now, answered.hold);
   const found: Found[] = [];
   let count = 0;
   const visit = (each: Found): void => {
@@ -49,7 +43,7 @@ export function* range(
     found.push(each);
   };
   const isEnough = (): boolean => counting !== undefined && (countOnly || (isCutEarly && found.length > limit));
-  yield* eachKey(rows, bounds, revision, visit, isEnough);
+  yield* eachKey(rows, now, bounds, revision, visit, isEnough);
   if (counting !== undefined && isEnough()) count = yield* counting;
   const sorted = isSorted(request) ? yield* sort(answered, found, request, limit) : found;
   const first = sorted.slice(0, limit);

@@ -4,7 +4,7 @@ import { after, copyOf, textOfBytes } from '../base/bytes.ts';
 import type { Passed, ReadableRows, Row } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Head } from './head.ts';
-import { weightOf } from './long-keys.ts';
+import { markOver } from './marks.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
 import type { Event, KeyState, Place } from './rows.ts';
 import { PAGE } from './steps.ts';
@@ -17,6 +17,11 @@ export const PAUSE_BYTES = 1024 * 1024;
 const PASSED = 20_000;
 /** How many revisions back keys are counted by what has changed since. */
 const RECENT = 2_000;
+/** What a key needs in an answer beyond its name and value. It decides results. */
+const KEY_BYTES = 64;
+
+/** What a reader needs of the head. The revisions from `compacted` to `revision` can be read. */
+export type Readable = Readonly<Pick<Head, 'revision' | 'compacted' | 'swept' | 'deletedAt' | 'markedAt' | 'marks'>>;
 
 /** The keys from `from` on, below `below`; undefined: to the last one. */
 export interface Bounds {
@@ -27,6 +32,17 @@ export interface Bounds {
 export interface Found {
   readonly key: Uint8Array;
   readonly state: KeyState;
+}
+
+export interface Page<T> {
+  readonly items: readonly T[];
+  /** The key at which the next one begins; undefined after the last. */
+  readonly next: Uint8Array | undefined;
+}
+
+export interface Newest extends KeyState {
+  /** It stands in a `deleted` row. */
+  readonly isApart?: true;
 }
 
 /** Rows from which an answer is made. */
@@ -51,11 +67,32 @@ export function isWithin({ from, below }: Bounds, key: Uint8Array): boolean {
   return compareBytes(key, from) >= 0 && (below === undefined || compareBytes(key, below) < 0);
 }
 
-/** The key's newest state, undefined if it is not there. */
-export function stateOf(rows: ReadableRows, key: Uint8Array): KeyState | undefined {
+export function overlap(a: Bounds, b: Bounds): boolean {
+  return (
+    (b.below === undefined || compareBytes(a.from, b.below) < 0) &&
+    (a.below === undefined || compareBytes(b.from, a.below) < 0)
+  );
+}
+
+/** The key's present state, undefined if it is not there. */
+export function stateOf(rows: ReadableRows, { marks }: Readable, key: Uint8Array): KeyState | undefined {
   const row = rows.get(rowKeys.key(key));
   const state = row === undefined ? undefined : readKey(row);
-  return state?.version === 0 ? undefined : state;
+  return state === undefined || state.version === 0 || markOver(marks, key, state) !== undefined ? undefined : state;
+}
+
+/** Whether a key that has its rows is deleted by a mark. */
+export function isMarked(rows: ReadableRows, now: Readable, key: Uint8Array): boolean {
+  return now.marks.some((mark) => isWithin(mark, key)) && stateOf(rows, now, key) === undefined;
+}
+
+/** The state after the key's newest stored event, also if that deleted it. A mark may have deleted it since. */
+export function newestOf(rows: ReadableRows, { deletedAt, swept }: Readable, key: Uint8Array): Newest | undefined {
+  const row = rows.get(rowKeys.key(key));
+  if (row !== undefined) return readKey(row);
+  // Only if there can be one. Commands up to version 8 must not read more than they always did: their work decides results.
+  const deleted = deletedAt < Math.max(1, swept) ? undefined : rows.get(rowKeys.deleted(key));
+  return deleted === undefined ? undefined : { ...readKey(deleted), isApart: true };
 }
 
 export function eventAt(rows: ReadableRows, place: Place): Event | undefined {
@@ -64,7 +101,7 @@ export function eventAt(rows: ReadableRows, place: Place): Event | undefined {
 }
 
 /** Tells when it is time for a pause: events are read with their values, of any size. */
-class Pace {
+export class Pace {
   #bytes = 0;
 
   isPauseAfter({ value }: Event): boolean {
@@ -115,28 +152,46 @@ export function* eachRow(
 /** Calls `visit` for each key of the range as it was at a revision, in order, until there are enough. */
 export function* eachKey(
   rows: ReadableRows,
+  now: Readable,
   { from, below }: Bounds,
   revision: number,
   visit: (found: Found) => void,
   isEnough = (): boolean => false,
 ): Steps<void> {
-  const end = below === undefined ? rowKeys.all(KIND.key)[1] : rowKeys.key(below);
   const pace = new Pace();
-  for (let next: Uint8Array | undefined = rowKeys.key(from); next !== undefined && !isEnough();) {
-    // Nothing else may be read while the loop runs.
-    const page: Found[] = [];
-    for (const { key, value } of rows.range(next, end)) {
-      page.push({ key: key.subarray(1), state: readKey(value) });
-      if (page.length === PAGE) break;
-    }
-    const last = page.at(-1);
-    for (const { key, state } of page) {
+  for (let first: Uint8Array | undefined = from; first !== undefined && !isEnough();) {
+    const { items, next }: Page<Found> = pageOfKeys(rows, { from: first, below }, revision < now.deletedAt);
+    const covered = { from: first, below: next ?? below };
+    const marks = now.marks.filter((mark) => mark.revision <= revision && overlap(mark, covered));
+    for (const found of items) {
+      const { key, state } = found;
       const then = state.revision > revision ? yield* stateAt(rows, state, revision, pace) : state;
-      if (then !== undefined && then.version > 0) visit({ key, state: then });
+      if (then === undefined || then.version === 0 || markOver(marks, key, state) !== undefined) continue;
+      visit(then === state ? found : { key, state: then });
     }
-    next = last === undefined || page.length < PAGE ? undefined : rowKeys.key(after(last.key));
+    first = next;
     if (next !== undefined || rows.isTimeToPause?.() === true) yield;
   }
+}
+
+/** The first keys of a range with their newest stored states, in order. `withDeleted`: also those in `deleted` rows. */
+export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = false): Page<Found> {
+  const present = pageOf(rows, 'key', bounds);
+  if (!withDeleted) return present;
+  const deleted = pageOf(rows, 'deleted', { from: bounds.from, below: present.next ?? bounds.below });
+  const covered = { from: bounds.from, below: deleted.next };
+  const items = [...present.items.filter(({ key }) => isWithin(covered, key)), ...deleted.items];
+  return { items: items.sort((a, b) => compareBytes(a.key, b.key)), next: deleted.next ?? present.next };
+}
+
+function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds): Page<Found> {
+  const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](below);
+  const items: Found[] = [];
+  // Nothing else may be read while the loop runs.
+  for (const { key, value } of rows.range(rowKeys[kind](from), end))
+    if (items.push({ key: key.subarray(1), state: readKey(value) }) === PAGE)
+      return { items, next: after(key.subarray(1)) };
+  return { items, next: undefined };
 }
 
 /**
@@ -148,13 +203,21 @@ export function countKeys(
   rows: ReadableRows,
   bounds: Bounds,
   revision: number,
-  now: number,
+  now: Readable,
   hold: AnswerRows['hold'],
 ): Steps<number> | undefined {
-  return rows.pass === undefined || now - revision > RECENT ? undefined : counted(rows, bounds, revision, hold);
+  if (rows.pass === undefined || now.revision - revision > RECENT) return undefined;
+  const isMarked = revision < now.markedAt || now.marks.some((mark) => overlap(mark, bounds));
+  return isMarked ? undefined : counted(rows, now, bounds, revision, hold);
 }
 
-function* counted(rows: ReadableRows, bounds: Bounds, revision: number, hold: AnswerRows['hold']): Steps<number> {
+function* counted(
+  rows: ReadableRows,
+  now: Readable,
+  bounds: Bounds,
+  revision: number,
+  hold: AnswerRows['hold'],
+): Steps<number> {
   let count = (yield* countRows(rows, KIND.key, bounds)) - (yield* countRows(rows, KIND.gone, bounds));
   const changed = new Map<string, Uint8Array>();
   const since = [rowKeys.event({ revision: revision + 1, sub: 0 }), rowKeys.all(KIND.event)[1]] as const;
@@ -169,9 +232,8 @@ function* counted(rows: ReadableRows, bounds: Bounds, revision: number, hold: An
   });
   const pace = new Pace();
   for (const key of changed.values()) {
-    const row = rows.get(rowKeys.key(key));
-    if (row === undefined) continue;
-    const newest = readKey(row);
+    const newest = newestOf(rows, now, key);
+    if (newest === undefined) continue;
     const then = yield* stateAt(rows, newest, revision, pace);
     count += Number((then?.version ?? 0) > 0) - Number(newest.version > 0);
   }
@@ -192,20 +254,9 @@ function* countRows(rows: ReadableRows, kind: number, { from, below }: Bounds): 
   return count;
 }
 
-/** The key that comes so many rows, by their weights, after the beginning of the range, deleted keys included; undefined if the range ends before. */
-export function keyAfterRows(
-  rows: ReadableRows,
-  head: Head,
-  { from, below }: Bounds,
-  count: number,
-): Uint8Array | undefined {
-  const end = below === undefined ? rowKeys.all(KIND.key)[1] : rowKeys.key(below);
-  let left = count;
-  for (const { key } of rows.range(rowKeys.key(from), end)) {
-    if (left <= 0) return key.subarray(1);
-    left -= weightOf(head, key.subarray(1));
-  }
-  return undefined;
+/** What a key with a value of this size counts in an answer. */
+export function sizeOfKey(key: Uint8Array, value: number): number {
+  return key.length + value + KEY_BYTES;
 }
 
 /** A key with its value, as clients get it. */
@@ -247,7 +298,7 @@ export function keyValue(
 }
 
 /** The key as it is, with its value. */
-export function find(rows: ReadableRows, key: Uint8Array): KeyValue | undefined {
-  const state = stateOf(rows, key);
+export function find(rows: ReadableRows, now: Readable, key: Uint8Array): KeyValue | undefined {
+  const state = stateOf(rows, now, key);
   return state === undefined ? undefined : withValue(rows, { key, state });
 }

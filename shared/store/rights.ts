@@ -1,5 +1,6 @@
 /** The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything. */
 import { compareBytes } from '../base/batch.ts';
+import { after } from '../base/bytes.ts';
 import { idKey } from '../base/id-key.ts';
 import { sha256 } from '../base/sha256.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
@@ -8,8 +9,10 @@ import { Permission_Type, Role, User } from '../wire/gen-store/etcd/auth.ts';
 import type { PutRequest, RequestOp, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { grantedBy } from './grants.ts';
+import { readHead } from './head.ts';
 import { keyFrom, leaseOf } from './leases.ts';
-import { boundsOf } from './reading.ts';
+import { boundsOf, isMarked } from './reading.ts';
+import type { Readable } from './reading.ts';
 import { rowKeys } from './rows.ts';
 import { Spans } from './spans.ts';
 import type { Steps } from './steps.ts';
@@ -90,13 +93,16 @@ export class Permits {
   readonly #spans = new Map<Permission_Type, Spans>();
   /** Leases that the caller may use: it may hang thousands of keys on one. */
   readonly #usable = new Set<string>();
+  #now: Readable | undefined;
   #searches = 0;
   #searchesMax = Infinity;
   #pauseAt = PAUSE_SEARCHES;
   #hasRootRole: boolean | undefined;
   #bytesSincePause = 0;
 
-  constructor(rows: ReadableRows, asker: Asker) {
+  /** `now`: a command gives its head, which is not in the rows yet. */
+  constructor(rows: ReadableRows, asker: Asker, now?: Readable) {
+    this.#now = now;
     this.#rows = rows;
     this.#rights = readRights(rows);
     this.#asker = asker;
@@ -107,9 +113,9 @@ export class Permits {
     return this.#searches;
   }
 
-  /** Limits the searches of the request that begins now. Those of the caller's earlier requests do not count. */
-  limitSearches(): void {
-    this.#searchesMax = this.#searches + APPLIED_SEARCHES_MAX;
+  /** Limits the searches of the request that begins now. Those of the caller's earlier requests do not count. The end of a lease has no limit. */
+  limitSearches(hasLimit: boolean): void {
+    this.#searchesMax = hasLimit ? this.#searches + APPLIED_SEARCHES_MAX : Infinity;
   }
 
   /** Whether these are those of the same caller. They stay right until somebody else changes something. */
@@ -230,10 +236,11 @@ export class Permits {
     for (let key = keyFrom(this.#rows, id, NOTHING); key !== undefined;) {
       const end = this.#allowed(type).endOf(key);
       if (end === undefined) return;
-      if (compareBytes(end, key) === 0) throw new Refusal('permission denied');
-      this.#countSearch();
-      if (this.#isTimeToPause()) yield;
-      key = keyFrom(this.#rows, id, end);
+      const isAllowed = compareBytes(end, key) !== 0;
+      if (isAllowed) this.#countSearch();
+      else if (!isMarked(this.#rows, (this.#now ??= readHead(this.#rows)), key)) throw new Refusal('permission denied');
+      if (this.#isTimeToPause() || (!isAllowed && this.#rows.isTimeToPause?.() === true)) yield;
+      key = keyFrom(this.#rows, id, isAllowed ? end : after(key));
     }
   }
 

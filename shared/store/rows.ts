@@ -3,8 +3,8 @@
  *
  *   head                       → revision, compaction, clock of the leases, sizes
  *   event     revision, sub    → what happened to a key, with its value
- *   key       key              → its newest event, also if that deleted it
- *   lease     id               → seconds to live, deadline on the clock
+ *   key       key              → its newest event; up to version 8 also if that deleted it
+ *   lease     id               → seconds to live, deadline on the clock, how many keys it has at most
  *   due       deadline, id     → the lease may be over then; if it was renewed, it has a later deadline
  *   attached  id, key          → the key ends with the lease
  *   alarm     member, kind     → it is on
@@ -12,8 +12,10 @@
  *   user      name             → password, roles
  *   role      name             → permissions
  *   member    id               → a learner that serves the store, and where
- *   gone      key              → the newest event of the key deleted it
+ *   gone      key              → the newest event in its `key` row deleted it
  *   usage                      → how many leases there are, and the size of users and roles (since version 2)
+ *   mark      revision, sub    → a large deletion (`marks.ts`; since version 9)
+ *   deleted   key              → its newest event, which deleted it; so reads of the present need not pass over it (since version 9)
  *   install                    → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
@@ -35,6 +37,8 @@ export const KIND = {
   member: 10,
   gone: 11,
   usage: 12,
+  mark: 13,
+  deleted: 14,
   install: 64,
 } as const;
 
@@ -65,11 +69,22 @@ export interface Event extends KeyState {
   readonly before: Place;
 }
 
+/** A deletion whose events take `count` places from this one on. It covers the keys with from ≤ key < below that were there before it. */
+export interface Mark extends Place {
+  readonly count: number;
+  readonly from: Uint8Array;
+  readonly below: Uint8Array;
+  /** It covers only the keys of this lease; 0: all. */
+  readonly lease: bigint;
+}
+
 export interface Lease {
   /** Seconds. */
   readonly ttl: number;
   /** Milliseconds on the clock of the store. */
   readonly deadline: number;
+  /** It has no more keys than this. Undefined until they are counted. */
+  readonly keysAtMost?: number | undefined;
 }
 
 /** A row that says all by its key. */
@@ -82,15 +97,11 @@ export const rowKeys = {
   rights: Uint8Array.of(KIND.rights),
   usage: Uint8Array.of(KIND.usage),
   install: Uint8Array.of(KIND.install),
-  event: ({ revision, sub }: Place): Uint8Array => {
-    const bytes = new Uint8Array(13);
-    bytes[0] = KIND.event;
-    putNumber(bytes, 1, revision);
-    putUint32(bytes, 9, sub);
-    return bytes;
-  },
+  event: (place: Place): Uint8Array => placed(KIND.event, place),
+  mark: (place: Place): Uint8Array => placed(KIND.mark, place),
   key: (key: Uint8Array): Uint8Array => prefixed(KIND.key, NOTHING, key),
   gone: (key: Uint8Array): Uint8Array => prefixed(KIND.gone, NOTHING, key),
+  deleted: (key: Uint8Array): Uint8Array => prefixed(KIND.deleted, NOTHING, key),
   lease: (id: bigint): Uint8Array => prefixed(KIND.lease, idBytes(id)),
   due: (deadline: number, id: bigint): Uint8Array => {
     const bytes = prefixed(KIND.due, new Uint8Array(8), idBytes(id));
@@ -151,13 +162,25 @@ export function readEvent(row: Uint8Array): Event {
   return { revision, sub, create, version, lease, size, before, key, value: from.rest() };
 }
 
-export function writeLease({ ttl, deadline }: Lease): Uint8Array {
-  return new ByteWriter(16).varint(ttl).varint(deadline).done();
+export function writeLease({ ttl, deadline, keysAtMost }: Lease): Uint8Array {
+  const to = new ByteWriter(16).varint(ttl).varint(deadline);
+  return (keysAtMost === undefined ? to : to.varint(keysAtMost)).done();
 }
 
 export function readLease(row: Uint8Array): Lease {
   const from = new ByteReader(row, 'a lease of the store');
-  return { ttl: from.varint(), deadline: from.varint() };
+  return { ttl: from.varint(), deadline: from.varint(), keysAtMost: from.ended ? undefined : from.varint() };
+}
+
+export function writeMark({ revision, sub, count, lease, from, below }: Mark): Uint8Array {
+  const to = new ByteWriter().varint(revision).varint(sub).varint(count).raw(idBytes(lease));
+  return to.varint(from.length).raw(from).raw(below).done();
+}
+
+export function readMark(row: Uint8Array): Mark {
+  const from = new ByteReader(row, 'a mark of the store');
+  const numbers = { revision: from.varint(), sub: from.varint(), count: from.varint(), lease: idIn(from.raw(8), 0) };
+  return { ...numbers, from: from.raw(from.varint()), below: from.rest() };
 }
 
 function putState(to: ByteWriter, { revision, sub, create, version, lease, size }: KeyState): void {
@@ -179,6 +202,14 @@ function stateFrom(from: ByteReader): KeyState {
 function idBytes(id: bigint): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigInt64(0, id);
+  return bytes;
+}
+
+function placed(kind: number, { revision, sub }: Place): Uint8Array {
+  const bytes = new Uint8Array(13);
+  bytes[0] = kind;
+  putNumber(bytes, 1, revision);
+  putUint32(bytes, 9, sub);
   return bytes;
 }
 

@@ -19,15 +19,15 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../wire/gen-store/etcd/rpc.ts';
-import { sizeOf } from './answers.ts';
 import type { Answers } from './answers.ts';
 import { countOps } from './checks.ts';
+import type { Extents } from './deletions.ts';
 import { Refusal } from './errors.ts';
-import { leaseOf } from './leases.ts';
+import { leaseOf, reserveKeys } from './leases.ts';
+import { Extent } from './marks.ts';
 import { range, revisionHeader } from './range.ts';
-import type { Readable } from './range.ts';
 import { boundsOf, eachKey, find, keyValue, PAUSE_BYTES, stateOf, withValue } from './reading.ts';
-import type { AnswerRows, Found } from './reading.ts';
+import type { AnswerRows, Bounds, Found, Readable } from './reading.ts';
 import { STORE_KEY_BYTES_MAX } from './rows.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
@@ -47,6 +47,13 @@ interface Branch {
 
 type Past = ReadonlyMap<RangeRequest, RangeResponse>;
 
+/** What is found out before the first change. */
+interface Plan {
+  readonly past?: Past | undefined;
+  /** Given if the deletions leave marks. */
+  readonly extents?: Extents | undefined;
+}
+
 /** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
 const PAST_FIRST_VERSION = 6;
 
@@ -62,42 +69,71 @@ export function* txn(
   rows: ReadableRows,
   now: Readable,
   request: TxnRequest,
-  writing: { readonly changes: Writing; readonly answers: Answers; readonly version: number } | undefined,
+  writing: { readonly changes: Writing; readonly answers: Answers } | undefined,
 ): Steps<TxnResponse> {
   // One that writes keeps the whole log waiting, at every learner.
   const looked = writing === undefined ? rows : writing.answers.limited(rows, countOps(request));
   const branch = yield* choose(looked, now, request);
   check(looked, now, branch);
-  if (writing !== undefined) writing.answers.take(yield* sizeOf(looked, writing.changes.head, opsOf(branch)));
-  const past = (writing?.version ?? 0) >= PAST_FIRST_VERSION ? yield* readPast(rows, now, branch) : undefined;
-  const response = yield* run(rows, now, branch, writing?.changes, past);
-  return { ...response, header: revisionHeader((writing?.changes.now ?? now).revision) };
+  const plan = writing === undefined ? {} : yield* prepare(looked, branch, writing.changes, writing.answers);
+  const response = yield* run(rows, now, branch, writing?.changes, plan);
+  return { ...response, header: revisionHeader((writing?.changes ?? now).revision) };
 }
 
-export function put(writing: Writing, request: PutRequest): PutResponse {
-  checkPut(writing.rows, request);
+function* prepare(looked: AnswerRows, branch: Branch, writing: Writing, answers: Answers): Steps<Plan> {
+  const { rows, head, version } = writing;
+  const ops = opsOf(branch);
+  const extents = yield* answers.takeFor(rows, looked, head, ops);
+  const past = version >= PAST_FIRST_VERSION ? yield* readPast(rows, head, branch) : undefined;
+  const puts = ops.flatMap(({ request }) => (request?.$case === 'requestPut' ? [request.value] : []));
+  yield* reserveKeys(writing, puts);
+  return { past, extents };
+}
+
+export function* put(writing: Writing, request: PutRequest): Steps<PutResponse> {
+  checkPut(writing.rows, writing.head, request);
+  if (request.lease !== 0n) yield* reserveKeys(writing, [request]);
   return putNow(writing, request);
 }
 
-export function* deleteRange(writing: Writing, request: DeleteRangeRequest): Steps<DeleteRangeResponse> {
+/** With `extents` it leaves a mark, and the answer lacks the deleted values: the learner that was asked reads them later. */
+export function* deleteRange(
+  writing: Writing,
+  request: DeleteRangeRequest,
+  extents: Extents | undefined,
+): Steps<DeleteRangeResponse> {
   const prevKvs: KeyValue[] = [];
   const bounds = boundsOf(request.key, request.rangeEnd);
-  const deleted = yield* writing.deleteRange(bounds, request.prevKv ? prevKvs : undefined);
-  return { header: revisionHeader(writing.now.revision), deleted: BigInt(deleted), prevKvs };
+  const deleted =
+    extents === undefined
+      ? yield* writing.deleteRange(bounds, request.prevKv ? prevKvs : undefined)
+      : yield* markRange(writing, bounds, extents.get(request));
+  return { header: revisionHeader(writing.revision), deleted: BigInt(deleted), prevKvs };
+}
+
+function* markRange(writing: Writing, bounds: Bounds, counted: Extent | undefined): Steps<number> {
+  const { rows, head, revision } = writing;
+  const extent = counted ?? new Extent();
+  if (counted === undefined)
+    yield* eachKey(rows, head, bounds, revision, ({ key }) => {
+      extent.add(head, key);
+    });
+  writing.mark(extent);
+  return extent.count;
 }
 
 function putNow(writing: Writing, request: PutRequest): PutResponse {
   const { key, ignoreValue, ignoreLease } = request;
-  const before = ignoreValue || ignoreLease || request.prevKv ? find(writing.rows, key) : undefined;
+  const before = ignoreValue || ignoreLease || request.prevKv ? find(writing.rows, writing.head, key) : undefined;
   const value = ignoreValue ? (before?.value ?? NOTHING) : request.value;
   writing.put(key, value, ignoreLease ? (before?.lease ?? 0n) : request.lease);
-  return { header: revisionHeader(writing.now.revision), prevKv: request.prevKv ? before : undefined };
+  return { header: revisionHeader(writing.revision), prevKv: request.prevKv ? before : undefined };
 }
 
-function checkPut(rows: ReadableRows, { key, lease, ignoreValue, ignoreLease }: PutRequest): void {
+function checkPut(rows: ReadableRows, now: Readable, { key, lease, ignoreValue, ignoreLease }: PutRequest): void {
   if (key.length > STORE_KEY_BYTES_MAX) throw new Refusal('request is too large');
   if (lease !== 0n && leaseOf(rows, lease) === undefined) throw new Refusal('requested lease not found');
-  if ((ignoreValue || ignoreLease) && stateOf(rows, key) === undefined) throw new Refusal('key not found');
+  if ((ignoreValue || ignoreLease) && stateOf(rows, now, key) === undefined) throw new Refusal('key not found');
 }
 
 function* choose(rows: ReadableRows, now: Readable, request: TxnRequest): Steps<Branch> {
@@ -115,17 +151,17 @@ function opsOf({ ops, inner }: Branch): RequestOp[] {
   return [...ops, ...[...inner.values()].flatMap(opsOf)];
 }
 
-function check(rows: ReadableRows, { revision, compacted }: Readable, { ops, inner }: Branch): void {
+function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch): void {
   for (const [at, { request }] of ops.entries()) {
-    if (request?.$case === 'requestPut') checkPut(rows, request.value);
+    if (request?.$case === 'requestPut') checkPut(rows, now, request.value);
     if (request?.$case === 'requestRange' && request.value.revision !== 0n) {
       const { revision: wanted } = request.value;
-      if (wanted > revision) throw new Refusal('mvcc: required revision is a future revision');
+      if (wanted > now.revision) throw new Refusal('mvcc: required revision is a future revision');
       // A negative one, which means the present elsewhere, is below the first compaction here.
-      if (wanted < compacted) throw new Refusal('mvcc: required revision has been compacted');
+      if (wanted < now.compacted) throw new Refusal('mvcc: required revision has been compacted');
     }
     const within = inner.get(at);
-    if (within !== undefined) check(rows, { revision, compacted }, within);
+    if (within !== undefined) check(rows, now, within);
   }
 }
 
@@ -149,7 +185,7 @@ function* run(
   now: Readable,
   { succeeded, ops, inner }: Branch,
   writing: Writing | undefined,
-  past: Past | undefined,
+  plan: Plan,
   since = { read: 0 },
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
@@ -157,11 +193,11 @@ function* run(
     if (at % PAUSE_OPS === PAUSE_OPS - 1 || rows.isTimeToPause?.() === true) yield;
     const within = inner.get(at);
     if (within !== undefined) {
-      const value = yield* run(rows, now, within, writing, past, since);
+      const value = yield* run(rows, now, within, writing, plan, since);
       responses.push({ response: { $case: 'responseTxn', value } });
     } else if (request?.$case === 'requestRange') {
       const present = writing?.now ?? now;
-      const early = past?.get(request.value);
+      const early = plan.past?.get(request.value);
       const value =
         early === undefined
           ? yield* range(rows, present, request.value)
@@ -176,7 +212,7 @@ function* run(
       responses.push({ response: { $case: 'responsePut', value: putNow(writing, request.value) } });
     else if (request?.$case === 'requestDeleteRange' && writing !== undefined)
       responses.push({
-        response: { $case: 'responseDeleteRange', value: yield* deleteRange(writing, request.value) },
+        response: { $case: 'responseDeleteRange', value: yield* deleteRange(writing, request.value, plan.extents) },
       });
   }
   // Only the outermost answer says the revision.
@@ -187,7 +223,7 @@ function* run(
 function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolean> {
   const { target } = compare;
   const found: Found[] = [];
-  yield* eachKey(rows, boundsOf(compare.key, compare.rangeEnd), now.revision, (each) => {
+  yield* eachKey(rows, now, boundsOf(compare.key, compare.rangeEnd), now.revision, (each) => {
     rows.hold?.(each.key.length);
     found.push(each);
   });

@@ -29,6 +29,21 @@ export function withSharedWriter<M extends { readonly responseSerialize: (messag
   return { ...method, responseSerialize: (message: T) => Buffer.from(encoded(answer, message)) };
 }
 
+interface Answering<T> {
+  readonly responseSerialize: (message: T) => Buffer;
+  readonly responseDeserialize: (bytes: Buffer) => T;
+}
+
+/** The same method, whose answers may be encoded already. */
+export function orEncoded<M extends object, T>(
+  method: M & Answering<T>,
+): Omit<M, keyof Answering<T>> & Answering<T | Buffer> {
+  return {
+    ...method,
+    responseSerialize: (answer: T | Buffer) => (Buffer.isBuffer(answer) ? answer : method.responseSerialize(answer)),
+  };
+}
+
 /** The same method, for an answer that many calls share and nobody changes: it is encoded for the first of them only. */
 export function withSharedAnswers<M extends { readonly responseSerialize: (message: never) => Buffer }>(method: M): M {
   const known = new WeakMap<object, Buffer>();

@@ -12,6 +12,8 @@ import { compare } from './differential.ts';
 import type { Side } from './differential.ts';
 import { buildEtcd, Etcd, etcdTools } from './etcd.ts';
 import type { Programs } from './etcd.ts';
+import { realClock } from '../../shared/platform/clock.ts';
+import { StoreLog } from '../support/store-log.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
 
@@ -31,11 +33,17 @@ describeWith(etcdTools(), 'beside etcd', () => {
   afterAll(remove);
 
   /** Both start empty. */
-  async function beside<T>(name: string, use: (peers: readonly [Peer, Peer]) => Promise<T>): Promise<T> {
+  async function beside<T>(
+    name: string,
+    use: (peers: readonly [Peer, Peer]) => Promise<T>,
+    markAbove?: number,
+  ): Promise<T> {
     const data = join(folder, name);
     mkdirSync(data);
     const etcd = await Etcd.start(programs.etcd, data, await freePorts(6));
-    const store = await LocalStore.start();
+    const log = new StoreLog(realClock);
+    log.markAbove = markAbove;
+    const store = await LocalStore.start({}, log);
     const peers = [new Peer(etcd.address), new Peer(store.address)] as const;
     try {
       return await use(peers);
@@ -48,7 +56,9 @@ describeWith(etcdTools(), 'beside etcd', () => {
 
   const seeds = Array.from({ length: Math.ceil(STEPS / STEPS_PER_SEED) }, (_, seed) => seed + 1);
   test.each(seeds)('seed %i: the same answers, errors, revisions and watch histories', async (seed) => {
-    expect(await beside(`seed-${seed}`, (peers) => compare(peers, seed, STEPS_PER_SEED))).toBeUndefined();
+    // With every other seed, the few keys of these deletions go the way of large ones.
+    const markAbove = seed % 2 === 0 ? 0 : undefined;
+    expect(await beside(`seed-${seed}`, (peers) => compare(peers, seed, STEPS_PER_SEED), markAbove)).toBeUndefined();
   });
 
   test('one answer that differs is found (negative control)', async () => {

@@ -765,40 +765,6 @@ test('inner transactions that read more than 64 MiB are refused', async () => {
   expect(await ask(1)).toMatchObject({ succeeded: true });
 });
 
-test('a range with more keys than one command may delete is deleted in parts', async () => {
-  const large = await LocalStore.start();
-  const peer = new Peer(large.address);
-  const keys = 20_100;
-  for (let first = 0; first < keys; first += 100) {
-    const success = Array.from({ length: 100 }, (_, i) => {
-      const value = PutRequest.fromPartial({ key: utf8(`k${first + i}`) });
-      return { request: { $case: 'requestPut', value } } as const;
-    });
-    await peer.call(KVService.txn, { compare: [], success, failure: [] });
-  }
-  const all = { key: utf8('k'), rangeEnd: utf8('l') };
-  expect(await peer.call(KVService.deleteRange, { ...all, prevKv: true })).toMatchObject({ code: 3 });
-  expect(await peer.call(KVService.deleteRange, { ...all, prevKv: false })).toMatchObject({ deleted: String(keys) });
-  expect(await peer.call(KVService.range, RangeRequest.fromPartial(all))).toMatchObject({ count: '0' });
-  peer.close();
-  await large.stop();
-});
-
-test('a deletion in parts that fails on the way has had an effect', async () => {
-  const served = servedStore();
-  const part = { $case: 'deleteRange', value: DeleteRangeResponse.fromPartial({ deleted: 1n }) } as const;
-  const results = [
-    () => Promise.reject(new Refusal('request is too large')),
-    () => Promise.resolve({ error: '', revision: 2n, response: part }),
-    () => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answers')),
-  ];
-  served.change = () => (results.shift() as (typeof results)[1])();
-  served.look = <T>() => Promise.resolve(utf8('b') as T);
-  const { deleteRange } = kvService(served).handlers as Record<string, UnaryHandler<unknown, unknown>>;
-  const request = DeleteRangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z') });
-  await expect(deleteRange?.(request, contextOf({}))).rejects.toMatchObject({ outcome: 'unknown' });
-});
-
 describe('HTTP/1 at the same port', () => {
   function post(
     path: string,

@@ -126,6 +126,20 @@ test('of a store with an installed state, that one is saved, and not what is lef
   expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('holds two states') });
 });
 
+test.each([
+  ['the head', rowKeys.head],
+  ['its mark', rowKeys.mark({ revision: 5, sub: 0 })],
+])('a large deletion that is not settled brings back no key, also with damage to %s', async (_, row) => {
+  const marked = new TestStore({ markAbove: 0 });
+  for (const key of ['a', 'b', 'c']) marked.put(key, 'old');
+  marked.delete('a', 'c');
+  marked.put('b', 'new');
+  rmSync(folder, { recursive: true });
+  await makeFolder(marked);
+  await damage([row]);
+  expect([(await salvage()).skipped, (await saved()).slice(1)]).toEqual([[], ['b=new', 'c=old']]);
+});
+
 test('a sound store is saved whole, and its folder stays as it was', async () => {
   const before = readFileSync(join(folder, 'data.mdb'));
   const { code, said, skipped } = await salvage();
@@ -143,7 +157,7 @@ test.each<[string, Uint8Array[], string[], string[]]>([
   ['a deletion does not bring back the key', [eventRow(7)], [], ALL],
   [
     'all traces of a deletion does not bring back the key',
-    [eventRow(7), keyRow('deleted'), rowKeys.gone(utf8('deleted'))],
+    [eventRow(7), rowKeys.deleted(utf8('deleted'))],
     ['key deleted'],
     ALL,
   ],

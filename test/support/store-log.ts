@@ -22,6 +22,8 @@ const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: C
 export class StoreLog {
   /** `reads.waiting.max` of the learners that join. */
   waitingMax = 20_000;
+  /** See `StoreNodePorts`. */
+  markAbove: number | undefined;
   readonly clock: Clock;
   /** Until a proposal is chosen, and until each learner applies it. Milliseconds; 0: at once. */
   readonly delayMs: () => number;
@@ -85,6 +87,7 @@ export class StoreLearner {
     this.results.expect(session.client);
     this.node = new StoreNode(LOG, id, {
       version: () => STORE_VERSION,
+      markAbove: log.markAbove,
       clock: log.clock,
       soon: (callback) => {
         setImmediate(callback);

@@ -67,13 +67,19 @@ export class TestStore {
   readonly rows = new MemoryRows();
   /** The commands so far, as a log would hold them. */
   readonly log: Uint8Array[] = [];
+  /** What its commands have, unless a test says otherwise. */
+  readonly #usual: Partial<Command>;
+
+  constructor(usual: Partial<Command> = {}) {
+    this.#usual = usual;
+  }
 
   get head(): Head {
     return readHead(this.rows);
   }
 
   apply(command: Partial<Command>): Result[] {
-    const bytes = Command.encode(Command.fromPartial({ version: STORE_VERSION, ...command })).finish();
+    const bytes = Command.encode(Command.fromPartial({ version: STORE_VERSION, ...this.#usual, ...command })).finish();
     this.log.push(bytes);
     return Outcome.decode(atOnce(store.apply(bytes, this.rows) as Generator<void, Uint8Array>)).results;
   }

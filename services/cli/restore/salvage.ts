@@ -12,9 +12,10 @@ import { keys, KINDS, logInKey, PREFIX_BYTES } from '../../../shared/replica/row
 import { bankOf, storedKey } from '../../../shared/store/banks.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import { leaseOf } from '../../../shared/store/leases.ts';
+import { markOver } from '../../../shared/store/marks.ts';
 import { readRights, ROOT } from '../../../shared/store/rights.ts';
-import { idIn, KIND, readEvent, readKey, rowKeys } from '../../../shared/store/rows.ts';
-import type { KeyState, Place } from '../../../shared/store/rows.ts';
+import { idIn, KIND, readEvent, readKey, readMark, rowKeys } from '../../../shared/store/rows.ts';
+import type { KeyState, Mark, Place } from '../../../shared/store/rows.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { leaseText } from '../../../shared/view/store/lease.ts';
 import { showName } from '../../../shared/view/text.ts';
@@ -58,6 +59,8 @@ export class Salvage {
   /** Sound rows by `textOf` their keys: head, rights, leases, users, roles, and the events that a lookup misses. */
   readonly #kept = new Map<string, Uint8Array>();
   readonly #view = { get: (key: Uint8Array) => this.#kept.get(textOf(key)), range: () => [] };
+  /** They are kept twice as well: in rows of their own, and in the head while they matter. */
+  readonly #marks: readonly Mark[];
   #lastEvent = 0;
 
   /** Reads the whole file: a search would end at a key that has changed, and miss the sound rows behind it. */
@@ -76,14 +79,20 @@ export class Salvage {
       else this.#addDamaged(key);
     }
     this.isWhole = found.equals(sum);
-    this.revision = Math.max(readHead(this.#view).revision, this.#lastEvent);
+    const { revision, marks } = readHead(this.#view);
+    this.#marks = [...marks, ...[...this.#keptOf(KIND.mark)].map(({ value }) => readMark(value))];
+    this.revision = Math.max(revision, this.#lastEvent, this.#marks.at(-1)?.revision ?? 0);
     this.auth = this.isWhole || this.#view.get(rowKeys.rights) !== undefined ? readRights(this.#view).isOn : null;
   }
 
   #addSound(key: Uint8Array, value: Uint8Array): void {
     const [kind] = key;
     if (kind === KIND.key) this.#tracesOf(key.subarray(1)).state = readKey(value);
-    else if (kind === KIND.gone) this.#tracesOf(key.subarray(1)).isGone = true;
+    else if (kind === KIND.deleted) {
+      const traces = this.#tracesOf(key.subarray(1));
+      traces.state ??= readKey(value);
+      traces.isGone = true;
+    } else if (kind === KIND.gone) this.#tracesOf(key.subarray(1)).isGone = true;
     else if (kind === KIND.event) {
       const { revision, sub, key: name } = readEvent(value);
       const traces = this.#tracesOf(name);
@@ -96,7 +105,7 @@ export class Salvage {
 
   #addDamaged(key: Uint8Array): void {
     const [kind, rest] = [key[0], key.subarray(1)];
-    if (kind === KIND.key) this.#tracesOf(rest);
+    if (kind === KIND.key || kind === KIND.deleted) this.#tracesOf(rest);
     if (kind === KIND.user) this.#skip('user', showName(decodeText(rest)), DAMAGED_ROW);
     if (kind === KIND.role) this.#skip('role', showName(decodeText(rest)), DAMAGED_ROW);
     if (kind === KIND.lease && rest.length === 8) this.#skip('lease', leaseText(idIn(key)), DAMAGED_ROW);
@@ -145,7 +154,8 @@ export class Salvage {
         ? DAMAGED_ROW
         : 'its row is damaged or missing, so it may have been changed or deleted';
     const isOutdated = newest !== undefined && compare(newest, state) > 0;
-    if (state.version === 0 && !isOutdated) return undefined;
+    const isDeleted = state.version === 0 || markOver(this.#marks, key, state) !== undefined;
+    if (isDeleted && !isOutdated) return undefined;
     if (isOutdated || isGone === true) return 'its rows contradict one another';
     const place = rowKeys.event(state);
     const row = this.#view.get(place) ?? this.#lookUp(place);

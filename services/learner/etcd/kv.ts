@@ -1,24 +1,17 @@
 /** etcd's KV service. */
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { DELETED_MAX } from '../../../shared/store/answers.ts';
 import { checkPut, checkRange, checkTxn, countOps, requireKey } from '../../../shared/store/checks.ts';
 import { isSwept } from '../../../shared/store/compaction.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
 import { isPlainGet, range } from '../../../shared/store/range.ts';
-import { boundsOf, find, keyAfterRows } from '../../../shared/store/reading.ts';
+import { find } from '../../../shared/store/reading.ts';
 import { isReadOnly, txn } from '../../../shared/store/txn.ts';
-import { withSharedWriter } from '../../../shared/wire/encoded.ts';
+import { orEncoded, withSharedWriter } from '../../../shared/wire/encoded.ts';
 import { KVService, PutResponse, RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  RangeRequest,
-  TxnRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { afterChange } from './served-store.ts';
+import { wholeDeletion, wholeTxn } from './previous.ts';
 import type { ServedStore } from './served-store.ts';
 import { streamRange } from './range-stream.ts';
 
@@ -31,7 +24,8 @@ const DEFINITION = {
   ...KVService,
   range: withSharedWriter(KVService.range, RangeResponse),
   put: withSharedWriter(KVService.put, PutResponse),
-  txn: withSharedWriter(KVService.txn, TxnResponse),
+  deleteRange: orEncoded(KVService.deleteRange),
+  txn: orEncoded(withSharedWriter(KVService.txn, TxnResponse)),
 };
 
 export function kvService(store: ServedStore): ServedService {
@@ -48,20 +42,16 @@ export function kvService(store: ServedStore): ServedService {
     },
     deleteRange: async (request, call) => {
       requireKey(request);
-      try {
-        return await deleteRange(store, request, call);
-      } catch (error) {
-        const isTooLarge = error instanceof Refusal && error.reason === 'request is too large';
-        if (!isTooLarge || request.prevKv) throw error;
-        return await deleteInParts(store, request, call);
-      }
+      const { response, revision } = await store.change(call, { $case: 'deleteRange', value: request });
+      const { deleted, prevKvs } = response?.$case === 'deleteRange' ? response.value : { deleted: 0n, prevKvs: [] };
+      return wholeDeletion(store, call, request, { header: store.header(revision), deleted, prevKvs });
     },
     txn: async (request, call) => {
       checkTxn(request, OPS_MAX);
       if (isReadOnly(request)) return readTxn(store, request, call);
       const { response, revision } = await store.change(call, { $case: 'txn', value: request });
       const { succeeded, responses } = response?.$case === 'txn' ? response.value : { succeeded: false, responses: [] };
-      return { header: store.header(revision), succeeded, responses };
+      return wholeTxn(store, call, request, { header: store.header(revision), succeeded, responses });
     },
     compact: async (request, call) => {
       const { revision } = await store.change(call, { $case: 'compaction', value: request });
@@ -79,7 +69,7 @@ function get(
 ): Promise<RangeResponse> {
   return store.look(call, serializable, (rows, head, permits) => {
     permits.read(key, rangeEnd);
-    const found = find(store.answerable(rows), key);
+    const found = find(store.answerable(rows), head, key);
     const kvs = found === undefined ? [] : [found];
     return { header: store.header(BigInt(head.revision)), kvs, more: false, count: BigInt(kvs.length) };
   });
@@ -91,37 +81,6 @@ async function getRange(store: ServedStore, request: RangeRequest, call: CallCon
     return range(rows, head, request, store.answerable(rows));
   });
   return { ...response, header: store.header(response.header?.revision) };
-}
-
-async function deleteRange(
-  store: ServedStore,
-  request: DeleteRangeRequest,
-  call: CallContext,
-): Promise<DeleteRangeResponse> {
-  const { response, revision } = await store.change(call, { $case: 'deleteRange', value: request });
-  const { deleted, prevKvs } = response?.$case === 'deleteRange' ? response.value : { deleted: 0n, prevKvs: [] };
-  return { header: store.header(revision), deleted, prevKvs };
-}
-
-/** A range with too many keys for one command. Each part has a revision of its own. */
-async function deleteInParts(
-  store: ServedStore,
-  request: DeleteRangeRequest,
-  call: CallContext,
-): Promise<DeleteRangeResponse> {
-  let deleted = 0n;
-  try {
-    for (let { key } = request; ;) {
-      const bounds = boundsOf(key, request.rangeEnd);
-      const next = await store.look(call, true, (rows, head) => keyAfterRows(rows, head, bounds, DELETED_MAX / 2));
-      const part = await deleteRange(store, { ...request, key, rangeEnd: next ?? request.rangeEnd }, call);
-      deleted += part.deleted;
-      if (next === undefined) return { ...part, deleted };
-      key = next;
-    }
-  } catch (error) {
-    throw deleted > 0n ? afterChange(error) : error;
-  }
 }
 
 async function readTxn(store: ServedStore, request: TxnRequest, call: CallContext): Promise<TxnResponse> {

@@ -41,10 +41,10 @@ export function leaseService(store: ServedStore): ServedService {
       keepAlive(store, stream, call);
     },
     leaseTimeToLive: async ({ ID, keys: withKeys }, call) => {
-      const found = await store.read(call, false, function* (rows, _head, permits) {
+      const found = await store.read(call, false, function* (rows, head, permits) {
         yield* permits.seeLeases(withKeys ? [ID] : []);
         const lease = leaseOf(rows, ID);
-        const keys = withKeys ? yield* keysOf(store.answerable(rows), ID) : [];
+        const keys = withKeys ? yield* keysOf(store.answerable(rows), head, ID) : [];
         return lease === undefined ? undefined : { ...lease, keys };
       });
       const header = store.header();

@@ -137,9 +137,7 @@ export async function first(
 
 /** The key as it is now. */
 function present(store: ServedStore, call: CallContext, key: Uint8Array): Promise<KeyValue | undefined> {
-  return store.look(call, false, (rows) => {
-    return find(rows, key);
-  });
+  return store.look(call, false, (rows, head) => find(rows, head, key));
 }
 
 /** Resolves when the key, which was there at this revision, is deleted, or the caller has left. */

@@ -24,6 +24,7 @@ export async function observe(
 ): Promise<void> {
   const { watches } = store.node;
   let hasRoom = true;
+  let isDenied = false;
   let resume = (): void => undefined;
   let leave = (): void => undefined;
   stream.on('drain', () => {
@@ -31,6 +32,7 @@ export async function observe(
     resume();
   });
   const left = (): void => {
+    unguard?.();
     leave();
   };
   stream.once('cancelled', left).once('close', left);
@@ -67,13 +69,24 @@ export async function observe(
       leave = end;
       watches.add(watcher, from);
     });
+  let unguard: (() => void) | undefined;
+  const guard = (): (() => void) =>
+    store.guard(call, (mayRead) => {
+      if (mayRead(lineOf(name))) return;
+      isDenied = true;
+      call.fail(new Refusal('permission denied'));
+      leave();
+    });
+  const isOver = (): boolean => isDenied || stream.cancelled || stream.destroyed;
   for (let at: number | undefined; ;) {
     // Only the key comes here: this loop would keep the value for as long as it waits.
     const { key, revision } = await leaderAt(store, call, name, at).then(({ kv, ...rest }) => {
-      if (kv !== undefined && !stream.cancelled && !stream.destroyed) tell(kv);
+      if (kv !== undefined && !isOver()) tell(kv);
       return { key: kv?.key, ...rest };
     });
-    if (stream.cancelled || stream.destroyed) return;
+    // Only after the first read: this learner may not have known of the permission before.
+    if (!isOver()) unguard ??= guard();
+    if (isOver()) return;
     if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
     else {
       at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {

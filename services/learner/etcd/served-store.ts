@@ -14,7 +14,7 @@ import { readHead } from '../../../shared/store/head.ts';
 import type { Head } from '../../../shared/store/head.ts';
 import { admit } from '../../../shared/store/machine.ts';
 import { stateOf } from '../../../shared/store/reading.ts';
-import type { AnswerRows } from '../../../shared/store/reading.ts';
+import type { AnswerRows, Bounds } from '../../../shared/store/reading.ts';
 import { loginOf, Permits, readRights, userOf } from '../../../shared/store/rights.ts';
 import type { Asker } from '../../../shared/store/rights.ts';
 import type { Steps } from '../../../shared/store/steps.ts';
@@ -77,6 +77,8 @@ const CAUGHT_UP_MAX = 256;
  */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
+/** The `range_end` of all keys from one on. */
+const OPEN_END = Uint8Array.of(0);
 
 /** Runs one renewal of a lease, at once or later. */
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
@@ -192,8 +194,11 @@ export class ServedStore {
   }
 
   /** While a snapshot is open, the file cannot use the pages again that any log of this learner has freed since. */
-  #whyTooLong(ms: number, isTooCostly?: () => boolean): SynodError | undefined {
-    const { readMsMax = Infinity } = this.settings;
+  #whyTooLong(
+    ms: number,
+    isTooCostly?: () => boolean,
+    readMsMax = this.settings.readMsMax ?? Infinity,
+  ): SynodError | undefined {
     const ended = (limit: number, why: string): SynodError =>
       new GaveWay('store.read.time', `this read has taken over ${String(limit)} ms, ${why}`, 'RESOURCE_EXHAUSTED');
     if (ms > readMsMax) return ended(readMsMax, 'which is the limit: read less at a time, or raise store.read.time');
@@ -229,6 +234,40 @@ export class ServedStore {
     return this.node.look(true, timeoutOf(call), read, call.source, this.#sharing).catch((error: unknown) => {
       throw afterChange(error);
     });
+  }
+
+  /** The same for a long read, whose size the change has limited. It counts as large, and may take its time: nobody can repeat it. */
+  async readAfterChange<T>(call: CallContext, work: (rows: ReadableRows) => Steps<T>): Promise<T> {
+    const sharing: Sharing = {
+      ...this.#sharing,
+      isLarge: () => true,
+      whyAbandoned: () => whyAbandoned(call),
+      whyTooLong: (ms, isTooCostly) => this.#whyTooLong(ms, isTooCostly, Infinity),
+    };
+    return this.node.read(true, timeoutOf(call), work, call.source, sharing).catch((error: unknown) => {
+      throw afterChange(error);
+    });
+  }
+
+  /**
+   * For a stream that lasts: calls `check` now, and whenever users, roles or permissions have changed. The caller stays the same user, also
+   * once its token has ended. Call the returned function to end this.
+   */
+  guard(call: CallContext, check: (mayRead: (bounds: Bounds) => boolean) => void): () => void {
+    let user = '';
+    const look = (): void => {
+      this.node.view((rows) => {
+        user ||= unlessRefused(() => askerOf(rows, call).user) ?? '';
+        const permits = new Permits(rows, user === '' ? NOBODY : { user, revision: readRights(rows).revision });
+        const mayRead = ({ from, below = OPEN_END }: Bounds): true => {
+          permits.read(from, below);
+          return true;
+        };
+        check((bounds) => unlessRefused(() => mayRead(bounds)) ?? false);
+      });
+    };
+    look();
+    return this.node.onRights(look);
   }
 
   /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. Watches have turns of their own, not slices. `bytesMax` applies if it is below `answerBytesMax`. */
@@ -357,9 +396,18 @@ export class ServedStore {
   }
 }
 
+function unlessRefused<T>(ask: () => T): T | undefined {
+  try {
+    return ask();
+  } catch (error) {
+    if (error instanceof Refusal) return undefined;
+    throw error;
+  }
+}
+
 function* admitWithinLimit(head: Head, request: Change, permits: Permits): Steps<void> {
   for (const pause of admit(head, request, permits)) {
-    if (permits.searches > SEARCHES_MAX) throw new Refusal('request is too large');
+    if (permits.searches > SEARCHES_MAX && request.$case !== 'leaseRevoke') throw new Refusal('request is too large');
     yield pause;
   }
   // A request that names no key needs no permission, and would still take space and time at all learners.
@@ -387,7 +435,7 @@ function growthBy(rows: ReadableRows, request: Change): number {
     case 'put': {
       const { key, value, ignoreValue } = request.value;
       // The new revision has a copy of the value.
-      return key.length + (ignoreValue ? (stateOf(rows, key)?.size ?? 0) : value.length);
+      return key.length + (ignoreValue ? (stateOf(rows, readHead(rows), key)?.size ?? 0) : value.length);
     }
     case 'leaseGrant':
       return LEASE_BYTES;

@@ -150,13 +150,13 @@ interface Part {
 }
 
 /** The keys from `from` on, about `PART_BYTES` of them, as they were at the revision. */
-function* partOf(rows: ReadableRows, { compacted }: Head, from: Uint8Array, revision: number): Steps<Part> {
-  if (revision < compacted) throw new Refusal('mvcc: required revision has been compacted');
+function* partOf(rows: ReadableRows, head: Head, from: Uint8Array, revision: number): Steps<Part> {
+  if (revision < head.compacted) throw new Refusal('mvcc: required revision has been compacted');
   const found: Found[] = [];
   let bytes = 0;
   /** How many of those found fit. */
   let fitting = 0;
-  const keys = eachKey(rows, { from, below: undefined }, revision, (each) => {
+  const keys = eachKey(rows, head, { from, below: undefined }, revision, (each) => {
     found.push(each);
     if (bytes < PART_BYTES) fitting = found.length;
     bytes += Math.max(KEY_BYTES, each.key.length + each.state.size);

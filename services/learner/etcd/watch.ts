@@ -12,30 +12,30 @@ import type { Watcher } from '../../../shared/node/store/watches.ts';
 import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
+import { PREVIOUS_BYTES_MAX } from '../../../shared/store/deletions.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import { boundsOf, eventAt, keyValue } from '../../../shared/store/reading.ts';
 import { STORE_KEY_BYTES_MAX } from '../../../shared/store/rows.ts';
 import type { Event } from '../../../shared/store/rows.ts';
+import { orEncoded } from '../../../shared/wire/encoded.ts';
 import { Event_EventType } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event as SentEvent } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { WatchCreateRequest_FilterType as Filter, WatchService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import {
+  WatchCreateRequest_FilterType as Filter,
+  WatchResponse,
+  WatchService,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { WatchCreateRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { ServedStore } from './served-store.ts';
 
-/** An answer may be encoded already, because many callers get the same one. */
+/** An answer may be encoded already, because it is large, or many callers get the same one. */
 type Answer = WatchResponse | Buffer;
 type Stream = ServerDuplexStream<WatchRequest, Answer>;
 
 const { watch } = served(WatchService);
-const METHODS = {
-  watch: {
-    ...watch,
-    responseSerialize: (answer: Answer): Buffer => (Buffer.isBuffer(answer) ? answer : watch.responseSerialize(answer)),
-    responseDeserialize: (bytes: Buffer): Answer => watch.responseDeserialize(bytes),
-  },
-};
+const METHODS = { watch: orEncoded(watch) };
 
 /** Stands for no watch, and for all of a stream. */
 const NO_WATCH = -1n;
@@ -44,6 +44,8 @@ const NOTHING = new Uint8Array(0);
 const SHARED_BYTES_MAX = 64 * 1024;
 /** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
+/** Of the events of a large deletion, which are held until the last one. */
+const HELD_BYTES_MAX = PREVIOUS_BYTES_MAX;
 
 /** A watch takes one more place for each so many bytes of its longer bound. Both bounds are kept as bytes and as texts. */
 const PLACE_BYTES = 256;
@@ -61,6 +63,8 @@ interface Open {
   isFresh: boolean;
   /** It gets nothing more, and keeps its id until the caller cancels it. */
   isOver: boolean;
+  /** The parts so far of a revision with a large deletion, as encoded lists of events. */
+  held?: { readonly lists: Uint8Array[]; bytes: number } | undefined;
 }
 
 /** How the watches of a stream stand. Those that are over are left out. */
@@ -143,6 +147,9 @@ class WatchStream {
       this.#standing = undefined;
       this.#answerProgress();
     });
+    const unguard = this.#store.guard(this.#call, (mayRead) => {
+      this.#deny([...this.#open.values()].filter(({ watcher }) => !mayRead(watcher.bounds)));
+    });
     stream.on('data', (request: WatchRequest | SynodError) => {
       try {
         if (request instanceof SynodError) throw request;
@@ -158,6 +165,7 @@ class WatchStream {
     stream.once('close', () => {
       clearInterval(timer);
       unlisten();
+      unguard();
       for (const { watcher, places } of this.#open.values()) {
         node.watches.delete(watcher);
         this.#store.watches.giveBack(this.#source, places);
@@ -212,8 +220,7 @@ class WatchStream {
         this.#store.permitsOf(rows, this.#call).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
       });
     } catch (error) {
-      // With the code before it, as clients know it.
-      if (error instanceof Refusal) return `rpc error: code = ${codeName(error.code)} desc = ${error.message}`;
+      if (error instanceof Refusal) return cancelReasonOf(error);
       throw error;
     }
     const isEmpty =
@@ -236,13 +243,18 @@ class WatchStream {
       // `answerable` counts more than the values.
       previousBytesMax: prevKv ? this.#store.settings.answerBytesMax / 2 : undefined,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
-      take: (events, revision, rows) => {
+      take: (events, revision, rows, isPart) => {
         const open = this.#open.get(key);
-        if (open !== undefined) open.isFresh = true;
+        if (open === undefined) return;
+        open.isFresh = true;
         const previous = prevKv ? this.#store.answerable(rows, { isWatch: true }) : undefined;
+        if (isPart || open.held !== undefined) {
+          this.#hold(open, toSent(events, previous), revision);
+          if (!isPart) this.#sendHeld(open, revision, fragment);
+          return;
+        }
         const answers = (): WatchResponse[] => {
-          const sent = events.map((event) => toSent(event, previous));
-          return partsOf(sent, revision, fragment).map(({ upTo, ...part }) =>
+          return partsOf(toSent(events, previous), revision, fragment).map(({ upTo, ...part }) =>
             this.#answer({ watchId: id, ...part }, upTo),
           );
         };
@@ -253,8 +265,7 @@ class WatchStream {
       hasRoom: () => !this.#isFull,
       compacted: (revision) => {
         const open = this.#open.get(key);
-        if (open !== undefined) open.isOver = true;
-        this.#send({ watchId: id, canceled: true, compactRevision: BigInt(revision) }, 0);
+        if (open !== undefined) this.#compacted(open, revision);
       },
       stopped: (error) => {
         this.#call.fail(error ?? new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner'));
@@ -262,7 +273,49 @@ class WatchStream {
     };
   }
 
-  #cancel(id: bigint): void {
+  #hold(open: Open, events: readonly SentEvent[], revision: number): void {
+    const held = (open.held ??= { lists: [], bytes: 0 });
+    for (const part of packed(events.map((event) => [event]))) {
+      const list = WatchResponse.encode({ ...this.#answer({ events: part }), header: undefined }).finish();
+      held.lists.push(list);
+      held.bytes += list.length;
+    }
+    // Its caller cannot get this revision, and must list the keys anew. That is what clients do after a compaction.
+    if (held.bytes > HELD_BYTES_MAX) this.#compacted(open, revision + 1);
+  }
+
+  /** A message is the sum of its fields, so the events need not be encoded again. Clients take no other answer between two fragments. */
+  #sendHeld(open: Open, revision: number, takesFragments: boolean): void {
+    if (open.held === undefined) return;
+    const { lists } = open.held;
+    open.held = undefined;
+    while (lists.length > 0) {
+      const events = lists.splice(0, takesFragments ? 1 : lists.length);
+      const rest = this.#answer({ watchId: open.id, fragment: lists.length > 0 }, revision);
+      this.#write(Buffer.concat([watch.responseSerialize(rest), ...events]));
+    }
+  }
+
+  #compacted(open: Open, revision: number): void {
+    this.#store.node.watches.delete(open.watcher);
+    open.isOver = true;
+    open.held = undefined;
+    this.#send({ watchId: open.id, canceled: true, compactRevision: BigInt(revision) }, 0);
+  }
+
+  /** etcd's Go client shows no reason for a watch that is cancelled alone. So the stream ends with the error if it has no other watch. */
+  #deny(denied: readonly Open[]): void {
+    if (denied.length === 0) return;
+    const refusal = new Refusal('permission denied');
+    if (denied.length < this.#open.size) {
+      for (const { id } of denied) this.#cancel(id, cancelReasonOf(refusal));
+      return;
+    }
+    for (const { watcher } of denied) this.#store.node.watches.delete(watcher);
+    this.#call.fail(refusal);
+  }
+
+  #cancel(id: bigint, cancelReason = ''): void {
     const open = this.#open.get(idKey(id));
     if (open === undefined) return;
     this.#answerBeforeChange();
@@ -271,7 +324,7 @@ class WatchStream {
     this.#open.delete(idKey(id));
     this.#store.watches.giveBack(this.#source, open.places);
     this.#store.node.watches.delete(open.watcher);
-    this.#send({ watchId: id, canceled: true });
+    this.#send({ watchId: id, canceled: true, cancelReason });
   }
 
   readonly #fail = (error: unknown): void => {
@@ -380,17 +433,27 @@ function kept(bound: Uint8Array): Uint8Array {
   return copyOf(bound.subarray(0, STORE_KEY_BYTES_MAX + 1));
 }
 
+/** With the code before it, as clients know it. */
+function cancelReasonOf({ code, message }: Refusal): string {
+  return `rpc error: code = ${codeName(code)} desc = ${message}`;
+}
+
 /** PermissionDenied for PERMISSION_DENIED. */
 function codeName(code: string): string {
   return code.toLowerCase().replaceAll(/(?:^|_)([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
 /** `rows`: given if the caller wants to see what was there before, as far as that can still be read. */
-function toSent(event: Event, rows: ReadableRows | undefined): SentEvent {
+function toSent(events: readonly Event[], rows: ReadableRows | undefined): SentEvent[] {
+  const compacted = rows === undefined ? Infinity : readHead(rows).compacted;
+  return events.map((event) => oneToSent(event, compacted < event.revision ? rows : undefined));
+}
+
+function oneToSent(event: Event, rows: ReadableRows | undefined): SentEvent {
   const { key, revision, version, value, before } = event;
   const isDelete = version === 0;
   const state = isDelete ? { revision, create: 0, version: 0, lease: 0n } : event;
-  let previous = rows === undefined || readHead(rows).compacted > revision - 1 ? undefined : eventAt(rows, before);
+  let previous = rows === undefined ? undefined : eventAt(rows, before);
   // As it was before this revision, which may have changed the key twice.
   while (rows !== undefined && previous?.revision === revision) previous = eventAt(rows, previous.before);
   return {

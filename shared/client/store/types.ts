@@ -137,8 +137,8 @@ export interface Store {
   list(prefix: string | Uint8Array, options?: CallOptions): Promise<KeyValue[] & { readonly revision: number }>;
 
   /**
-   * Deletes a key, or all keys with a prefix. A key that does not exist is no error. More than 20,000 keys at once are refused;
-   * a key counts once for each 256 bytes.
+   * Deletes a key, or all keys with a prefix. A key that does not exist is no error. All go at one revision;
+   * more than a million are refused.
    *
    * @example
    * ```js

@@ -54,7 +54,9 @@ export class Compactor {
 
   async #step(): Promise<void> {
     const { head } = this.#node;
-    const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0));
+    // Watches take a while to read a large deletion, and would end if it were compacted.
+    const unsettled = (head.marks[0]?.revision ?? Infinity) - 1;
+    const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0), unsettled);
     if (wanted <= Math.max(0, head.compacted)) return;
     // A learner that is cut off from the acceptors must not act on the revisions that it has.
     await this.#node.look(false, STEP_MS_MAX, () => undefined);

@@ -2,17 +2,20 @@
 import { isBelow, textOfKey, withText } from '../../base/key-text.ts';
 import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
+import type { Head } from '../../store/head.ts';
+import { marksOf, placeAfter } from '../../store/marks.ts';
 import { eventAt, isWithin } from '../../store/reading.ts';
 import type { Bounds } from '../../store/reading.ts';
-import { KIND, placeIn, readEvent, rowKeys } from '../../store/rows.ts';
-import type { Event } from '../../store/rows.ts';
+import { placeIn, readEvent, rowKeys } from '../../store/rows.ts';
+import type { Event, Mark, Place } from '../../store/rows.ts';
 
-/** All events of the revisions from `from` up to `upTo`. */
+/** All events of the revisions from `from` up to `upTo`, except those for which `marks` stand. Only `upTo` can have marks. */
 export interface Read {
   readonly from: number;
   readonly upTo: number;
   readonly count: number;
   readonly events: readonly Event[];
+  readonly marks: readonly Mark[];
   readonly eventsIn: (bounds: Bounds) => Found;
 }
 
@@ -26,26 +29,49 @@ const BOUND_BYTES = 64;
 const BYTES_MAX = 4 * 1024 * 1024;
 
 /** The events of these revisions, or of the first of them if there are many, to be searched for so many watches. */
-export function eventsFrom(rows: ReadableRows, from: number, to: number, eventsMax: number, watches: number): Read {
+export function eventsFrom(
+  rows: ReadableRows,
+  { revision: to, markedAt }: Pick<Head, 'revision' | 'markedAt'>,
+  from: number,
+  eventsMax: number,
+  watches: number,
+): Read {
+  const marks = markedAt < from ? [] : firstMarks(rows, from, to);
   const events: Event[] = [];
   const endingAt = (upTo: number): Read => ({
     from,
     upTo,
     count: events.length,
     events,
+    marks: marks.filter(({ revision }) => revision <= upTo),
     eventsIn: finder(events, watches),
   });
+  const end = marks[0]?.revision ?? to;
   let bytes = 0;
   let last = from;
-  for (const { key, value } of rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.all(KIND.event)[1])) {
-    const { revision } = placeIn(key);
-    if (revision > to) break;
-    if ((events.length >= eventsMax || bytes >= BYTES_MAX) && revision > last) return endingAt(last);
-    last = revision;
-    events.push(readEvent(value));
-    bytes += value.length;
+  let first: Place = { revision: from, sub: 0 };
+  for (const mark of [...marks, undefined]) {
+    const below = mark ?? { revision: end + 1, sub: 0 };
+    for (const { key, value } of rows.range(rowKeys.event(first), rowKeys.event(below))) {
+      const { revision } = placeIn(key);
+      if ((events.length >= eventsMax || bytes >= BYTES_MAX) && revision > last) return endingAt(last);
+      last = revision;
+      events.push(readEvent(value));
+      bytes += value.length;
+    }
+    if (mark !== undefined) first = placeAfter(mark);
   }
-  return endingAt(to);
+  return endingAt(end);
+}
+
+/** Those of the first of these revisions that has any. */
+function firstMarks(rows: ReadableRows, from: number, to: number): Mark[] {
+  const marks: Mark[] = [];
+  for (const mark of marksOf(rows, from, to)) {
+    if (mark.revision !== (marks[0] ?? mark).revision) break;
+    marks.push(mark);
+  }
+  return marks;
 }
 
 interface Found {
@@ -61,7 +87,7 @@ function weightOf({ from, below }: Bounds): number {
 }
 
 /**
- * Finds the events within some bounds, in any order. One deletion may have tens of thousands, and there may be as many watches: then the events
+ * Finds the events within some bounds, in any order. There may be thousands, and as many watches: then the events
  * are looked up by their keys, not compared with each watch.
  */
 function finder(events: readonly Event[], watches: number): (bounds: Bounds) => Found {

@@ -1,6 +1,6 @@
 /**
  * One store at this learner: it proposes what clients want to change, reads what they ask for, and does what a store needs of itself: its
- * clock, and the sweeping after a compaction. All learners do so; who is first spares the others the work.
+ * clock, and the sweeping after a compaction or a large deletion. All learners do so; who is first spares the others the work.
  */
 import { SynodError } from '../../base/errors.ts';
 import { Shares, Turns } from '../../base/shares.ts';
@@ -12,6 +12,7 @@ import { isSwept } from '../../store/compaction.ts';
 import { readHead } from '../../store/head.ts';
 import type { Head } from '../../store/head.ts';
 import { nextDue } from '../../store/leases.ts';
+import { readRights } from '../../store/rights.ts';
 import type { Steps } from '../../store/steps.ts';
 import type { Request, Result } from '../../wire/gen-store/synod/store/v1/store.ts';
 import { isShort } from '../../replica/rows.ts';
@@ -46,6 +47,8 @@ export interface StoreNodePorts {
   readonly others: () => readonly number[];
   /** Time does not move the clock of the store; only `advance` does. For the tests of users. Default false. */
   readonly hasVirtualTime?: boolean;
+  /** A deletion of more keys leaves a mark. The simulator, whose stores have few keys, lowers it. Default: `MARK_ABOVE`. */
+  readonly markAbove?: number | undefined;
   /** Resolves once the command is chosen. */
   readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
 }
@@ -71,6 +74,8 @@ const ALONE: Sharing = { inTurn: (_caller, work) => work(), isLarge: () => false
 
 /** How long a command may take, as in etcd: five seconds, and two for a new leader. */
 const COMMAND_MS = 7_000;
+/** The same while a long command is being applied: it takes seconds to count a million keys. */
+const LONG_COMMAND_MS = 60_000;
 const TICK_MS = 100;
 /** Learners do the store's own work one after the other, so that mostly the first does it. */
 const TURN_MS = 100;
@@ -166,6 +171,9 @@ export class StoreNode {
   readonly #snapshots = new ReadPlaces(LONG_READS_MAX);
   readonly #common: CommonTurns;
   readonly #beginnings = new Turns(BEGINNINGS_MAX);
+  /** Changes with the users, roles and permissions. */
+  #rights = '';
+  readonly #rightsListeners = new Set<() => void>();
   #stops: (() => void)[] = [];
 
   /** `id`: this learner's number, from 1. */
@@ -180,6 +188,7 @@ export class StoreNode {
       soon,
       time: this.#time,
       version: ports.version,
+      markAbove: ports.markAbove,
       execute: (command) => this.#execute(command),
       round: () => this.#latestRound(),
       common: this.#common.commands,
@@ -259,6 +268,14 @@ export class StoreNode {
     this.#ports.learner.stopped.require(this.log);
   }
 
+  /** Calls `listener` when users, roles or permissions have changed, before any watch has a later event. Call the returned function to end this. */
+  onRights(listener: () => void): () => void {
+    this.#rightsListeners.add(listener);
+    return () => {
+      this.#rightsListeners.delete(listener);
+    };
+  }
+
   /** Resolves once the condition holds. Rejects with DEADLINE_EXCEEDED after `timeoutMs`. */
   async until(condition: (head: Head) => boolean, timeoutMs: number): Promise<void> {
     const { clock, learner } = this.#ports;
@@ -287,8 +304,8 @@ export class StoreNode {
   async advance(ms: number): Promise<void> {
     await this.#arrive(false, COMMAND_MS);
     const end = this.head.clock + ms;
-    // Without leases the clock means nothing. The last keys of a large lease go one millisecond after it.
-    while (this.#due !== undefined && (this.head.clock < end || this.#due <= this.head.clock + 1))
+    // Without leases the clock means nothing.
+    while (this.#due !== undefined && (this.head.clock < end || this.#due <= this.head.clock))
       await this.#proposals.tick({ clock: this.head.clock, elapsedMs: Math.max(1, end - this.head.clock) });
   }
 
@@ -507,13 +524,26 @@ export class StoreNode {
     const began = clock.now();
     const { slot } = await propose(this.log, command, COMMAND_MS);
     try {
-      const leftMs = Math.max(1_000, COMMAND_MS - (clock.now() - began));
-      await learner.barrier.applied(this.log, slot + 1, leftMs, 'command');
+      await this.#untilApplied(slot, began);
     } catch (error) {
       this.#givenUp = Math.max(this.#givenUp, slot + 1);
       throw error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
     }
     return learner.results.take(this.log, slot);
+  }
+
+  async #untilApplied(slot: number, began: number): Promise<void> {
+    const { learner, clock } = this.#ports;
+    for (;;)
+      try {
+        const leftMs = Math.max(1_000, COMMAND_MS - (clock.now() - began));
+        await learner.barrier.applied(this.log, slot + 1, leftMs, 'command');
+        return;
+      } catch (error) {
+        const isLate = error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED';
+        const isApplying = learner.store.commandBytes(this.log) > 0 && learner.store.shortageOf(this.log) !== 'space';
+        if (!isLate || !isApplying || clock.now() - began >= LONG_COMMAND_MS) throw error;
+      }
   }
 
   async #catchUp(): Promise<void> {
@@ -534,15 +564,23 @@ export class StoreNode {
       return;
     }
     try {
-      const { head, due } = this.view((rows) => ({ head: readHead(rows), due: nextDue(rows) }));
+      const { head, due, rights } = this.view((rows) => ({
+        head: readHead(rows),
+        due: nextDue(rows),
+        rights: readRights(rows),
+      }));
       this.#head = head;
       this.#due = due;
       // A timekeeper that has seen nothing counts nothing.
       if (this.#ports.hasVirtualTime !== true) this.#time.see(head, clock.now());
-      const { compacted, swept, sweepAt } = head;
+      const { compacted, swept, sweepAt, marks } = head;
       if (isSwept(head)) this.#sweeping = undefined;
-      const place = `${String(compacted)} ${String(swept)} ${String(sweepAt.revision)} ${String(sweepAt.sub)}`;
+      const place = [compacted, swept, sweepAt.revision, sweepAt.sub, marks[0]?.revision, marks[0]?.next].join();
       if (place !== this.#swept.place) this.#swept = { place, at: clock.now() };
+      // The revision does not rise when users are switched on.
+      const before = this.#rights;
+      this.#rights = `${String(rights.isOn)} ${String(rights.revision)}`;
+      if (this.#rights !== before) for (const listener of this.#rightsListeners) listener();
     } catch (error) {
       // What was found damaged just now has stopped the log, and nothing else.
       if (!(error instanceof SynodError)) throw error;

@@ -32,6 +32,8 @@ export interface ProposalPorts {
   readonly version: () => number;
   /** The greatest round of a ballot that is known of the log. */
   readonly round: () => number;
+  /** See `Command`. */
+  readonly markAbove?: number | undefined;
   /** Default: this store has its own. */
   readonly common?: CommonCommands;
 }
@@ -336,7 +338,7 @@ export class Proposals {
   }
 
   async #execute(batch: readonly Waiting[], isCostly: boolean, given?: Advance): Promise<readonly Result[]> {
-    const { clock, execute, time, round, version } = this.#ports;
+    const { clock, execute, time, round, version, markAbove } = this.#ports;
     const proposed = clock.now();
     const { clock: from, elapsedMs, until } = { ...time.advance(proposed), ...given };
     const head = Command.encode({
@@ -346,6 +348,7 @@ export class Proposals {
       round: BigInt(round()),
       requests: [],
       budget: budgetOf(batch, isCostly),
+      markAbove,
     }).finish();
     const bytes = await execute(join(head, batch));
     if (bytes === undefined)

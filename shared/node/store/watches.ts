@@ -7,11 +7,13 @@ import type { ReadableRows } from '../../machine/state-machine.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { Damage, StoreDamage } from '../../replica/damage.ts';
 import { readHead } from '../../store/head.ts';
+import type { Head } from '../../store/head.ts';
 import type { Event } from '../../store/rows.ts';
 import { ByWishes } from './by-wishes.ts';
 import type { Wishes } from './by-wishes.ts';
 import { COMPARED_MAX, countWithPrevious, eventsFrom, LOOK } from './events.ts';
 import type { Read } from './events.ts';
+import { concerns, Parts } from './parts.ts';
 
 export interface WatchPorts {
   /** Runs the callback once, after what is being handled. */
@@ -30,8 +32,11 @@ export interface Watcher extends Wishes {
   readonly previousBytesMax?: number | undefined;
   /** Whether it can take more. If not, `resume` is called once it can. */
   readonly hasRoom: () => boolean;
-  /** Takes all events up to `revision` that it has not had; never a part of a revision. */
-  readonly take: (events: readonly Event[], revision: number, rows: ReadableRows) => void;
+  /**
+   * Takes all events up to `revision` that it has not had. A revision with a large deletion may come in parts; `isPart` is true for all but the
+   * last one, which may be empty. Its caller must not get a revision that may never be complete.
+   */
+  readonly take: (events: readonly Event[], revision: number, rows: ReadableRows, isPart: boolean) => void;
   /** What it should have had next is compacted. It gets nothing more. */
   readonly compacted: (revision: number) => void;
   /** It ends: the store cannot be read here any more, or its events cannot be taken. */
@@ -46,9 +51,11 @@ interface Watch {
   next: number;
   /** It had no room. */
   isFull: boolean;
+  /** Of the revision `next`, while it has had only some of them. */
+  parts?: Parts | undefined;
 }
 
-/** What is read at a time for one watch. A revision is always read to its end. */
+/** What is read at a time for one watch. A revision is always read to its end, except for its large deletions. */
 const EVENTS_MAX = 1_000;
 /** So many new events are searched at once for the watches that they do not concern. */
 const SEARCHED_MAX = 10_000;
@@ -63,11 +70,6 @@ const EVENT_BYTES = 4 * 1024;
 /** Of replaced values, at a time for one watch that is behind. */
 const PREVIOUS_BYTES_MAX = 1024 * 1024;
 
-/** Stores that keep a large revision from one turn to the next. It may take 15 MB. */
-const KEEPERS_MAX = 3;
-/** A store gives that place up after so many turns in which its watches read other revisions. */
-const UNUSED_TURNS_MAX = 100;
-
 /**
  * A watch gets a revision in one piece, which can take far longer than a turn should, and a write needs several turns. So watches that
  * are behind rest for as long as their turn took beyond `afterMs`.
@@ -76,7 +78,6 @@ const REST = { afterMs: 50, msMax: 1_000 };
 
 /** What the watches of all stores of a learner share, because they share its heap and its time (R14). */
 export class CommonWatches {
-  readonly keepers = new Set<Watches>();
   readonly #soon: WatchPorts['soon'];
   readonly #clock: Clock | undefined;
   /** The work of each store, in the order of its turns, and whether the store has a quick caller. */
@@ -166,9 +167,8 @@ export class Watches {
   /** Those of these callers that are quick, in the order of their turns. */
   readonly #quick = new Set<string>();
   #revision: number | undefined;
-  /** The latest read with a large revision, while watches are reading: only a few of them get it in each turn. */
-  #large: Read | undefined;
-  #unusedTurns = 0;
+  /** Those that take a revision in parts. Its watcher holds them until the last one, so only the first reads on (R14). */
+  readonly #inParts = new Set<Watch>();
   readonly #listeners = new Set<() => void>();
 
   constructor(ports: WatchPorts) {
@@ -213,6 +213,7 @@ export class Watches {
     this.#synced.delete(watch);
     this.#later.delete(watch);
     this.#unqueue(watch);
+    this.#endParts(watch);
   }
 
   /** Whether it has had everything up to the revision that is returned; undefined if not. */
@@ -240,7 +241,8 @@ export class Watches {
       return;
     }
     this.#view((rows) => {
-      const { revision, compacted } = readHead(rows);
+      const head = readHead(rows);
+      const { revision, compacted } = head;
       if (revision === before) return;
       this.#revision = revision;
       if (this.#laterFrom <= revision) this.#beginUpTo(revision);
@@ -252,7 +254,7 @@ export class Watches {
         }
         return;
       }
-      this.#giveNew(rows, before + 1, revision);
+      this.#giveNew(rows, head, before + 1);
     });
     for (const listener of this.#listeners) listener();
   }
@@ -270,7 +272,7 @@ export class Watches {
     this.#later.clear();
     this.#reading.clear();
     this.#quick.clear();
-    this.#dropLarge();
+    this.#inParts.clear();
     this.#revision = undefined;
   }
 
@@ -287,14 +289,17 @@ export class Watches {
   }
 
   /** A watch whose range has no event moves on, however much the others take: if it fell behind, a compaction could end it for nothing. */
-  #giveNew(rows: ReadableRows, from: number, revision: number): void {
+  #giveNew(rows: ReadableRows, head: Head, from: number): void {
+    const { revision } = head;
     const { size } = this.#synced;
-    const step = eventsFrom(rows, from, revision, stepFor(size), size);
+    const step = eventsFrom(rows, head, from, stepFor(size), size);
     const isAll = step.upTo === revision || step.count >= SEARCHED_MAX;
-    const all = isAll ? step : eventsFrom(rows, from, revision, SEARCHED_MAX, size);
+    const all = isAll ? step : eventsFrom(rows, head, from, SEARCHED_MAX, size);
     let given = 0;
     // This runs for every command, so it must not look at watches of other keys, nor at those whose filters leave its events out.
     const wanting = new Set(this.#synced.wanting(all.events));
+    for (const watch of all.marks.length > 0 ? this.#synced.all() : [])
+      if (all.marks.some((mark) => concerns(mark, watch.watcher))) wanting.add(watch);
     for (const watch of all.upTo === revision ? wanting : this.#synced.all()) {
       watch.next = Math.max(watch.next, from);
       if (watch.next > revision) continue;
@@ -302,31 +307,6 @@ export class Watches {
       else if (given < GIVEN_MAX) given += this.#give(watch, step, rows);
       if (watch.next <= revision) this.#queue(watch);
     }
-    this.#keep(step);
-  }
-
-  #keep(read: Read): void {
-    if (read.count <= EVENTS_MAX || this.#reading.size === 0) return;
-    const { keepers } = this.#common;
-    if (keepers.size < KEEPERS_MAX) keepers.add(this);
-    if (keepers.has(this)) [this.#large, this.#unusedTurns] = [read, 0];
-  }
-
-  #dropLarge(): void {
-    this.#large = undefined;
-    this.#common.keepers.delete(this);
-  }
-
-  /** What a watch reads that has had everything below `next`. The events of a revision never change. */
-  #readAt(rows: ReadableRows, next: number, known: number): Read {
-    const large = this.#large;
-    const isKept = large !== undefined && large.from <= next && next <= large.upTo;
-    this.#unusedTurns = isKept ? 0 : this.#unusedTurns + 1;
-    if (isKept) return large;
-    if (this.#unusedTurns > UNUSED_TURNS_MAX) this.#dropLarge();
-    const read = eventsFrom(rows, next, known, stepFor(Math.min(this.behind, CROWD)), this.behind);
-    this.#keep(read);
-    return read;
   }
 
   #known(): number {
@@ -337,7 +317,7 @@ export class Watches {
   /** It is behind. If it has room, it becomes the last of its caller to read on. */
   #queue(watch: Watch): void {
     this.#synced.delete(watch);
-    if (watch.isFull || !this.#watches.has(watch.watcher)) return;
+    if (watch.isFull || !this.#watches.has(watch.watcher) || this.#waitsForParts(watch)) return;
     const caller = callerOf(watch);
     this.#reading.set(caller, (this.#reading.get(caller) ?? new Set<Watch>()).add(watch));
     this.#catchUp();
@@ -368,7 +348,6 @@ export class Watches {
       this.#readOn(rows);
     });
     if (this.#reading.size > 0) this.#catchUp();
-    else this.#dropLarge();
     for (const listener of this.#listeners) listener();
   };
 
@@ -376,9 +355,10 @@ export class Watches {
   #readOn(rows: ReadableRows): void {
     const [first] = this.#inTurns();
     if (first === undefined) return;
-    const { revision, compacted } = readHead(rows);
+    const { revision, compacted, markedAt } = readHead(rows);
     const known = Math.min(revision, this.#known());
-    const read = this.#readAt(rows, Math.max(first.next, compacted), known);
+    const step = stepFor(Math.min(this.behind, CROWD));
+    const read = eventsFrom(rows, { revision: known, markedAt }, Math.max(first.next, compacted), step, this.behind);
     const served: Watch[] = [];
     let given = 0;
     for (const watch of this.#inTurns()) {
@@ -426,10 +406,13 @@ export class Watches {
   }
 
   /** Returns the work, in events: those that it took, large ones counted several times, or the search for them if that was more. */
-  #give(watch: Watch, { eventsIn, upTo }: Read, rows: ReadableRows): number {
+  #give(watch: Watch, read: Read, rows: ReadableRows): number {
     const { watcher, next } = watch;
-    const { count, list, comparisons } = eventsIn(watcher.bounds);
-    const wanted = list().filter((event) => event.revision >= next && watcher.wants(event));
+    const isMarked = read.marks.some((mark) => concerns(mark, watcher));
+    if (isMarked && next === read.upTo) return this.#givePart(watch, read, rows);
+    const upTo = isMarked ? read.upTo - 1 : read.upTo;
+    const { count, list, comparisons } = read.eventsIn(watcher.bounds);
+    const wanted = list().filter((event) => event.revision >= next && event.revision <= upTo && watcher.wants(event));
     const compared = (comparisons + count) / COMPARED_PART;
     watch.isFull = wanted.length > 0 && !watcher.hasRoom();
     if (watch.isFull) return compared;
@@ -437,20 +420,69 @@ export class Watches {
     if (wanted.length === 0) return compared;
     wanted.sort((a, b) => a.revision - b.revision || a.sub - b.sub);
     // A small event may have replaced a large value, which the watcher reads.
-    let read = 0;
+    let bytes = 0;
     const metered: ReadableRows = {
       range: (from, below) => rows.range(from, below),
       get: (key) => {
         const value = rows.get(key);
-        read += value?.length ?? 0;
+        bytes += value?.length ?? 0;
         return value;
       },
     };
-    try {
+    this.#hand(watcher, () => {
       const [left] = wanted.splice(this.#countFor(watch, wanted, metered));
       const last = left === undefined ? upTo : left.revision - 1;
       watch.next = last + 1;
-      watcher.take(wanted, last, metered);
+      watcher.take(wanted, last, metered, false);
+    });
+    const taken = wanted.reduce(
+      (sum, { key, value }) => sum + 1 + Math.floor((key.length + value.length) / EVENT_BYTES),
+      Math.floor(bytes / EVENT_BYTES),
+    );
+    return Math.max(taken, compared);
+  }
+
+  /** The same for the revision `watch.next`, which has a large deletion. */
+  #givePart(watch: Watch, read: Read, rows: ReadableRows): number {
+    const { watcher, next: revision } = watch;
+    watch.isFull = watch.parts === undefined && !watcher.hasRoom();
+    if (watch.isFull) {
+      this.#endParts(watch);
+      return 1;
+    }
+    const parts = watch.parts ?? new Parts(rows, read, revision, watcher);
+    const { events, isLast } = parts.next(rows, watcher.previousBytesMax !== undefined);
+    if (isLast) {
+      watch.next = revision + 1;
+      this.#endParts(watch);
+    } else {
+      this.#inParts.add(watch);
+      if (this.#waitsForParts(watch)) return GIVEN_MAX;
+      watch.parts = parts;
+    }
+    if ((isLast ? parts.count : events.length) > 0)
+      this.#hand(watcher, () => {
+        watcher.take(events, revision, rows, !isLast);
+      });
+    return isLast ? events.length + LOOK : GIVEN_MAX;
+  }
+
+  #waitsForParts(watch: Watch): boolean {
+    const [first] = this.#inParts;
+    return first !== watch && this.#inParts.has(watch);
+  }
+
+  #endParts(watch: Watch): void {
+    watch.parts = undefined;
+    if (!this.#inParts.delete(watch)) return;
+    const [first] = this.#inParts;
+    if (first !== undefined) this.#queue(first);
+  }
+
+  /** A watcher that cannot take its events ends. */
+  #hand(watcher: Watcher, give: () => void): void {
+    try {
+      give();
     } catch (error) {
       // Damage goes to the view, which stops the log, so that a copy mends it (R16).
       if (error instanceof Damage || error instanceof StoreDamage) throw error;
@@ -460,11 +492,6 @@ export class Watches {
         watcher.stopped(error);
       });
     }
-    const taken = wanted.reduce(
-      (sum, { key, value }) => sum + 1 + Math.floor((key.length + value.length) / EVENT_BYTES),
-      Math.floor(read / EVENT_BYTES),
-    );
-    return Math.max(taken, compared);
   }
 }
 

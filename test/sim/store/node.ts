@@ -60,6 +60,7 @@ export class SimStore {
       propose,
       others,
       version: () => STORE_VERSION,
+      markAbove: setup.markAbove,
     });
     this.#node = node;
     learner.onCommand = (log) => {
@@ -94,11 +95,14 @@ export class SimStore {
     const { watches } = this.#node;
     await this.#node.ready();
     let untaken = 0;
+    const held: string[] = [];
     const watcher: Watcher = {
       bounds: boundsOf(Buffer.from(key), Buffer.from(end)),
       wants: () => true,
       hasRoom: () => untaken < ROOM,
-      take: (events, revision) => {
+      take: (events, revision, _rows, isPart) => {
+        held.push(...events.map(heardOf));
+        if (isPart) return;
         if (slowMs > 0) {
           untaken++;
           this.#clock.after(slowMs, () => {
@@ -106,7 +110,7 @@ export class SimStore {
             watches.resume(watcher);
           });
         }
-        tell({ kind: 'events', events: events.map(heardOf), revision });
+        tell({ kind: 'events', events: held.splice(0), revision });
       },
       compacted: (revision) => {
         tell({ kind: 'compacted', revision });

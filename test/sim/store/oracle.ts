@@ -7,8 +7,11 @@ import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import { leasesOf } from '../../../shared/store/leases.ts';
+import { eventsOfMark } from '../../../shared/store/marked-events.ts';
+import { isBefore, marksOf, placeAfter } from '../../../shared/store/marks.ts';
 import { range } from '../../../shared/store/range.ts';
-import { KIND, readEvent, rowKeys } from '../../../shared/store/rows.ts';
+import { eventAt, keyValue } from '../../../shared/store/reading.ts';
+import { readEvent, rowKeys } from '../../../shared/store/rows.ts';
 import type { Event } from '../../../shared/store/rows.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -115,9 +118,7 @@ export class StoreOracle {
     const all = RangeRequest.fromPartial({ key: ZERO, rangeEnd: ZERO });
     const keys = atOnce(range(rows, readHead(rows), all));
     const from = Math.max(1, model.compacted);
-    const events: string[] = [];
-    for (const { value } of rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.all(KIND.event)[1]))
-      events.push(heardOf(readEvent(value)));
+    const events = eventsOf(rows, from, model.revision).map(heardOf);
     const expected = model.changes(from, model.revision).map(eventOf);
     if (!isSameRange(keys, model.range(all, model)) || JSON.stringify(events) !== JSON.stringify(expected))
       this.#violation(`${learner} has other keys or events of the store in the end than there should be`);
@@ -127,11 +128,11 @@ export class StoreOracle {
     for (const [at, request] of requests.entries()) {
       const result = results[at];
       const expected = this.model.run(request);
-      if (result === undefined || !isSame(result, expected))
+      if (result === undefined || !isSame(withPrevious(result, rows), expected))
         this.#violation(
           `${learner} answers a ${String(request.request?.$case)} of the store in slot ${slot} with ${shown(result)}, not with ${shown(expected)}`,
         );
-      this.#log(slot, request, expected);
+      this.#log(slot, request, result ?? expected);
     }
     this.#end(learner, slot, rows);
     const { revision, compacted } = this.model;
@@ -293,14 +294,39 @@ export function heardOf({ revision, key, version, value, lease }: Event): string
   return version === 0 ? `${revision} ${text(key)}` : `${revision} ${text(key)}=${text(value)} ${version} ${lease}`;
 }
 
+/** The events of these revisions, whether they have rows or a mark stands for them. */
+function eventsOf(rows: ReadableRows, from: number, to: number): Event[] {
+  const marks = [...marksOf(rows, from, to)];
+  const stored = rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.event({ revision: to + 1, sub: 0 }));
+  const unmarked = [...stored]
+    .map(({ value }) => readEvent(value))
+    .filter((event) => marks.every((mark) => isBefore(event, mark) || !isBefore(event, placeAfter(mark))));
+  return [...unmarked, ...marks]
+    .sort((a, b) => (isBefore(a, b) ? -1 : 1))
+    .flatMap((item) => ('key' in item ? [item] : [...eventsOfMark(rows, item, item)]))
+    .filter((event) => event !== undefined);
+}
+
+/** With the values that deletions by marks leave out, as their learner reads them afterwards. All deletions of a plan ask for them. */
+function withPrevious(given: Result, rows: ReadableRows): Result {
+  const result = Result.decode(Result.encode(given).finish());
+  const { response, revision } = result;
+  const marks = [...marksOf(rows, Number(revision), Number(revision))];
+  for (const each of response?.$case === 'txn' ? response.value.responses.map((op) => op.response) : [response]) {
+    if (each?.$case !== 'deleteRange' && each?.$case !== 'responseDeleteRange') continue;
+    const mark = each.value.deleted > 0n ? marks.shift() : undefined;
+    for (const event of mark === undefined ? [] : eventsOfMark(rows, mark, mark)) {
+      const previous = event === undefined ? undefined : eventAt(rows, event.before);
+      if (previous !== undefined) each.value.prevKvs.push(keyValue(previous.key, previous, previous.value));
+    }
+  }
+  return result;
+}
+
 /** The lease whose end deleted a key in this revision. */
 function leaseAt(model: StoreModel, revision: number, rows: ReadableRows): bigint | undefined {
-  for (const { value } of rows.range(
-    rowKeys.event({ revision, sub: 0 }),
-    rowKeys.event({ revision: revision + 1, sub: 0 }),
-  ))
-    return model.keys.get(text(readEvent(value).key))?.lease;
-  return undefined;
+  const [event] = eventsOf(rows, revision, revision);
+  return event === undefined ? undefined : model.keys.get(text(event.key))?.lease;
 }
 
 function refusalOr(range: () => RangeResponse): RangeResponse | Refusal {

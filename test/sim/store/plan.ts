@@ -4,10 +4,12 @@ import type { StoreCall } from '../../linear/store/calls.ts';
 import type { Prng } from '../../support/prng.ts';
 import type { Part, Setup } from '../plan.ts';
 
-/** What learners compact by themselves. Undefined: nothing. */
 export interface StoreSetup {
+  /** What learners compact by themselves. Undefined: nothing. */
   readonly keepMs: number | undefined;
   readonly keepRevisions: number | undefined;
+  /** A deletion of more keys goes the way of large ones. Undefined: none does. */
+  readonly markAbove?: number | undefined;
 }
 
 export type StoreDoing =
@@ -27,6 +29,7 @@ export function drawStoreSetup(prng: Prng): StoreSetup {
   return {
     keepMs: prng.chance(0.3) ? 500 : undefined,
     keepRevisions: prng.chance(0.3) ? 5 : undefined,
+    markAbove: prng.chance(0.7) ? prng.below(2) : undefined,
   };
 }
 

@@ -43,6 +43,11 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
     replace: 'if (events.length >= 1 + Math.random() * 9 ||',
   },
   {
+    name: 'readers see a large deletion before its revision',
+    find: 'mark.revision <= revision && overlap(mark, covered)',
+    replace: 'overlap(mark, covered)',
+  },
+  {
     name: 'a lease ends though it was renewed',
     find: 'if (lease.deadline > head.clock) rows.set',
     replace: 'if (lease.deadline === 0) rows.set',

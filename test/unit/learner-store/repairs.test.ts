@@ -534,15 +534,16 @@ test.each([
   const pausesOf = (...requests: [string, object][]): number => {
     const first = store.progress('s')!.next;
     const all = requests.map(([$case, value]) => ({ request: { $case, value } as never }));
-    const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests: all })).finish();
+    const payload = Command.encode(
+      Command.fromPartial({ version: STORE_VERSION, requests: all, markAbove: 2_000 }),
+    ).finish();
     const batch = Batch.of([encodeEntry({ ...command(1, 0, first), payload } as Entry)]);
     return [...store.apply({ log: 's', first, ballot: BALLOT, batch })].length;
   };
   const range = { key: Buffer.from('a'), rangeEnd: Buffer.from('b') };
   pausesOf(...Array.from({ length: 2_000 }, (_, i): [string, object] => ['put', { key: Buffer.from(`a${i}`) }]));
-  pausesOf(['deleteRange', range], ['put', { key: Buffer.from('z') }], ['compaction', { revision: 2_003n }]);
   await store.save();
-  pausesOf(['sweep', { events: 16_000 }]);
+  pausesOf(['deleteRange', range]);
   if (isSaved) await store.save();
   const request = TxnRequest.fromPartial({ compare: new Array<object>(20).fill(range) });
   const read = (rows: ReadableRows): number => [...txn(rows, readHead(rows), request, undefined)].length;

@@ -60,6 +60,14 @@ function idleAfterSweeping(): number {
     .length;
 }
 
+test('a large deletion that is not settled takes no key of the state that follows it', () => {
+  store = new TestStore({ markAbove: 0 });
+  for (const name of ['a', 'a', 'a', 'a', 'a', 'b']) store.put(name, 'old');
+  store.delete('a', 'c');
+  install([key('a')]);
+  expect([store.all(), idleAfterSweeping(), store.all()]).toEqual([['a=v'], 0, ['a=v']]);
+});
+
 test('each state takes the place of all keys and leases before it, is written on, and leaves no row behind', () => {
   store.run({ $case: 'publish', value: Member.create({ ID: 1n, name: 'learner-1' }) });
   const many = Array.from({ length: 3_000 }, (_, i) => key(`many/${String(i)}`));

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { useNativeSha256 } from '../../../shared/base/sha256.ts';
-import { boundsOf, keyAfterRows } from '../../../shared/store/reading.ts';
 import { KIND } from '../../../shared/store/rows.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
@@ -17,7 +16,7 @@ const ALL = { key: utf8('1'), rangeEnd: utf8('2') };
 
 /** One key more than a command may delete. */
 function filled(version: number): TestStore {
-  const store = new TestStore();
+  const store = new TestStore({ version });
   store.grant(1, 1);
   store.apply({ version, requests: Array.from({ length: 2_501 }, (_, i) => put(keyOf(i))) });
   return store;
@@ -37,7 +36,7 @@ test.each([
   expect(left(store)).toBe(0);
 });
 
-test('too many long keys are not deleted at once, neither as a range, nor by a transaction, nor when their lease is over', () => {
+test('up to version 8, too many long keys are not deleted at once, neither as a range, nor by a transaction, nor when their lease is over', () => {
   const store = filled(6);
   const success = [{ request: { $case: 'requestDeleteRange', value: ALL } } as const];
   const requests = [
@@ -45,8 +44,15 @@ test('too many long keys are not deleted at once, neither as a range, nor by a t
     Request.fromPartial({ request: { $case: 'txn', value: { success } } }),
   ];
   for (const { error } of store.apply({ version: 3, requests })) expect(error).toBe('request is too large');
-  expect(keyAfterRows(store.rows, store.head, boundsOf(ALL.key, ALL.rangeEnd), 20)?.join()).toBe(keyOf(3).join());
   store.advance(1_000);
   store.advance(1_000);
   expect(left(store)).toBe(1);
+});
+
+test('a deletion of a few hundred long keys leaves a mark, and changes none of their rows', () => {
+  const store = new TestStore();
+  store.grant(1, 1);
+  store.apply({ requests: Array.from({ length: 126 }, (_, i) => put(keyOf(i))) });
+  store.apply({ requests: [REVOKE] });
+  expect([store.all(), store.head.marks.length, left(store)]).toEqual([[], 1, 126]);
 });

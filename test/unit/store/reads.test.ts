@@ -302,6 +302,31 @@ test('while a command that was given up is not applied, no other is proposed', a
   learner.node.stop();
 });
 
+test.each([
+  ['is answered, however long it takes to count its keys', 20_000, 'fulfilled'],
+  ['is given up after a minute', 70_000, 'rejected'],
+])('a command that is being applied %s', async (_, takesMs, status) => {
+  const learner = await new StoreLog(realClock).join(1);
+  const { store, results, stopped, waiting } = learner;
+  const clock = new ManualClock();
+  store.commandBytes = () => 1;
+  results.take = () => Outcome.encode(Outcome.fromPartial({ results: [{}] })).finish();
+  const applied = (_log: string, _next: number, timeoutMs: number): Promise<void> => {
+    clock.advance(timeoutMs);
+    return clock.now() < takesMs ? Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'late')) : Promise.resolve();
+  };
+  const node = new StoreNode(storeLog(1), 1, {
+    learner: { store, results, stopped, waiting, barrier: { ...learner.barrier, applied } },
+    clock,
+    soon: setImmediate,
+    version: () => 9,
+    others: () => [],
+    propose: () => Promise.resolve({ slot: 100 }),
+  });
+  const answer = node.submit({ request: { $case: 'leaseRevoke', value: { ID: 1n } } });
+  expect(await Promise.allSettled([answer])).toMatchObject([{ status }]);
+});
+
 test('only the first serializable read after a start waits for a quorum, and no longer than its caller', async () => {
   const learner = await new StoreLog(realClock).join(1);
   const { store, results, stopped, waiting } = learner;

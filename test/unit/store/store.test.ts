@@ -452,7 +452,6 @@ describe('a transaction that would harm others', () => {
     for (const [op, most] of [
       [count, 90],
       [old, 9],
-      [deleteOp('k', 'l'), 1],
     ] as const) {
       const many = Array.from({ length: 100 }, () => op);
       expect(() => store.txn({ success: [putOp('b', '1'), ...many] })).toThrow('request is too large');
@@ -509,8 +508,8 @@ describe('a transaction that would harm others', () => {
     expect(errors.map(({ error }) => error)).toEqual(['', '', refused, '', refused, '']);
   });
 
-  test('is refused as a whole if it deletes more keys than one command may; leases that end go on with the next one', () => {
-    const store = new TestStore();
+  test('up to version 8, is refused if it deletes more keys than one command may; leases that end go on with the next one', () => {
+    const store = new TestStore({ version: 8 });
     store.grant(1, 60);
     const keys = 20_001;
     for (let first = 0; first < keys; first += 1_000) {
@@ -531,7 +530,7 @@ describe('a transaction that would harm others', () => {
   });
 
   test('deletes no more keys with its leases than without them', () => {
-    const store = new TestStore();
+    const store = new TestStore({ markAbove: 20_000 });
     const revokes = [19_000, 1_001, 1].map((keys, at) => {
       const lease = BigInt(at + 1);
       store.grant(at + 1, 100);
@@ -553,8 +552,8 @@ describe('a transaction that would harm others', () => {
     expect(() => new TestStore().txn({ success: [...puts, ...counts] })).toThrow('request is too large');
   });
 
-  test('leaves time for others when many delete the same range', () => {
-    const store = new TestStore();
+  test('up to version 8, leaves time for others when many delete the same range', () => {
+    const store = new TestStore({ version: 8 });
     for (let i = 0; i < 1_000; i++) store.put(`k${i}`, '');
     const remove = (key: string, rangeEnd: string): Request => {
       const value = DeleteRangeRequest.fromPartial({ key: utf8(key), rangeEnd: utf8(rangeEnd) });

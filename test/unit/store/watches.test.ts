@@ -354,33 +354,68 @@ test.each([1, 1_500])('any number of watches stay up to date while other keys ch
   expect(touched.heard).toEqual([`compacted at ${revision}`]);
 });
 
-test('a large revision is read once, in however many turns its watches get it, and each gets it whole', () => {
-  const readsFor = (watches: number): number => {
+describe('a large deletion', () => {
+  const bounds = boundsOf(utf8('k'), utf8('l'));
+
+  function filled(): World {
     const world = new World();
-    for (let i = 0; i < 10_500; i++) world.store.put(`k${String(i)}`, '');
-    const taken: number[] = [];
-    const bounds = boundsOf(utf8('k'), utf8('l'));
-    for (let i = 0; i < watches; i++) world.watch(0, { bounds, take: (events) => taken.push(events.length) });
+    for (let i = 0; i < 1_200; i++) world.store.put(`k${String(i)}`, '');
+    return world;
+  }
+
+  test('comes in parts, to one watch after the other, and holds up no watch that has little or nothing of it', () => {
+    const world = filled();
+    const taken: string[] = [];
+    const watch = (name: string, wished = bounds): Watcher =>
+      world.watch(0, {
+        bounds: wished,
+        take: (events, _revision, _rows, isPart) => taken.push(`${name} ${events.length}${isPart ? '…' : ''}`),
+      }).watcher;
+    for (const name of ['first', 'second']) watch(name);
+    watch('narrow', boundsOf(utf8('k7'), utf8('')));
+    const other = watch('other', boundsOf(utf8('a'), utf8('b')));
     world.store.delete('k', 'l');
-    let reads = 0;
-    onRowRead(world, () => reads++);
     world.watches.advance();
-    expect(taken).toHaveLength(1);
+    expect(world.watches.syncedAt(other)).toBe(1_202);
     world.settle();
-    expect(taken).toEqual(Array(watches).fill(10_500));
-    return reads;
-  };
-  expect(readsFor(5)).toBe(10_500);
-  // The control: one watch takes as much.
-  expect(readsFor(1)).toBe(10_500);
+    expect(taken.join()).toBe('first 500…,first 500…,narrow 1,first 200,second 500…,second 500…,second 200');
+    expect(world.watches.behind).toBe(0);
+  });
+
+  test('goes to the next watch if the one that has a part of it leaves, and not to one that has no room', () => {
+    const world = filled();
+    let hasRoom = true;
+    const [first, full, last] = [{}, { hasRoom: () => hasRoom }, {}].map((more) => world.watch(0, { bounds, ...more }));
+    world.store.delete('k', 'l');
+    world.watches.advance();
+    world.settle(3);
+    const had = first!.heard.length;
+    world.watches.delete(first!.watcher);
+    hasRoom = false;
+    world.settle();
+    expect([first, full, last].map((each) => each!.heard.length)).toEqual([had, 0, 1_200]);
+    expect(had).toBeLessThan(1_200);
+    hasRoom = true;
+    world.watches.resume(full!.watcher);
+    world.settle();
+    expect(full!.heard).toHaveLength(1_200);
+  });
+
+  test('ends the watches that have not had all of it when it is compacted', () => {
+    const world = filled();
+    const all = [0, 1].map(() => world.watch(0, { bounds }).heard);
+    world.store.delete('k', 'l');
+    world.put('');
+    world.settle(1);
+    world.store.run({ $case: 'compaction', value: { revision: 1_203n, physical: false } });
+    world.settle();
+    expect(all.map((heard) => heard.at(-1))).toEqual(['compacted at 1203', 'compacted at 1203']);
+  });
 });
 
-test('the watches of many stores catch up one store a turn, and only three stores keep a large revision (R14)', () => {
+test('the watches of many stores catch up one store a turn (R14)', () => {
   const world = new World();
-  for (let i = 0; i < 2_500; i++) world.store.put(`k${String(i)}`, '');
-  world.store.delete('k', 'l');
-  let reads = 0;
-  onRowRead(world, () => reads++);
+  for (let i = 0; i < 1_500; i++) world.store.put(`k${String(i)}`, '');
   const turns: (() => void)[] = [];
   const soon = (callback: () => void): void => void turns.push(callback);
   const common = new CommonWatches(soon);
@@ -388,13 +423,13 @@ test('the watches of many stores catch up one store a turn, and only three store
   const watcher = { ...new World().watch().watcher, bounds: boundsOf(utf8('k'), utf8('l')) };
   for (let store = 0; store < 5; store++) {
     const watches = new Watches({ soon, view: (read) => read(world.store.rows), common });
-    for (let i = 0; i < 2; i++) watches.add({ ...watcher, take: () => taken.push(store) }, 2_502);
+    watches.add({ ...watcher, take: () => taken.push(store) }, 2);
   }
   while (turns.length > 0) {
-    expect([turns.length, common.keepers.size <= 3]).toEqual([1, true]);
+    expect(turns).toHaveLength(1);
     turns.shift()!();
   }
-  expect([taken.join(''), reads / 2_500, common.keepers.size]).toEqual(['0123401234', 7, 0]);
+  expect(taken.join('')).toBe('0123401234');
 });
 
 test.each([
@@ -450,24 +485,6 @@ test.each([
     if (turns.length > 0) turns.shift()!();
     else clock.advance(1);
   expect(taken.slice(0, 13).join('')).toBe(expected);
-});
-
-test('what was kept of a large revision serves neither a watch that is further behind, nor one whose events are compacted', () => {
-  const world = new World();
-  for (let i = 0; i < 2_500; i++) world.store.put(`k${String(i)}`, '');
-  const bounds = boundsOf(utf8('a'), utf8('l'));
-  const [, second, third] = [0, 1, 2].map(() => world.watch(0, { bounds }).heard);
-  const deleted = world.store.head.revision + 1;
-  const earlier = world.watch(deleted - 1, { bounds, caller: 'other' }).heard;
-  world.store.delete('k', 'l');
-  world.watches.advance();
-  world.settle(2);
-  expect([earlier.length, earlier[0], second?.length]).toEqual([2_501, deleted - 1, 2_500]);
-  world.put('');
-  world.store.run({ $case: 'compaction', value: { revision: BigInt(deleted + 1), physical: false } });
-  world.settle();
-  expect(third).toEqual([`compacted at ${deleted + 1}`]);
-  expect(second?.at(-1)).toBe(deleted + 1);
 });
 
 test('a change does not look at watches of other keys, and they go on from it when they fall behind', () => {

@@ -55,7 +55,11 @@ export interface Command {
   round: bigint;
   requests: Request[];
   /** Counts from version 3 on. Without one, no request is put off. */
-  budget: Budget | undefined;
+  budget:
+    | Budget
+    | undefined;
+  /** A deletion of more keys leaves a mark (shared/store/marks.ts). Counts from version 9 on. Default 1,000. */
+  markAbove?: number | undefined;
 }
 
 /**
@@ -122,7 +126,7 @@ export interface Request {
     | undefined;
 }
 
-/** Removes what the last compaction made superfluous, up to so many events. */
+/** Removes what the last compaction made superfluous, up to so many events. While marks are not settled, it settles some keys instead. */
 export interface Sweep {
   events: number;
 }
@@ -167,7 +171,7 @@ export interface Result {
 }
 
 function createBaseCommand(): Command {
-  return { version: 0, clock: 0n, elapsedMs: 0n, round: 0n, requests: [], budget: undefined };
+  return { version: 0, clock: 0n, elapsedMs: 0n, round: 0n, requests: [], budget: undefined, markAbove: undefined };
 }
 
 export const Command: MessageFns<Command> = {
@@ -198,6 +202,9 @@ export const Command: MessageFns<Command> = {
     }
     if (message.budget !== undefined) {
       Budget.encode(message.budget, writer.uint32(50).fork()).join();
+    }
+    if (message.markAbove !== undefined) {
+      writer.uint32(56).uint32(message.markAbove);
     }
     return writer;
   },
@@ -263,6 +270,14 @@ export const Command: MessageFns<Command> = {
             message.budget = Budget.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.markAbove = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -283,6 +298,7 @@ export const Command: MessageFns<Command> = {
       round: isSet(object.round) ? BigInt(object.round) : 0n,
       requests: globalThis.Array.isArray(object?.requests) ? object.requests.map((e: any) => Request.fromJSON(e)) : [],
       budget: isSet(object.budget) ? Budget.fromJSON(object.budget) : undefined,
+      markAbove: isSet(object.mark_above) ? globalThis.Number(object.mark_above) : undefined,
     };
   },
 
@@ -306,6 +322,9 @@ export const Command: MessageFns<Command> = {
     if (message.budget !== undefined) {
       obj.budget = Budget.toJSON(message.budget);
     }
+    if (message.markAbove !== undefined) {
+      obj.mark_above = Math.round(message.markAbove);
+    }
     return obj;
   },
 
@@ -322,6 +341,7 @@ export const Command: MessageFns<Command> = {
     message.budget = (object.budget !== undefined && object.budget !== null)
       ? Budget.fromPartial(object.budget)
       : undefined;
+    message.markAbove = object.markAbove ?? undefined;
     return message;
   },
 };
