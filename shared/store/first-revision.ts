@@ -20,8 +20,8 @@ export function firstRevisionAfter(known: number, unixMs: number): number {
   return Math.max(known + 2, Math.min(Math.max(known, time) + margin, LIMITS.firstRevisionMax));
 }
 
-/** Installs put a store ahead of the clock. This covers hundreds of them in a row. */
-const UNREAD_REVISIONS = 1_000_000_000_000;
+/** Installs put a store ahead of the clock. This covers several in a row, and is the greatest lead at which the margin still grows. */
+const UNREAD_REVISIONS = 10 * SKIPPED_REVISIONS;
 
 /** A revision beyond which a store did not get that began at `from`, and cannot be read. */
 export function revisionBeyond(from: number, unixMs: number): number {
