@@ -171,6 +171,7 @@ function synodctl(args: readonly string[]) {
     env: {
       SYNOD_ENDPOINTS: [...named, ...acceptors].join(),
       SYNOD_DISCOVERY_SERVER: `127.0.0.1:${dns.at.port}`,
+      SYNOD_SECRET: SECRET,
     },
   });
 }
