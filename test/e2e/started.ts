@@ -62,7 +62,7 @@ export function start(...more: string[]): Started {
 }
 
 /** The pids in the table that a start prints, one for each role's process. */
-export async function ready({ out, ended }: Started): Promise<number[]> {
+export async function ready({ out, ended }: Started, members = 8): Promise<number[]> {
   let early: Ended | undefined;
   void ended.then((how) => (early = how));
   await eventually('Synod is ready', () => {
@@ -70,7 +70,7 @@ export async function ready({ out, ended }: Started): Promise<number[]> {
     return out().includes('Synod is ready');
   });
   const pids = [...out().matchAll(/^ {2}(?:acceptor|proposer|learner) \d .* (\d+)$/gm)].map(([, pid]) => Number(pid));
-  expect(pids).toHaveLength(8);
+  expect(pids).toHaveLength(members);
   expect(pids.every(isAlive)).toBe(true);
   return pids;
 }
