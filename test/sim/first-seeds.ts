@@ -6,7 +6,6 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'a torn tail is cut one record early': 364,
   'what was chosen while a copy broke off is not learned again': 447,
   'change 3: a phase-1 quorum of closed acceptors is enough to inherit': 2098,
-  'change 15: empty acceptors form a cluster that learners remember': 1432,
   'want of a file for the next segment of the journal ends the acceptor': 17,
   'a phase-2 quorum of a grid that is a row, and nobody looks whether they meet': 12,
   'weighted acceptors are counted as one each, and nobody looks whether they meet': 22,
