@@ -6,6 +6,7 @@ import { SynodError } from '../../base/errors.ts';
 import { addChecksums } from '../upgrade/checksums.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
+import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
 import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
 import { LearnerStore } from '../../replica/store.ts';
@@ -13,9 +14,6 @@ import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { keys, logInKey } from '../../replica/rows.ts';
-
-/** A start checks the order of keys for this long, because a write beside a misplaced key goes astray. The learner checks the rest while it runs. */
-const KEYS_MS_MAX = 1_000;
 
 export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
   /** The folder; made when it is missing. One process at a time: the caller holds the folder's lock. */
@@ -31,8 +29,7 @@ export async function openLearnerStore(options: LmdbStoreOptions): Promise<Learn
   const rows = await openInPresentFormat(options);
   try {
     requireOwnNumbers(rows, folder);
-    const until = performance.now() + KEYS_MS_MAX;
-    for (const _pause of rows.checkKeys()) if (performance.now() >= until) break;
+    checkKeysAtStart(folder, rows.checkKeys());
     const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
     if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
     return store;

@@ -20,6 +20,7 @@ import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { Impatient } from './impatient.ts';
+import { markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace, LMDB_KEY_BYTES_MAX } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
@@ -248,6 +249,7 @@ export class LmdbRows implements Rows {
   }
 
   #throwMisplaced(): never {
+    if (this.#options.isReadOnly !== true) markMisplacedKey(this.#options.folder);
     throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
   }
 

@@ -8,6 +8,7 @@ import {
   chownSync,
   closeSync,
   copyFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   openSync,
@@ -20,7 +21,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { open } from 'lmdb';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
@@ -296,6 +297,28 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     for (const _pause of store.checkKeys());
     expect(failures).toEqual([expect.stringContaining('out of order')]);
     await store.close();
+  });
+
+  test('beyond what a start has time for: once it was found, no start succeeds until the file is sound', async () => {
+    const folder = await withRows('far');
+    const file = join(folder, 'data.mdb');
+    const sound = readFileSync(file);
+    misplace(folder, 'key-2490');
+    let now = 0;
+    const clock = jest.spyOn(performance, 'now').mockImplementation(() => (now += 60_000));
+    try {
+      const store = await openLearnerStore({ folder, identity: IDENTITY });
+      store.onFailed = () => undefined;
+      for (const _pause of store.checkKeys());
+      await store.close();
+      for (const _start of [1, 2])
+        await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow('out of order');
+      writeFileSync(file, sound);
+      await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+      expect(existsSync(join(folder, 'misplaced-key'))).toBe(false);
+    } finally {
+      clock.mockRestore();
+    }
   });
 
   test('the check pauses between large values', async () => {
