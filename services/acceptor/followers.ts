@@ -331,6 +331,7 @@ export class Followers {
     const greeted = { learner: id, disk: learnerDisk };
     this.#requireOneDisk(greeted);
     core.membership.admitLearner({ learner: id, remembered, roster: hello.roster });
+    this.#learners.requireNamed(id, core.machine.learners);
     this.#endOtherStarts(id, incarnation);
     follower.greeted = greeted;
     follower.configuration = header.configuration;

@@ -1,4 +1,6 @@
 /** The learners in `--learners`: whose disks count as holders. */
+import { SynodError } from '../../shared/base/errors.ts';
+import type { RecordedLearner } from '../../shared/paxos/messages.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
 
 export class ListedLearners {
@@ -19,6 +21,17 @@ export class ListedLearners {
 
   close(): void {
     this.#directory?.stop();
+  }
+
+  /**
+   * Throws UNAVAILABLE for a new learner until DNS names it. It may have been started by mistake, and once it is recorded, it is a holder
+   * and restarts wait for it, whatever DNS says.
+   */
+  requireNamed(learner: number, recorded: readonly RecordedLearner[]): void {
+    if (this.#directory?.isFixed !== false || this.#directory.members.has(learner)) return;
+    if (recorded.some((each) => each.learner === learner)) return;
+    const why = this.#directory.trouble ?? 'if this lasts, check --id and --learners';
+    throw new SynodError('UNAVAILABLE', `DNS has not named learner ${String(learner)} to this acceptor yet: ${why}`);
   }
 
   /**

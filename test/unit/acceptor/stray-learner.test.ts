@@ -1,0 +1,62 @@
+/**
+ * Goal: with learners from DNS, one that was started by mistake is not recorded, so it is no holder and no restart waits for it.
+ * Method: the acceptor's streams of learners, with a list, a stream and a core that the test plays.
+ */
+import { EventEmitter } from 'node:events';
+import { expect, test } from '@jest/globals';
+import { Followers } from '../../../services/acceptor/followers.ts';
+import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
+import type { StreamPorts } from '../../../services/acceptor/sessions.ts';
+import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
+import type { Greeting } from '../../../shared/paxos/membership/roster.ts';
+import { configurationId } from '../../../shared/platform/configuration.ts';
+import type { Directory } from '../../../shared/platform/discovery/directory.ts';
+import { encodeFollowHello } from '../../../shared/wire/codec/learner.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const DISK = '09'.repeat(16);
+const expected = { cluster: 'c', configuration: configurationId('c', [1], 'majority') };
+
+/** Learner 9 says hello to an acceptor to which DNS lists some learners, and which has recorded some. */
+function greet(listed: readonly number[], recorded: readonly number[]) {
+  const [posted, greetings, errors]: [AcceptorEvent[], Greeting[], unknown[]] = [[], [], []];
+  const core = {
+    welcome: () => ({ acceptor: 1, disk: '01'.repeat(16), start: 1, draw: 1, position: 0 }),
+    membership: { admitLearner: (greeting: Greeting) => greetings.push(greeting) },
+    machine: { learners: recorded.map((learner) => ({ learner, disk: DISK })) },
+    post: (event: AcceptorEvent) => posted.push(event),
+  };
+  const log = { info: () => undefined, warn: () => undefined };
+  const ports = { expected, core: () => core, log, clock: new ManualClock(), queueBytesMax: 1_000 };
+  const directory = { isFixed: false, members: new Map(listed.map((id) => [id, 'somewhere:1'])) };
+  const followers = new Followers(
+    ports as unknown as StreamPorts,
+    new ListedLearners(directory as unknown as Directory),
+  );
+  const stream = Object.assign(new EventEmitter(), { write: () => true });
+  followers.open(stream as never, { fail: (error: unknown) => errors.push(error) } as never);
+  const header = { ...expected, role: 'learner', id: 9, incarnation: undefined } as const;
+  stream.emit(
+    'data',
+    encodeFollowHello({ header, learnerDisk: DISK, values: true, remembered: undefined, acceptor: 1 }),
+  );
+  return { posted, greetings, errors };
+}
+
+test('a learner that DNS does not name is told so and is not recorded, but what it remembers counts (R5)', () => {
+  const { posted, greetings, errors } = greet([1, 2, 3], [1, 2, 3]);
+  expect(posted).toEqual([]);
+  expect(errors).toMatchObject([
+    { code: 'UNAVAILABLE', message: expect.stringContaining('DNS has not named learner 9') },
+  ]);
+  expect(greetings).toMatchObject([{ learner: 9 }]);
+});
+
+test.each([
+  ['DNS names', [9], []],
+  ['is recorded, while DNS names nobody,', [], [9]],
+])('a learner that %s counts', (_, listed, recorded) => {
+  const { posted, errors } = greet(listed, recorded);
+  expect(errors).toEqual([]);
+  expect(posted).toMatchObject([{ kind: 'learner-joined', learner: 9, disk: DISK }]);
+});
