@@ -6,7 +6,7 @@ import { revisionOfTime } from './head.ts';
 export const SKIPPED_REVISIONS = 1_000_000_000;
 
 /**
- * `known`: the greatest revision of the source and the target. Clients may have seen later ones: in a cluster that is lost, or in an earlier
+ * `known`: the greatest revision of the source. Clients may have seen later ones: in a cluster that is lost, or in an earlier
  * restore of the same state. Only the clock can put this one above those.
  *
  * An install leaves its store ahead of the clock for a while. So the margin has a second half that grows as the clock catches up, by 100,000

@@ -1,6 +1,7 @@
 /**
  * The one way by which a whole state enters a store (proto/synod/store/v1/install.proto). Its parts are staged in the idle bank, and one
- * command publishes them. Each install has a number that never comes again, so a step that arrives twice or late changes nothing.
+ * command publishes them. Each install has a number that never comes again, so a step that arrives twice or late changes nothing that
+ * clients see.
  */
 import { decodeJson, encodeJson } from '../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
@@ -55,7 +56,7 @@ export function* install(all: WritableRows, head: Head, command: Install): Steps
   if (step === undefined) {
     discard(installs, head);
     save(all, installs);
-    return { ...DONE, revision: goOn(head, 0, command) };
+    return { ...DONE, revision: goOn(head, head.revision, command) };
   }
   if (step.$case === 'publish' && installs.published?.id === Number(id))
     return InstallResponse.fromJSON(installs.published.answer);
@@ -132,9 +133,14 @@ function* publish(
   return { ...DONE, ...rights, revision };
 }
 
-/** The last step of every install and restore. All earlier revisions count as compacted, so whoever watches from one is told to list again. */
+/**
+ * The last step of every install and restore. All earlier revisions count as compacted, so whoever watches from one is told to list again.
+ * Only the source gets a margin. Nobody has seen more of this store than its head, and margins that added up would put it above what a
+ * later install of the same state reaches elsewhere.
+ */
 function goOn(head: Head, source: number, { unixMs }: Install): bigint {
-  head.revision = firstRevisionAfter(Math.max(head.revision, source), Number(unixMs));
+  // A watch that is up to date waits for the next revision, which must be among the compacted ones.
+  head.revision = Math.max(head.revision + 2, firstRevisionAfter(source, Number(unixMs)));
   compact(head, BigInt(head.revision));
   return BigInt(head.revision);
 }

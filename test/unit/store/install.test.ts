@@ -18,12 +18,14 @@ import { TestStore, utf8 } from '../../support/store.ts';
 const NOW = Date.UTC(2027, 0, 1);
 
 let store: TestStore;
+let now: number;
 beforeEach(() => {
+  now = NOW;
   store = new TestStore();
 });
 
 function step(id: bigint, given: InstallRequest['step']): InstallResponse {
-  const value = { request: { id, step: given }, unixMs: BigInt(NOW), tokenKey: utf8('key') };
+  const value = { request: { id, step: given }, unixMs: BigInt(now), tokenKey: utf8('key') };
   return store.run({ $case: 'install', value }).response?.value as InstallResponse;
 }
 
@@ -76,7 +78,8 @@ test('each state takes the place of all keys and leases before it, is written on
     store.put('old', 'x', { lease: 8n });
     const before = store.head.revision;
     const { revision } = install([key('a'), key('b'), ...many]);
-    expect(Number(revision)).toBeGreaterThan(before + SKIPPED_REVISIONS);
+    expect(Number(revision)).toBeGreaterThan(revisionOfTime(NOW) + SKIPPED_REVISIONS);
+    expect(() => store.all(before + 1)).toThrow('compacted');
     expect(() => store.all(Number(revision) - 1)).toThrow('compacted');
     store.put('a', 'new');
     store.delete('many/', 'many0');
@@ -152,6 +155,15 @@ describe('the first revision', () => {
   test('is above that of the source, even if no key has it', () => {
     const revision = 2n ** 50n;
     expect(publish(begin(), 0, { revision, auth: false }).revision).toBeGreaterThan(revision);
+  });
+
+  test('in a new store is above those of a lost one, which had the same state installed twice a minute ago', () => {
+    install([key('a')]);
+    now += 1_000;
+    const seen = install([key('a')]).revision;
+    store = new TestStore();
+    now += 60_000;
+    expect(install([key('a')]).revision).toBeGreaterThan(seen);
   });
 
   test.each([
