@@ -559,7 +559,7 @@ test.each([
     const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const machines = new Machines(MACHINES, node, client, others, silentLog);
-    const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+    const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
     const execute = (machine: string, command: object): Promise<unknown> =>
       machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
     const fill = (log: string): void => {
@@ -590,7 +590,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
   const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(new Map(MACHINES).set('own', counters()), node, client, others, silentLog);
-  const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+  const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
   const execute = (machine: string, command: object): Promise<unknown> =>
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
   await expect(execute('own', { add: 'x' })).rejects.toThrow('it is proposed');
@@ -620,7 +620,7 @@ test.each([
     const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
-    const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+    const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
     await expect(new Machines(MACHINES, node, client, others, silentLog).execute(request, call)).rejects.toThrow(
       outcome,
     );
@@ -638,7 +638,7 @@ test('a store whose log does not go on can be deleted, and its revisions are not
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node, { propose }, others, silentLog);
   const request = { header: undefined, machine: 'stores', command: Buffer.from('{"delete":"a"}') };
-  const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+  const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
   await expect(machines.execute(request, call)).rejects.toThrow(/"revision":\d{13}/);
 });
 
@@ -661,7 +661,8 @@ test('a result or an answer that fits into no message is an error that names its
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node, { propose } as unknown as SynodClient, others, silentLog);
   const request = { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') };
-  const execute = () => machines.execute(request, { timeoutMs: 1_000, peer: '' } as unknown as CallContext);
+  const execute = () =>
+    machines.execute(request, { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext);
   const ask = () => machines.ask({ ...request, question: request.command, linearizable: false }, 1_000);
   expect(ExecuteResponse.encode(await execute()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
   expect(AskResponse.encode(await ask()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
@@ -699,7 +700,7 @@ test.each([
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const executed = new Machines(MACHINES, node, client, others, silentLog).execute(
     { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') },
-    { timeoutMs: 1_000, peer: '' } as unknown as CallContext,
+    { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext,
   );
   await expect(executed).rejects.toThrow(/chosen in slot 5 .* do not send it again$/);
   // Statuses are cut at this length.
@@ -866,7 +867,7 @@ test.each([
   const propose = (): Promise<never> => Promise.reject(new Error('it is proposed'));
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
-  const call = { timeoutMs: 1_000, peer: '', source: '' } as unknown as CallContext;
+  const call = { timeoutMs: 1_000, peer: '', source: '', caller: { role: 'operator' } } as unknown as CallContext;
   const request = { header: undefined, machine, command: Buffer.from(text) };
   const firstTurn = new Promise((resolve) => setImmediate(() => resolve(reads)));
   await Promise.allSettled(Array.from({ length: 5 }, () => machines.execute(request, call)));
