@@ -45,7 +45,7 @@ test('a check that has passed is made again each time, however many logs are beh
 
 test('a disk that may hold what a learner lacks is forgotten only by force', async () => {
   const forget = (lacking: string[], { force = false, knows = true, known = true } = {}): Promise<unknown> => {
-    const connection = { unary: () => Promise.resolve({ known, lost: [] }) };
+    const connection = { unary: () => Promise.resolve({ known, lost: [], learnerDisk: Buffer.alloc(0) }) };
     const options = {
       acceptors: [1, 2].map((id) => ({ id, connection })),
       peers: { links: [] },
