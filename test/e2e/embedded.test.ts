@@ -25,7 +25,7 @@ import { defaultPlaces } from '../../shared/client/places.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { eventually } from '../e2e/cluster.ts';
+import { eventually } from './cluster.ts';
 import { untilKnown } from '../support/refusal.ts';
 import { ROOT } from '../tidy/source.ts';
 

@@ -36,7 +36,7 @@ import { storeLog, withStores } from '../../shared/store/log.ts';
 import { shellText } from '../../shared/view/text.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
-import { built, main, runToEnd } from '../e2e/cluster.ts';
+import { built, main, runToEnd } from './cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
 import { sessionTable } from '../support/session-table.ts';
