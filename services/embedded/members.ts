@@ -95,7 +95,7 @@ export class Members {
     const addresses = places.flatMap(({ grpc, etcd }) => [grpc, etcd ?? []].flat());
     const learners = places.flatMap(({ role, grpc }) => (role === 'learner' ? grpc : []));
     const withdraw = announce({ portBase: claim.base, addresses, learners, secret });
-    this.#held.unshift({ release: () => Promise.resolve(withdraw()) });
+    this.#held.unshift({ release: () => Promise.resolve().then(withdraw) });
     this.cluster = identity.cluster;
     this.all.push(...places.map((place) => new Member(place, common)));
     // A member that finds nobody at an address waits before its next try, so the members that others call start first.

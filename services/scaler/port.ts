@@ -1,7 +1,7 @@
 /** The scaler's port: probes, and the pods that ask whether they may stop. Only acceptors may ask. */
 import type { IncomingMessage, Server } from 'node:http';
 import { createServer } from 'node:https';
-import type { TLSSocket, TlsOptions } from 'node:tls';
+import { TLSSocket, type TlsOptions } from 'node:tls';
 import { boundHandshakes, FULL_HANDSHAKES } from '../../shared/grpc-server/handshakes.ts';
 import { boundCallers } from '../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/platform/http-server.ts';
@@ -76,7 +76,7 @@ export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: 
     certificates.close();
   });
   return serve(server, scaler, ({ socket }, id) => {
-    const known = acceptorAt(socket as TLSSocket);
+    const known: Known = socket instanceof TLSSocket ? acceptorAt(socket) : { unknown: 'it has no TLS' };
     if ('caller' in known && (known.caller.id ?? id) === id) return undefined;
     const why = 'caller' in known ? `its certificate is of ${known.caller.name}` : known.unknown;
     log.warn({ acceptor: id, peer: socket.remoteAddress, why }, 'a question whether an acceptor may stop was refused');

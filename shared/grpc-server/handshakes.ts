@@ -95,7 +95,7 @@ class Handshake {
     this.#socket = socket;
     this.#handle = handle;
     // Node keeps the address once it was asked for. A refusal is logged after the socket has ended.
-    void socket.remoteAddress;
+    Reflect.get(socket, 'remoteAddress');
     handle.readStop();
     handle.reading = true;
     // First, so that those who get the socket find it as Node left it.

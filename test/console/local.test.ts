@@ -1,7 +1,7 @@
 /** Goal: the console of `npm start` can hurt members and bring them back, and cannot take the cluster down. Method: real processes. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer } from 'node:net';
 import { join } from 'node:path';

@@ -16,7 +16,6 @@ import {
   AuthService,
   ClusterService,
   DeleteRangeRequest,
-  DeleteRangeResponse,
   KVService,
   LeaseService,
   MaintenanceService,
@@ -29,7 +28,6 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { kvService } from '../../services/learner/etcd/kv.ts';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { takePlace, waitForTurn } from '../../services/learner/etcd/line.ts';
@@ -40,8 +38,6 @@ import { Permits } from '../../shared/store/rights.ts';
 import { KIND } from '../../shared/store/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
-import type { UnaryHandler } from '../../shared/platform/grpc/methods.ts';
-import { Refusal } from '../../shared/store/errors.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { Unread } from '../../shared/platform/grpc/http1.ts';
 import { grpcClient } from '../support/grpc-client.ts';

@@ -23,7 +23,7 @@ import { HEADERS, Refusal, requireHost, requireOwnPage } from './guard.ts';
 import { serverFor, usersOf } from './listener.ts';
 import type { Https } from './listener.ts';
 import { loginOf } from './login.ts';
-import type { Login, LoginOptions, User } from './login.ts';
+import type { Login, User } from './login.ts';
 import { liveOverview } from './overview.ts';
 import { shared } from './polled.ts';
 import type { AnyRoute, Processes, Setting } from './route.ts';

@@ -86,7 +86,7 @@ export interface RunningServer {
 /** Binds and serves. Throws UNAVAILABLE when the address is in use or does not exist yet, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
-  const { around = (_path, route) => route, secured, room = new Room(), http1 } = options;
+  const { around = (_path: string, route: Route): Route => route, secured, room = new Room(), http1 } = options;
   const limits = limitsOf(options, ageMsMax);
   const { requestMsMax, stallMsMax, unfinishedBytesMax: answerBytesMax } = limits;
   const routes = new Map<string, Route>();
