@@ -164,6 +164,8 @@ export class StoreNode {
   #disk = { at: -Infinity, state: 'enough' as DiskState };
   /** Where sweeping was when it last moved, and when. */
   #swept = { place: '', at: 0 };
+  /** How long this learner's last command took that settled a mark. */
+  #settlingMs = 0;
   /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. Undefined once all is swept. */
   #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
   /** The line of `turn`, in which watches wait. It is apart from that of long reads. */
@@ -600,13 +602,17 @@ export class StoreNode {
       this.#due !== undefined &&
       this.#time.isDue(clock.now()) &&
       elapsed >= Math.min(head.stepMax / 2, this.#due - head.clock);
-    const isSweepTime = !isSwept(head) && clock.now() - this.#swept.at >= turnMs;
+    // Settling may go on for minutes. Without a rest, a learner that is slower or busier would fall ever further behind, and fail its clients.
+    const restMs = head.marks.length > 0 ? this.#settlingMs : 0;
+    const isSweepTime = !isSwept(head) && clock.now() - this.#swept.at >= turnMs + restMs;
     if (!isTime && !isSweepTime) return;
     this.#isWorking = true;
+    const began = clock.now();
     const work = isSweepTime ? this.#sweep(head) : this.#proposals.tick();
     // Without a quorum there is nothing to do; it is tried again.
     void Promise.allSettled([this.ready(), work]).then(([, { status }]) => {
       this.#isWorking = false;
+      if (isSweepTime && head.marks.length > 0) this.#settlingMs = Math.min(COMMAND_MS, clock.now() - began);
       // A command does only so much. At one command a tick, leases would end minutes late, and writes could fill the disk.
       if (status === 'fulfilled' && this.#head !== head && this.#hasWorkLeft()) this.#work();
     });
