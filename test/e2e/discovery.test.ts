@@ -25,6 +25,7 @@ import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_se
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { DnsServer } from '../support/dns-server.ts';
 import { built, eventually, main, runToEnd, scratch } from './cluster.ts';
+import { createCluster } from '../support/init.ts';
 import { SECRET } from '../support/secret.ts';
 
 jest.setTimeout(180_000);
@@ -52,6 +53,7 @@ beforeAll(async () => {
   name('learner', [1, 2]);
   for (const id of [1, 2, 3]) start('acceptor', id);
   for (const id of [1, 2]) for (const role of ['proposer', 'learner'] as const) start(role, id);
+  await createCluster(CLUSTER, new Map([1, 2, 3].map((id) => [id, member('acceptor', id).grpc])));
   client = connect({ proposers: [1, 2].map((id) => member('proposer', id).grpc), timeoutMs: 60_000 });
 });
 
