@@ -287,6 +287,27 @@ test('only root installs into a store with login, which a state without login do
   expect(await readers('', 'root:root-here', 'ann:ann-here')).toEqual(['root:root-here', 'ann:ann-here']);
 });
 
+test('an operator needs no user to save, restore and import at several learners, and reads no key', async () => {
+  await kv(source, 'put', 'a', '1');
+  await protect(store, 'here');
+  // A client with several addresses asks whether they are one store.
+  const both = `${store.address},${store.address.replace('127.0.0.1', 'localhost')}`;
+  const file = join(folder, 'saved');
+  for (const args of [
+    ['snapshot', 'save', file],
+    ['snapshot', 'restore', file, '--replace'],
+    ['import', '--from', source.address, '--replace'],
+  ])
+    expect(await synodctl(both, args)).toMatchObject({ code: 0, err: [] });
+  expect(await readers('', 'ann:ann-here')).toEqual(['ann:ann-here']);
+});
+
+test('an operator who may not read a store does not import it into itself', async () => {
+  await protect(store, 'here');
+  const args = ['import', '--from', store.address, '--user', 'root:root-here', '--replace'];
+  expect(await synodctl(store.address, args)).toMatchObject({ code: 2, err: [expect.stringContaining('same store')] });
+});
+
 test('the users of a source without login do not get into a store with login', async () => {
   // Only the snapshot of an operator has their passwords.
   await source.stop();

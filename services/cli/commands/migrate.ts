@@ -14,7 +14,7 @@ import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { askPassword, givenPassword } from '../store/root-password.ts';
 import { showKey } from '../store/shown.ts';
 import { isRestorable, placeOf, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
-import { originOf, recordsOf } from '../store/source.ts';
+import { originOf, positionOf, recordsOf } from '../store/source.ts';
 import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
 
 export interface ReplaceOptions {
@@ -113,13 +113,13 @@ async function copyOptionsOf(
 
 /** A store that was copied into itself would lose what is written meanwhile. */
 async function requireOther(from: StoreClient, to: StoreClient): Promise<void> {
-  // An operator may install into a store that it may not read. Any other cause shows again when the copy begins.
-  const before = await originOf(to).catch((error: unknown) => {
+  // The cause of a refusal shows again when the copy begins.
+  const before = await positionOf(to).catch((error: unknown) => {
     if (!(error instanceof ClientError) || error.silent || error.unreachable) throw error;
   });
   const { store, revision } = await originOf(from);
   // Clusters of one name look alike, but hardly at the same revision.
-  if (store === before?.store && revision >= before.revision && revision <= (await originOf(to)).revision)
+  if (store === before?.store && revision >= before.revision && revision <= (await positionOf(to)).revision)
     throw new UsageError(
       '--from and --to are the same store; --to names the store that is written. If they are two clusters with one id, at one revision by chance, put a key into one of them first',
     );
@@ -148,7 +148,9 @@ function linesOf(copied: Copied): string[] {
   const left = [
     ...(keepsRevisions ? [] : ['revisions: etcd gives the keys new ones, so restart the programs that remember them']),
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease had ended`]),
-    ...(users.length === 0 ? [] : [`passwords of ${listed(users)}: set them with etcdctl user passwd NAME`]),
+    ...(users.length === 0
+      ? []
+      : [`passwords of ${listed(users)}: set them with etcdctl user passwd NAME --user root`]),
     ...refused.slice(0, LINES_MAX),
     ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} more (--json lists all)`] : []),
   ];

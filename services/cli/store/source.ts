@@ -2,7 +2,14 @@
 import { idKey } from '../../../shared/base/id-key.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
-import { AuthService, KVService, LeaseService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import {
+  AuthService,
+  ClusterService,
+  KVService,
+  LeaseService,
+  MaintenanceService,
+  RangeRequest,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, pagesOf } from '../../../shared/client/store/keys.ts';
 
@@ -24,6 +31,14 @@ export async function originOf(client: StoreClient): Promise<Origin> {
   const { count, header } = await client.call(KVService.range, request, AGAIN);
   const { revision = 0n, clusterId: store = 0n } = header ?? {};
   return { store, keys: Number(count), revision, auth: await hasUsers(client) };
+}
+
+/** Which store this is, and how far it has come. It reads no key: an operator may install into a store that it may not read. */
+export async function positionOf(client: StoreClient): Promise<Pick<Origin, 'store' | 'revision'>> {
+  // The status alone may be that of a member that is behind.
+  await client.call(ClusterService.memberList, { linearizable: true }, AGAIN);
+  const { header } = await client.call(MaintenanceService.status, {}, AGAIN);
+  return { store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
 }
 
 /** etcd tells this only to users, so whoever gets no answer is none. */

@@ -10,6 +10,7 @@ import { membersOf } from '../../../shared/store/members.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
+import { requireUserOrOperator } from './privilege.ts';
 import type { Change, ServedStore } from './served-store.ts';
 
 /** Of one member. Every list of members carries them. */
@@ -37,7 +38,7 @@ export function clusterService(
       const why = call.metadata('hasleader') === 'true' ? deafness?.() : undefined;
       if (why !== undefined) throw new SynodError('UNAVAILABLE', why);
       return store.look(call, !linearizable, (rows, _head, permits) => {
-        permits.identify();
+        requireUserOrOperator(permits, call);
         return { header: store.header(0n), members: listing(membersOf(rows)) };
       });
     },

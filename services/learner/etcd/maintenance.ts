@@ -9,6 +9,7 @@ import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/et
 import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { served } from '../../../shared/wire/raw.ts';
+import { requireUserOrOperator } from './privilege.ts';
 import { unsupported } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 import { sendSnapshot } from './snapshot.ts';
@@ -47,7 +48,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     },
     status: async (_request, call) => {
       // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at once.
-      await store.look(call, true, (_rows, _head, permits) => permits.identify());
+      await store.look(call, true, (_rows, _head, permits) => requireUserOrOperator(permits, call));
       const isLed = await store.led.isLed();
       // In the caller's turn: the lists may be long, and many calls go on together after `isLed`.
       return store.look(call, true, (rows) => {

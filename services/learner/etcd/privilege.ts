@@ -3,6 +3,7 @@ import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readRights, ROOT } from '../../../shared/store/rights.ts';
+import type { Permits } from '../../../shared/store/rights.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';
 import type { ServedStore } from './served-store.ts';
 
@@ -15,6 +16,11 @@ export function isPrivileged(store: ServedStore, rows: ReadableRows, call: CallC
   if (!readRights(rows).isOn) return call.hasCertificate && call.caller?.name === `client ${ROOT}`;
   store.permitsOf(rows, call).manage();
   return true;
+}
+
+/** For what tells which store this is. An operator needs that before it saves or replaces one, and need not be a user. */
+export function requireUserOrOperator(permits: Permits, call: CallContext): void {
+  if (!isOperator(call)) permits.identify();
 }
 
 /** Throws a Refusal unless the caller may replace the store. */
