@@ -2,6 +2,7 @@
 import { STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
 import { hasBothQuorums, idsOf } from '../paxos/membership/configuration.ts';
+import { isEmptyDisk } from '../paxos/membership/refusals.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { NoAnswer } from '../platform/discovery/directory.ts';
@@ -342,8 +343,13 @@ function judge(
     .filter(({ place, said }) => place.role === 'acceptor' && typeof said === 'string')
     .map(({ id }) => id);
   const diskless = ids.filter((id) => !up.includes(id) && spares.includes(id) && !down.includes(id));
+  const waiting = members.filter(hasEmptyDisk).map(({ id }) => id);
+  const empty = ids.filter((id) => waiting.includes(id) && !up.includes(id) && !diskless.includes(id)).length;
   const silent = [
-    countText(ids.length - up.length - diskless.length, ids.length, 'acceptor', 'silent'),
+    countText(ids.length - up.length - diskless.length - empty, ids.length, 'acceptor', 'silent'),
+    empty === 0
+      ? ''
+      : `${String(empty)} of ${String(ids.length)} acceptors ${empty === 1 ? 'has an empty disk' : 'have empty disks'}`,
     diskless.length === 0
       ? ''
       : `${names(diskless)} ${diskless.length === 1 ? 'has lost its disk' : 'have lost their disks'}`,
@@ -492,6 +498,15 @@ function takesPart({ said, absent, spare }: Member): boolean {
   if (spare !== undefined) return false;
   if (typeof said === 'string') return absent === 'not asked';
   return said.role === 'acceptor' && said.status.speaks;
+}
+
+function hasEmptyDisk({ said }: Member): boolean {
+  return (
+    typeof said !== 'string' &&
+    said.role === 'acceptor' &&
+    !said.status.speaks &&
+    isEmptyDisk(said.status.silentBecause)
+  );
 }
 
 /** It takes part, but its journal or its disk takes no new votes. One that does not take part counts as silent. */

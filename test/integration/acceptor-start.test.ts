@@ -64,7 +64,7 @@ describe('a new cluster', () => {
     await expect(callPrepare(connection, prepare(1), header)).rejects.toMatchObject(silent);
     await until(() => (first.acceptor.core.membership.silentBecause ?? '').includes('acceptors 3 have not'));
     await expect(callPrepare(connection, prepare(1), header)).rejects.toThrow(
-      /acceptor 1 does not take part: its disk is empty, and acceptors 3 .* synodctl init/,
+      /acceptor 1 does not take part: its disk is empty, and acceptors 3 have not told it of a cluster/,
     );
     const session = openSession(connection, header);
     await until(() => session.errors.length === 1);

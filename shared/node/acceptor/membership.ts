@@ -12,7 +12,7 @@ import type {
   RosterState,
 } from '../../paxos/membership/introduction.ts';
 import { disksOf, formatDisks, sameDisks } from '../../paxos/membership/introduction.ts';
-import { foreignLearner } from '../../paxos/membership/refusals.ts';
+import { foreignLearner, isEmptyDisk, withoutEmptyAdvice } from '../../paxos/membership/refusals.ts';
 import { RosterKeeper } from '../../paxos/membership/roster.ts';
 import type {
   Finding,
@@ -48,6 +48,8 @@ export interface MembershipPorts {
 
 /** A roster that found no space is written again after this. Milliseconds. */
 const SAVE_AGAIN_MS = 250;
+/** An empty disk is worth a warning after this; in a new cluster, init usually comes sooner. Milliseconds. */
+const EMPTY_WARN_MS = 10_000;
 
 interface Waiter {
   readonly done: (answer: IntroductionAnswer) => void;
@@ -66,6 +68,8 @@ export class Membership {
   readonly #foreign = new Set<number>();
   #learners: readonly RecordedLearner[] = [];
   #token = 0;
+  /** When to warn if the disk is still empty; never before the start, or a second time. */
+  #warnAt = Infinity;
   #stopping = false;
   #isClosed = false;
   /** The write that is under way, or the last one. */
@@ -113,17 +117,25 @@ export class Membership {
   admit(): void {
     const why = this.silentBecause;
     if (why !== undefined)
-      throw new SynodError('UNAVAILABLE', `acceptor ${String(this.#settings.acceptor)} does not take part: ${why}`);
+      throw new SynodError(
+        'UNAVAILABLE',
+        `acceptor ${String(this.#settings.acceptor)} does not take part: ${withoutEmptyAdvice(why)}`,
+      );
   }
 
   /** First, once. `position` is the newest one found on the disk. A majority of `learners` must answer before it speaks. */
   start(state: RosterState, position: number, learners: readonly RecordedLearner[] = []): void {
     this.#learners = learners;
+    this.#warnAt = this.#ports.clock.now() + EMPTY_WARN_MS;
     this.#step({ kind: 'started', state, position, learners: learners.map(({ learner }) => learner) });
   }
 
   tick(): void {
     this.#step({ kind: 'tick', position: this.#ports.position() });
+    if (this.#ports.clock.now() < this.#warnAt) return;
+    this.#warnAt = Infinity;
+    const reason = this.silentBecause ?? '';
+    if (isEmptyDisk(reason)) this.#ports.log.warn({ reason }, 'this acceptor waits with an empty disk');
   }
 
   /** Init hands over the first roster. */

@@ -116,15 +116,26 @@ export const NO_ROSTER =
   'this disk has logs but no roster: that row is damaged, or an earlier version wrote the disk. The learner takes the roster of the first acceptor that accepts it';
 
 const ALL_EMPTY = 'all first acceptors have empty disks';
+const EMPTY_ADVICE = '. If the cluster is new, it waits for synodctl init.';
 
 /** Why an acceptor without a roster waits. `others`: those that are not known to have none either; may be empty. */
 export function emptyDisk(others: string): string {
   const found = others === '' ? ALL_EMPTY : `its disk is empty, and acceptors ${others} have not told it of a cluster`;
   return (
-    `${found}. If the cluster is new, it waits for synodctl init. If the cluster has run, start the acceptors with their data folders ` +
+    `${found}${EMPTY_ADVICE} If the cluster has run, start the acceptors with their data folders ` +
     '(are the volumes mounted?), or those that have replaced them. A quorum of them can replace a lost disk (synodctl acceptor replace); ' +
     'with fewer, restore from a learner or a backup (synodctl cluster restore)'
   );
+}
+
+/** Whether a text has `emptyDisk` in it. */
+export function isEmptyDisk(text: string): boolean {
+  return text.includes(EMPTY_ADVICE);
+}
+
+/** Ends a text before the advice of `emptyDisk`, which every link to that acceptor would repeat. */
+export function withoutEmptyAdvice(text: string): string {
+  return text.split(EMPTY_ADVICE)[0] ?? text;
 }
 
 /** Whether a text with `emptyDisk` in it says that no first acceptor has data. In a cluster that has run, all have lost it. */

@@ -13,7 +13,7 @@ import { marked } from '../../../shared/view/later.ts';
 import { NoAnswer } from '../../../shared/platform/discovery/directory.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/view/endpoints.ts';
-import { whySpare } from '../../../shared/paxos/membership/refusals.ts';
+import { emptyDisk, whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { diskOf, firstOf, memberOf } from '../configurations/support.ts';
@@ -391,6 +391,19 @@ describe('the first line of status', () => {
   ])('%s', (_, world, canDecide, summary) => {
     const deciding = decidingOf(cluster(world));
     expect([deciding.canDecide, deciding.summary.slice(0, summary.length)]).toEqual([canDecide, summary]);
+  });
+
+  test.each([
+    [[], '', '3 of 3 acceptors have empty disks'],
+    [['a2', 'a3'], '2, 3', '2 of 3 acceptors are silent and 1 of 3 acceptors has an empty disk'],
+  ])('tells acceptors with empty disks from silent ones: %j are down', (down, others, text) => {
+    const members = cluster({ down }).map((member): Member => {
+      const { said } = member;
+      if (typeof said === 'string' || said.role !== 'acceptor') return member;
+      const status = { ...said.status, speaks: false, silentBecause: emptyDisk(others) };
+      return { ...member, said: { ...said, status } };
+    });
+    expect(decidingOf(members).summary).toBe(`NO QUORUM: ${text}; nothing can be chosen`);
   });
 
   test('tells an acceptor that has lost its disk from a silent one', () => {

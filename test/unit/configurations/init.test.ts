@@ -24,6 +24,11 @@ test('empty acceptors wait, and say for what', async () => {
   expect(cluster.own(1).silentBecause).toMatch(
     /all first acceptors have empty disks.*synodctl init.*volumes.*acceptor replace.*cluster restore/,
   );
+  expect(cluster.warnings.filter((fields) => 'reason' in fields)).toEqual(
+    IDS.map((id) => ({ reason: cluster.own(id).silentBecause })),
+  );
+  // Each link of every other member repeats a refusal, so that has no advice.
+  expect(() => cluster.own(1).core?.membership.admit()).toThrow(/take part: all first acceptors have empty disks$/);
 });
 
 test('no acceptor hears of the disks before the record has them', async () => {
