@@ -60,7 +60,10 @@ export async function init(options: InitOptions, io: Io): Promise<number> {
   });
   say('Members can start: their settings and keys are there.');
   if (!options.wait) return EXIT.ok;
-  if (record.isFinished === true) say('It was initialised before, and no other disks are given its id.');
+  if (record.isFinished === true)
+    say(
+      'It was initialised before, and no other disks are given its id. If acceptors wait with empty disks, they need their volumes, a restore or a new cluster: see docs/operations.md#creating-a-cluster',
+    );
   else {
     if (record.isAdopted === true)
       say(`Its data is adopted. For a new cluster instead, name no id, and ${site.reset}.`);

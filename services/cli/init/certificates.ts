@@ -1,5 +1,5 @@
 /** The authority of a cluster and the certificates of its holders: made where they are missing, and renewed before they expire. */
-import { X509Certificate, createPrivateKey } from 'node:crypto';
+import { X509Certificate, createHash, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isSignedBy } from '../../../shared/platform/tls/chain.ts';
 import type { InitRecord } from '../../../shared/view/init.ts';
@@ -17,12 +17,12 @@ const RENEW_MS = 120 * 86_400_000;
 export async function provideCertificates(site: Site, record: InitRecord, say: (line: string) => void): Promise<void> {
   const held = new Map<Holder, Files>();
   for (const holder of site.holders) held.set(holder, await site.read(holder.name));
-  const { 'ca.crt': certificate, 'ca.key': key } = await site.read(AUTHORITY);
-  if (key === undefined && [...held.values()].some((files) => 'tls.crt' in files)) {
+  const found = await site.read(AUTHORITY);
+  if (found['ca.key'] === undefined && [...held.values()].some((files) => 'tls.crt' in files)) {
     say(`The certificates are neither changed nor renewed, because ${site.where(AUTHORITY)} has no key.`);
     return;
   }
-  const authority = await authorityOf(site, record, certificate && key ? { certificate, key } : undefined);
+  const authority = await authorityOf(site, record, found, say);
   const signer = new X509Certificate(authority.certificate);
   for (const [holder, files] of held) {
     const old = certificateIn(files);
@@ -41,9 +41,23 @@ export async function provideCertificates(site: Site, record: InitRecord, say: (
 }
 
 /** An authority names its cluster, so one for an id that was corrected or reset is replaced. */
-async function authorityOf(site: Site, { cluster, isFinished }: InitRecord, found: Pair | undefined): Promise<Pair> {
+async function authorityOf(
+  site: Site,
+  { cluster, isFinished }: InitRecord,
+  found: Files,
+  say: (line: string) => void,
+): Promise<Pair> {
+  const { 'ca.crt': certificate, 'ca.key': key } = found;
   // For a cluster that runs, `issue` says what is wrong with it.
-  if (found !== undefined && (isFinished === true || isFor(found, cluster))) return found;
+  if (certificate && key && (isFinished === true || isFor({ certificate, key }, cluster))) return { certificate, key };
+  if (key) {
+    // The operator may have put it there, and have no other copy.
+    const name = `replaced-${createHash('sha256').update(key).digest('hex').slice(0, 16)}`;
+    await site.write(AUTHORITY, { [`${name}.key`]: key, ...(certificate && { [`${name}.crt`]: certificate }) });
+    say(
+      `${site.where(AUTHORITY)} had no authority for this cluster, and gets one. Its old key is kept there as ${name}.key.`,
+    );
+  }
   const made = await makeAuthority({ cluster });
   await site.write(AUTHORITY, { 'ca.key': made.key, 'ca.crt': made.certificate });
   return made;

@@ -170,6 +170,9 @@ export class Folder implements Site {
     try {
       makeFolder(dirname(path));
       chmodSync(this.#dir, 0o700);
+      // The folder may lie in a checkout, and has keys.
+      const ignore = join(this.#dir, '.gitignore');
+      if (textIn(ignore) === undefined) writeWhole(ignore, '*\n');
       writeWhole(path, text);
       // In a container, Prometheus is another user, in our group. Only a mount leads past the mode of the folder above.
       if (dirname(file) === 'prometheus') {

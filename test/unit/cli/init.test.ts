@@ -86,7 +86,7 @@ test('draws an id, and gives each member a folder with its settings and its key 
 
 test('on loopback makes a secret and no certificate, and keeps it', async () => {
   await init(...listsAt('127.0.0.*'));
-  expect(Object.keys(all()).filter((path) => !/\.(env|json|sh)$/.test(path))).toEqual([]);
+  expect(Object.keys(all()).filter((path) => !/\.(env|json|sh)$/.test(path))).toEqual(['.gitignore']);
   expect(read('acceptor-1/member.env')).toMatch(/^SYNOD_SECRET=[0-9a-f]{64}$/m);
   expect(await changedBy(init)).toEqual([]);
 });
@@ -155,6 +155,34 @@ test('an id that was forgotten can be given later, until disks are bound', async
       });
     expect(await changedBy(refused)).toEqual([]);
   }
+});
+
+test.each([true, false])('the key of an authority that is replaced is kept; with its ca.crt: %s', async (isWhole) => {
+  const { key, certificate } = await makeAuthority({ cluster: 'other' });
+  mkdirSync(join(dir, 'authority'));
+  writeFileSync(join(dir, 'authority/ca.key'), key);
+  if (isWhole) writeFileSync(join(dir, 'authority/ca.crt'), certificate);
+  const { said } = await init(...LISTS);
+  await init('--cluster', 'corrected');
+  const [, name = ''] = /kept there as (\S+)\.key/.exec(said) ?? [];
+  expect([all()[`authority/${name}.key`], all()[`authority/${name}.crt`]]).toEqual([
+    key,
+    isWhole ? certificate : undefined,
+  ]);
+});
+
+test('keeps its folder out of git, unless that has rules already', async () => {
+  await init(...LISTS);
+  expect(read('.gitignore')).toBe('*\n');
+  writeFileSync(join(dir, '.gitignore'), '*.key\n');
+  await init('--cluster', 'corrected');
+  expect(read('.gitignore')).toBe('*.key\n');
+});
+
+test('once finished, it says what acceptors with empty disks need', async () => {
+  await init(...LISTS);
+  mark({ isFinished: true });
+  expect((await ctl('init', '--dir', dir)).said).toMatch(/empty disks.*volumes.*restore.*new cluster.*operations\.md/);
 });
 
 test('without its record, it adopts the id of the settings and keeps the keys', async () => {
