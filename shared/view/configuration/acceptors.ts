@@ -208,9 +208,11 @@ export class Acceptors {
       .map(({ address }) => address)
       .sort((a, b) => isNamed(b) - isNamed(a));
     const hasSecret = (at: string): boolean => this.#options.tls === undefined && secretFor(at) !== undefined;
-    const allowed = this.#options.addresses.some(hasSecret) ? addresses.filter(hasSecret) : addresses;
-    if (allowed.length > 0) return allowed;
     const { number, members: named } = seen.present;
+    // Without any secret a member is asked all the same: its refusal says how to get one.
+    const isOperator = [...this.#options.addresses, ...named.map(({ address }) => address)].some(hasSecret);
+    const allowed = isOperator ? addresses.filter(hasSecret) : addresses;
+    if (allowed.length > 0) return allowed;
     const endpoints = named.map(({ address }) => `acceptor=${address}`).join(',');
     throw new SynodError(
       'UNAVAILABLE',
