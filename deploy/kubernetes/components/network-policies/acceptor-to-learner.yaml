@@ -1,4 +1,4 @@
-# An acceptor asks a learner whether a stream is its own. Without an answer it trims nothing.
+# Before a change, an acceptor asks the learners whether they reach the new acceptors.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
