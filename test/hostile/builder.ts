@@ -97,6 +97,8 @@ export class Builder {
     for (const field of fieldsOf(type)) {
       if (field.oneof !== undefined && chosen.get(field.oneof) !== field) continue;
       if (LEFT_OUT.has(`${type}.${field.name}`)) continue;
+      // The first call of init has no roster, and only that one is answered by an acceptor that has its own.
+      if (type === 'synod.v1.InitialiseRequest' && field.name === 'roster' && this.#prng.below(2) === 0) continue;
       const times = field.repeated ? 1 + this.#prng.below(3) : 1;
       for (let i = 0; i < times; i++) {
         const { name, number } = field;
@@ -309,8 +311,8 @@ export class Builder {
   }
 }
 
-/** A roster that is made up would be refused. */
-const LEFT_OUT = new Set(['synod.v1.FollowHello.roster']);
+/** A roster that is made up would be refused, and such a record is a lie (lies.ts). */
+const LEFT_OUT = new Set(['synod.v1.FollowHello.roster', 'synod.v1.FollowHello.remembered']);
 
 function configurationTree(configuration: Configuration): Tree {
   return decode('synod.v1.Configuration', Buffer.from(encodeConfiguration(configuration)));

@@ -3,7 +3,8 @@
  * things would find nothing else, so these messages are left out. Everything else must do no harm.
  */
 import { readAddress, readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
-import { Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
+import { readRemembered } from '../../shared/wire/codec/introduction.ts';
+import { FollowRequest, Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService, IntroduceRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import {
   BallotRequest,
@@ -33,6 +34,11 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
     if (introduction === undefined) return false;
     const said = Buffer.from(Introduction.encode(introduction).finish());
     return !members.some((member) => member.introduction?.equals(said));
+  },
+  // An acceptor ends when a learner remembers more of its disk than it has (R5).
+  [AcceptorServiceService.follow.path]: (frame) => {
+    const { remembered } = FollowRequest.decode(frame).hello ?? {};
+    return remembered !== undefined && readRemembered(remembered, 'remembered').start > 0;
   },
   // An operator may change the acceptors.
   [ConfigurationServiceService.change.path]: (frame, { history }) =>
