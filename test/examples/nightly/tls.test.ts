@@ -6,10 +6,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
-import { Harness, ROOT, built, scratch } from '../e2e/cluster.ts';
-import { parsePage } from '../tidy/markdown.ts';
-import { Python, compileGo, describeWith, goTools, pythonTools, run } from './support.ts';
+import { filesFor, tlsVariables } from '../../../deploy/local/certificates.ts';
+import { Harness, ROOT, built, scratch } from '../../e2e/cluster.ts';
+import { parsePage } from '../../tidy/markdown.ts';
+import { Python, compileGo, describeWith, goTools, pythonTools, run } from '../support.ts';
 
 // The compiler of Go starts with the sources of gRPC.
 jest.setTimeout(300_000);

@@ -4,10 +4,10 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { makeCopy } from './copy.ts';
-import { PLANTED_IN_MODEL } from './planted.ts';
-import type { Comparison } from './known.ts';
-import type { Report } from './run.ts';
+import { makeCopy } from '../copy.ts';
+import { PLANTED_IN_MODEL } from '../planted.ts';
+import type { Comparison } from '../known.ts';
+import type { Report } from '../run.ts';
 
 /** Runs a line of code in the copy; what it gives is the answer, as JSON. */
 function inCopy(folder: string, code: string): Promise<unknown> {

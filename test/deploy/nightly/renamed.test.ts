@@ -6,14 +6,14 @@ import { describe, expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import type { IService } from 'kubernetes-models/v1';
-import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
-import { wrongAddresses } from './addresses.ts';
-import { ROLES } from './edges.ts';
-import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects } from './kustomize.ts';
-import type { KubeObject } from './kustomize.ts';
-import { statefulSet } from './pod-cluster.ts';
-import { allows } from './policy.ts';
-import type { End } from './policy.ts';
+import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
+import { wrongAddresses } from '../addresses.ts';
+import { ROLES } from '../edges.ts';
+import { copyOfProduction, kustomizeThat, missing, nameOf, parseObjects } from '../kustomize.ts';
+import type { KubeObject } from '../kustomize.ts';
+import { statefulSet } from '../pod-cluster.ts';
+import { allows } from '../policy.ts';
+import type { End } from '../policy.ts';
 
 const rendering = missing === undefined ? describe : describe.skip;
 

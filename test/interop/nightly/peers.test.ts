@@ -5,9 +5,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { describeWith, pythonTools, run } from '../examples/support.ts';
-import type { Tools } from '../examples/support.ts';
-import { runOrThrow, Servers, tools, TRANSPORTS } from './support.ts';
+import { describeWith, pythonTools, run } from '../../examples/support.ts';
+import type { Tools } from '../../examples/support.ts';
+import { runOrThrow, Servers, tools, TRANSPORTS } from '../support.ts';
 
 // Some of the programs are compiled first.
 jest.setTimeout(900_000);
@@ -39,7 +39,7 @@ interface Peer {
   readonly prepare: (folder: string) => Command;
 }
 
-const source = (name: string): string => join(import.meta.dirname, 'peers', name);
+const source = (name: string): string => join(import.meta.dirname, '../peers', name);
 const OPENSSL = tools(['openssl'], 'openssl');
 const python = pythonTools();
 
@@ -47,7 +47,11 @@ const PEERS: Readonly<Record<string, Peer>> = {
   grpcio: {
     tools: { missing: python.missing ?? OPENSSL.missing },
     prepare: (folder) => {
-      runOrThrow('protoc', [`--proto_path=${import.meta.dirname}`, `--python_out=${folder}`, 'interop.proto']);
+      runOrThrow('protoc', [
+        `--proto_path=${join(import.meta.dirname, '..')}`,
+        `--python_out=${folder}`,
+        'interop.proto',
+      ]);
       return ['env', `PYTHONPATH=${folder}`, python.command, source('grpcio.py')];
     },
   },

@@ -1,9 +1,9 @@
 // Goal: the rules hold over whole clusters under faults. Method: `npm run sim` over some seeds, and whether the faults that matter were
 // met at all. SYNOD_SIM_FACTOR makes it run longer.
 import { describe, expect, test } from '@jest/globals';
-import { built, runToEnd } from '../e2e/cluster.ts';
-import type { BatchResult } from './batch.ts';
-import { run } from './run.ts';
+import { built, runToEnd } from '../../e2e/cluster.ts';
+import type { BatchResult } from '../batch.ts';
+import { run } from '../run.ts';
 
 const FACTOR = Number(process.env['SYNOD_SIM_FACTOR'] ?? 1);
 const SEEDS = Math.max(1, Math.round(20 * FACTOR));

@@ -8,17 +8,17 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Browser, Locator, Page } from 'playwright-core';
-import { acceptorSettings } from '../../services/acceptor/config.ts';
-import type { RunningConsole } from '../../services/console/server/console.ts';
-import { Members } from '../../services/embedded/members.ts';
-import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
-import { FaultyCluster } from '../../services/embedded/test-cluster.ts';
-import type { MemberName } from '../../services/embedded/test-types.ts';
-import type { SynodClient } from '../../shared/client/index.ts';
-import type { Fault } from '../../shared/wire/codec/fault.ts';
-import { eventually } from '../e2e/cluster.ts';
-import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
-import type { Tab } from './browser.ts';
+import { acceptorSettings } from '../../../services/acceptor/config.ts';
+import type { RunningConsole } from '../../../services/console/server/console.ts';
+import { Members } from '../../../services/embedded/members.ts';
+import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { FaultyCluster } from '../../../services/embedded/test-cluster.ts';
+import type { MemberName } from '../../../services/embedded/test-types.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
+import type { Fault } from '../../../shared/wire/codec/fault.ts';
+import { eventually } from '../../e2e/cluster.ts';
+import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';
+import type { Tab } from '../browser.ts';
 
 /** A proposal must outlast several waits for the page. */
 const PATIENT = { timeoutMs: 2 * HANGS_MS };

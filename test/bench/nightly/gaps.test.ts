@@ -3,10 +3,10 @@
  * Method: one round of the benchmark on a real cluster. The length of the gap decides nothing.
  */
 import { expect, test } from '@jest/globals';
-import { Harness } from '../e2e/cluster.ts';
-import { measureGap } from './gaps.ts';
-import { synodSide } from './sides.ts';
-import { checkVersions } from './versions.ts';
+import { Harness } from '../../e2e/cluster.ts';
+import { measureGap } from '../gaps.ts';
+import { synodSide } from '../sides.ts';
+import { checkVersions } from '../versions.ts';
 
 test('no acknowledged put is lost when the host of the leader vanishes, and a key that is missing is noticed', async () => {
   const harness = await Harness.start();
