@@ -109,6 +109,11 @@ const OFFLINE: readonly Step[] = [
   ['nobody', 'snapshot salvage $DATA/learner-1 $DIR/salvaged', /1 key/],
   ['nobody', 'cluster restore $DATA/learner-1 --dry-run', /orders/],
   ['nobody', 'quorum --acceptors 5', /majority/],
+  [
+    'nobody',
+    'init --dir $DIR/new --no-wait --acceptors 1-3=127.0.0.*:7101 --proposers 1=127.0.0.1:7201 --learners 1-3=127.0.0.*:7301',
+    /Members can start/,
+  ],
   ['nobody', 'cert init --cluster shop --dir $DIR/certs', /ca\.crt/],
   ['nobody', 'cert issue client/ann --dir $DATA/tls', /ann/],
   ['nobody', 'cert show $DATA/tls/client-ann.crt', /client\/ann/],
@@ -169,7 +174,10 @@ function tryAll(steps: readonly Step[]): void {
   test.each(steps)('%s: %s', async (who, line, printed) => {
     if (who !== 'nobody') {
       const { code, out, err } = await synodctl(BELOW[who], line);
-      const why = BELOW[who] === 'nobody' ? /the caller is unknown: it showed no certificate/ : /, and the caller is /;
+      const why =
+        BELOW[who] === 'nobody'
+          ? /the caller is unknown: it showed no certificate/
+          : /, and the caller is |only root or an operator may install/;
       expect({ code, err }).toEqual({ code: EXIT.refused, err: expect.stringMatching(why) });
       expect(`${out}${err}`).not.toMatch(/no answer|no member answers/);
     }
