@@ -48,6 +48,13 @@ const TEXT = { name: 'TextDecoder', message: 'Use decodeText of shared/base/text
 
 const RELATIVE_ONLY = 'This module imports no npm package and no Node module (ARCHITECTURE.md, The layers).';
 
+/** What the simulator can run, and the files among them that plug it into sockets and disks. */
+const SOCKET_FREE = [
+  'shared/{base,paxos,membership,machine,replica,kv,trace,reconfiguration}/**/*.ts',
+  'services/{acceptor,proposer,learner}/**/*.ts',
+];
+const PLUGS = ['shared/replica/{lmdb,upgrade}/**', 'services/*/{main,config,metrics}.ts', 'services/**/grpc/**', 'services/learner/etcd/**'];
+
 export default defineConfig(
   globalIgnores(['dist', 'coverage', 'data', 'results', 'shared/wire/gen', 'shared/wire/gen-store', 'node_modules']),
   { linterOptions: { reportUnusedDisableDirectives: 'error' } },
@@ -80,7 +87,8 @@ export default defineConfig(
     },
   },
   {
-    files: ['shared/{base,paxos,machine,ports,wire,journal,replica,store,node}/**/*.ts'],
+    files: [...SOCKET_FREE, 'shared/{wire,journal}/**/*.ts'],
+    ignores: PLUGS,
     rules: {
       'no-restricted-globals': ['error', ...AMBIENT, TEXT],
       'no-restricted-properties': [
@@ -90,7 +98,8 @@ export default defineConfig(
     },
   },
   {
-    files: ['shared/{base,paxos,machine,ports,replica,store,node}/**/*.ts'],
+    files: SOCKET_FREE,
+    ignores: PLUGS,
     rules: { 'no-restricted-imports': ['error', { patterns: [{ regex: '^[^.]', message: RELATIVE_ONLY }] }] },
   },
   {
@@ -118,13 +127,13 @@ export default defineConfig(
           selector:
             "CallExpression:matches([callee.name=/^mkdir/], [callee.property.name=/^mkdir/]) Property[key.name='recursive']",
           message:
-            'Where a folder cannot be made, this may never end: use makeFolder (shared/platform/make-folder.ts).',
+            'Where a folder cannot be made, this may never end: use makeFolder (shared/process/make-folder.ts).',
         },
       ],
     },
   },
   {
-    files: ['shared/{paxos,machine,store}/**/*.ts'],
+    files: ['shared/{paxos,membership,machine,kv}/**/*.ts'],
     rules: {
       'no-restricted-syntax': [
         'error',

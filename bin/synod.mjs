@@ -45,10 +45,10 @@ const [word] = process.argv.slice(2);
 if (word === '--help' || word === '-h') {
   process.stdout.write(HELP);
 } else if (word === '--version') {
-  const { VERSION } = await load('shared/platform/version.js');
+  const { VERSION } = await load('shared/process/version.js');
   process.stdout.write(`${VERSION}\n`);
 } else if (word === 'start') {
-  const { main } = await load('deploy/local/main.js');
+  const { main } = await load('services/local/main.js');
   await main(process.argv.slice(3));
 } else if (word === undefined || !Object.hasOwn(PROGRAMS, word)) {
   const fault = word === undefined ? 'no role is named' : `there is no role ${JSON.stringify(word)}`;

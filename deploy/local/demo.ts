@@ -11,13 +11,13 @@ import { ClientError } from '../../shared/client/index.ts';
 import { contextOf } from '../../services/cli/context.ts';
 import type { Context } from '../../services/cli/context.ts';
 import { demo } from '../../services/cli/commands/demo.ts';
-import { DEMOS } from '../../shared/view/demo/demos.ts';
+import { DEMOS } from '../../shared/ops/demo/demos.ts';
 import { errorLine, EXIT, exitCodeOf } from '../../services/cli/exit.ts';
-import { UsageError } from '../../shared/view/usage.ts';
+import { UsageError } from '../../shared/ops/usage.ts';
 import { processIo } from '../../services/cli/io.ts';
 import type { Io } from '../../services/cli/io.ts';
-import { startCluster } from './cluster.ts';
-import type { Cluster } from './cluster.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 
 const HELP = `npm run demo -- NAME [flags]: Paxos shown on a real cluster, and told from what its members do
 

@@ -5,54 +5,54 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 
 /**
- * A file below shared/, a text that only the first line holds, and a text of the last line. Without the last, the place is the function
+ * A file, a text that only the first line holds, and a text of the last line. Without the last, the place is the function
  * that begins in the first line, with its comment.
  */
 export type Place = readonly [file: string, first: string, last?: string];
 
-const ACCEPTOR = 'paxos/acceptor/acceptor.ts';
+const ACCEPTOR = 'shared/paxos/acceptor/acceptor.ts';
 
 export const PLACES: Readonly<Record<string, Place>> = {
   R1: [ACCEPTOR, '// R1: the owner of the promised ballot', "return refuse('ballot', log)"],
   R2: [ACCEPTOR, '// R2: a vote must be at or above the promise', "'conflict'"],
-  R3: ['node/acceptor/node.ts', 'this.#held.push({ position', 'this.#ports.send('],
-  R4: ['journal/journal.ts', '#fail(cause: unknown)'],
-  R5: ['paxos/membership/roster.ts', '#object(who: string'],
-  R6: ['journal/verdict.ts', 'function judgeTail('],
-  R7: ['paxos/quorum/quorum.ts', 'function refuseMisses('],
-  R8: ['paxos/phase1.ts', 'function merge('],
-  R9: ['paxos/learner.ts', 'const mine = tallies.find(', 'const next: Tally'],
-  R10: ['paxos/phase1.ts', 'let quorum = 0;', "'R10'"],
-  R11: ['paxos/learner.ts', '#deliver(log: LearnerLog)'],
-  R12: ['machine/sessions.ts', '#command(slot: number'],
-  R13: ['node/learner/tips.ts', 'onTip(acceptor: number'],
-  R14: ['platform/grpc/stream-writer.ts', 'write(message: Message)'],
-  R15: ['paxos/proposer/proposals.ts', 'function judged('],
-  R16: ['replica/disk-check.ts', 'function* checkLog('],
+  R3: ['services/acceptor/node.ts', 'this.#held.push({ position', 'this.#ports.send('],
+  R4: ['shared/journal/journal.ts', '#fail(cause: unknown)'],
+  R5: ['shared/membership/roster.ts', '#object(who: string'],
+  R6: ['shared/journal/verdict.ts', 'function judgeTail('],
+  R7: ['shared/paxos/quorum/quorum.ts', 'function refuseMisses('],
+  R8: ['shared/paxos/phase1.ts', 'function merge('],
+  R9: ['shared/paxos/learner.ts', 'const mine = tallies.find(', 'const next: Tally'],
+  R10: ['shared/paxos/phase1.ts', 'let quorum = 0;', "'R10'"],
+  R11: ['shared/paxos/learner.ts', '#deliver(log: LearnerLog)'],
+  R12: ['shared/machine/sessions.ts', '#command(slot: number'],
+  R13: ['services/learner/tips.ts', 'onTip(acceptor: number'],
+  R14: ['shared/rpc/stream-writer.ts', 'write(message: Message)'],
+  R15: ['shared/paxos/proposer/proposals.ts', 'function judged('],
+  R16: ['shared/replica/disk-check.ts', 'function* checkLog('],
   R17: [ACCEPTOR, '// R17: this also ends what was postponed', 'this.#isClosed'],
-  'ballot-order': ['paxos/ballot.ts', 'function compareBallots('],
-  'next-round': ['paxos/proposer/rounds.ts', 'next(log: string, above: number)'],
+  'ballot-order': ['shared/paxos/ballot.ts', 'function compareBallots('],
+  'next-round': ['shared/paxos/proposer/rounds.ts', 'next(log: string, above: number)'],
   promise: [ACCEPTOR, '#promise(log: LogRecord'],
   report: [ACCEPTOR, '  #report('],
   reject: [ACCEPTOR, '  #reject('],
   vote: [ACCEPTOR, '#vote(log: LogRecord'],
-  'own-value': ['paxos/proposer/round.ts', '#fill(from: number'],
-  chosen: ['paxos/tally.ts', 'function isChosen('],
-  backoff: ['paxos/proposer/types.ts', 'function backoffMs('],
+  'own-value': ['shared/paxos/proposer/round.ts', '#fill(from: number'],
+  chosen: ['shared/paxos/tally.ts', 'function isChosen('],
+  backoff: ['shared/paxos/proposer/types.ts', 'function backoffMs('],
   grace: [ACCEPTOR, '#leaderHeard(log: LogRecord'],
   ask: [ACCEPTOR, 'if (prepare.ask) {'],
-  'lead-prepare': ['paxos/proposer/campaign.ts', 'function leadPrepare('],
-  'take-over': ['paxos/proposer/flights.ts', 'export function* portionsOf('],
-  'free-slot': ['paxos/proposer/flights.ts', '/** Gives the next free slots to a batch.', 'return flight'],
-  'in-order': ['paxos/proposer/flights.ts', 'takeChosen():'],
+  'lead-prepare': ['shared/paxos/proposer/campaign.ts', 'function leadPrepare('],
+  'take-over': ['shared/paxos/proposer/flights.ts', 'export function* portionsOf('],
+  'free-slot': ['shared/paxos/proposer/flights.ts', '/** Gives the next free slots to a batch.', 'return flight'],
+  'in-order': ['shared/paxos/proposer/flights.ts', 'takeChosen():'],
   floor: [ACCEPTOR, '#raiseFloor(log: LogRecord'],
   'first-value': [ACCEPTOR, 'if (!value.batch.equals('],
-  'fast-open': ['paxos/acceptor/log.ts', 'function notFast('],
+  'fast-open': ['shared/paxos/acceptor/log.ts', 'function notFast('],
   any: [ACCEPTOR, '#onAny(event: AcceptorEvent'],
-  'fast-bound': ['paxos/quorum/quorum.ts', '// Any acceptor that did not reply may have voted', 'couldBeFast'],
-  'fast-pick': ['paxos/phase1.ts', '#pick(ballot: Ballot'],
-  coordinated: ['paxos/fast/opener.ts', '#recover(first: number'],
-  collisions: ['paxos/fast/log.ts', '#tooManyCollided(): boolean'],
+  'fast-bound': ['shared/paxos/quorum/quorum.ts', '// Any acceptor that did not reply may have voted', 'couldBeFast'],
+  'fast-pick': ['shared/paxos/phase1.ts', '#pick(ballot: Ballot'],
+  coordinated: ['shared/paxos/fast/opener.ts', '#recover(first: number'],
+  collisions: ['shared/paxos/fast/log.ts', '#tooManyCollided(): boolean'],
 };
 
 const NOTICE = '<!-- npm run links writes the lines below. -->';
@@ -66,16 +66,16 @@ export type Read = (path: string) => string;
 
 /** The first and the last line of a place, counted from 1. Throws if the source no longer has it, or has it twice. */
 export function linesOf([file, first, last]: Place, read: Read): [number, number] {
-  const lines = read(`shared/${file}`).split('\n');
+  const lines = read(file).split('\n');
   const mend = 'mend PLACES in deploy/local/links.ts';
   const [line, ...others] = lines.filter((each) => each.includes(first));
   if (line === undefined || others.length > 0)
-    throw new Error(`shared/${file} does not have exactly one line with "${first}"; ${mend}`);
+    throw new Error(`${file} does not have exactly one line with "${first}"; ${mend}`);
   const start = lines.indexOf(line);
   const closing = `${' '.repeat(line.search(/\S/))}}`;
   const isLast = (each: string): boolean => (last === undefined ? each === closing : each.includes(last));
   const end = lines.findIndex((each, i) => i >= start && isLast(each));
-  if (end < 0) throw new Error(`shared/${file} has no "${last ?? '}'}" after "${first}"; ${mend}`);
+  if (end < 0) throw new Error(`${file} has no "${last ?? '}'}" after "${first}"; ${mend}`);
   const above = lines.findLastIndex((each, i) => i < start && !/^ *(\/\*)?\*/.test(each));
   return [above + 2, end + 1];
 }
@@ -89,7 +89,7 @@ export function withLinks(page: string, read: Read): string {
     const place = PLACES[label];
     if (place === undefined) throw new Error(`the label ${label} is not among the PLACES of deploy/local/links.ts`);
     const [first, last] = linesOf(place, read);
-    return `[${label}]: ../../../shared/${place[0]}#L${first}-L${last}\n`;
+    return `[${label}]: ../../../${place[0]}#L${first}-L${last}\n`;
   });
   return labels.size === 0 ? text : `${text}\n${NOTICE}\n\n${definitions.join('')}`;
 }

@@ -8,7 +8,7 @@ import type { z } from 'zod';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
-import type { Meta } from '../../shared/platform/config/values.ts';
+import type { Meta } from '../../shared/process/config/values.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import type { CallerRole } from '../../shared/wire/rights.ts';
 import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { ROOT, become, prepare } from './prepare.mjs';
 
 /** These need nothing but Node. */
-const QUICK_FOLDERS = ['linear', 'tidy', 'trace', 'unit', 'wire'];
+const QUICK_FOLDERS = ['linear', 'tidy', 'trace', 'unit'];
 
 const given = process.argv.slice(2);
 const tier = { '--long': 'long', '--nightly': 'nightly' }[given[0]] ?? 'quick';

@@ -2,16 +2,16 @@
 import { acceptorMetrics, callMetrics } from '../../services/acceptor/metrics.ts';
 import { LearnerMetrics } from '../../services/learner/metrics.ts';
 import { proposerMetrics } from '../../services/proposer/metrics.ts';
-import { exposeProcess } from '../../shared/platform/admin/http.ts';
-import { realClock } from '../../shared/platform/clock.ts';
-import { Faults } from '../../shared/platform/faults/faults.ts';
-import { exposeExpiry } from '../../shared/platform/membership-of.ts';
-import { exposeCallers } from '../../shared/platform/grpc/callers.ts';
-import { exposeConfiguration } from '../../shared/platform/host.ts';
-import { EventLoop } from '../../shared/platform/telemetry/event-loop.ts';
-import { createLogger } from '../../shared/platform/telemetry/logger.ts';
-import { Metrics } from '../../shared/platform/telemetry/metrics.ts';
-import { Tracing } from '../../shared/platform/tracing.ts';
+import { exposeProcess } from '../../shared/rpc/admin.ts';
+import { realClock } from '../../shared/process/clock.ts';
+import { Faults } from '../../shared/rpc/faults/faults.ts';
+import { exposeExpiry } from '../../shared/rpc/membership-of.ts';
+import { exposeCallers } from '../../shared/rpc/callers.ts';
+import { exposeConfiguration } from '../../shared/host/host.ts';
+import { EventLoop } from '../../shared/process/telemetry/event-loop.ts';
+import { createLogger } from '../../shared/process/telemetry/logger.ts';
+import { Metrics } from '../../shared/process/telemetry/metrics.ts';
+import { Tracing } from '../../shared/host/tracing.ts';
 
 export const ROLES = ['proposer', 'acceptor', 'learner'] as const;
 type Role = (typeof ROLES)[number];

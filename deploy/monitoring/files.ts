@@ -11,7 +11,7 @@ import { learner } from './grafana/learner.ts';
 import { proposer } from './grafana/proposer.ts';
 import { alertTable, metricTable, readRules } from './pages.ts';
 import { prometheusConfig } from './prometheus/config.ts';
-import { layout } from '../local/layout.ts';
+import { layout } from '../../services/local/layout.ts';
 
 /** The dashboards by their file, the one to open first at the top. */
 export const DASHBOARDS = { cluster, proposer, acceptor, learner, fast } as const;

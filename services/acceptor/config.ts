@@ -10,9 +10,9 @@ import {
   dataFolder,
   discoverySettings,
   quorumFault,
-} from '../../shared/platform/config/common.ts';
-import { duration, integer, optional, size } from '../../shared/platform/config/values.ts';
-import { heapLimit } from '../../shared/platform/heap.ts';
+} from '../../shared/host/settings.ts';
+import { duration, integer, optional, size } from '../../shared/process/config/values.ts';
+import { heapLimit } from '../../shared/process/heap.ts';
 
 const MIB = 1024 * 1024;
 const mib = (bytes: number): string => `${String(bytes / MIB)}MiB`;

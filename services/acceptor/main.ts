@@ -1,6 +1,6 @@
 /** The acceptor as a program: `node dist/services/acceptor/main.js --help`. */
-import { runRole } from '../../shared/platform/main.ts';
-import { openData, startAcceptor } from './acceptor.ts';
+import { runRole } from '../../shared/host/main.ts';
+import { openData, startAcceptor } from './grpc/start.ts';
 import { acceptorSettings } from './config.ts';
 
 runRole({

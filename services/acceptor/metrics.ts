@@ -1,9 +1,9 @@
 /** The metrics of an acceptor: notes of its machine, its journal and its streams. */
-import { reasonOf } from '../../shared/node/acceptor/core.ts';
+import { reasonOf } from './core.ts';
 import type { Purpose, RejectReason } from '../../shared/paxos/messages.ts';
 import type { Note, Phase } from '../../shared/paxos/notes.ts';
-import { BATCH_BUCKETS } from '../../shared/platform/telemetry/metrics.ts';
-import type { ActivityNames, ActivityNow, Metrics } from '../../shared/platform/telemetry/metrics.ts';
+import { BATCH_BUCKETS } from '../../shared/process/telemetry/metrics.ts';
+import type { ActivityNames, ActivityNow, Metrics } from '../../shared/process/telemetry/metrics.ts';
 
 const PURPOSES = ['lead', 'decree', 'finish', 'open'] as const satisfies readonly Purpose[];
 const PHASES = ['prepare', 'accept', 'any'] as const satisfies readonly (Phase | 'any')[];

@@ -2,16 +2,16 @@
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
 import { readTls } from '../../shared/client/places.ts';
-import { readDuration, readSize, sizeText } from '../../shared/platform/config/values.ts';
-import { givenSecret, operate } from '../../shared/view/credential.ts';
-import type { SecretOptions } from '../../shared/view/credential.ts';
-import { findEndpoints } from '../../shared/view/endpoints.ts';
-import type { EndpointOptions, RoleName } from '../../shared/view/endpoints.ts';
-import type { Reach } from '../../shared/view/reach.ts';
+import { readDuration, readSize, sizeText } from '../../shared/process/config/values.ts';
+import { givenSecret, operate } from '../../shared/ops/credential.ts';
+import type { SecretOptions } from '../../shared/ops/credential.ts';
+import { findEndpoints } from '../../shared/ops/endpoints.ts';
+import type { EndpointOptions, RoleName } from '../../shared/ops/endpoints.ts';
+import type { Reach } from '../../shared/ops/reach.ts';
 import { EXIT } from './exit.ts';
-import { UsageError } from '../../shared/view/usage.ts';
+import { UsageError } from '../../shared/ops/usage.ts';
 import type { Io } from './io.ts';
-import { ageText } from '../../shared/view/text.ts';
+import { ageText } from '../../shared/ops/text.ts';
 
 /** The options of every command that talks to a cluster. */
 export interface CommonOptions extends EndpointOptions, SecretOptions {

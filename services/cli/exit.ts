@@ -1,9 +1,9 @@
 /** What a command ends with: its exit code, and one line on standard error when it failed (R15). */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/index.ts';
-import { DemoError } from '../../shared/view/demo/stage.ts';
-import { showLine } from '../../shared/view/text.ts';
-import { UsageError } from '../../shared/view/usage.ts';
+import { DemoError } from '../../shared/ops/demo/stage.ts';
+import { showLine } from '../../shared/ops/text.ts';
+import { UsageError } from '../../shared/ops/usage.ts';
 
 /** Exit codes of every command; part of what scripts rely on. */
 export const EXIT = {

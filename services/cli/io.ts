@@ -1,8 +1,8 @@
 /** The outside of a command, which tests can replace. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { storeUrlAt } from '../../shared/client/own-store.ts';
-import { listens } from '../../shared/platform/listens.ts';
-import type { Surroundings } from '../../shared/view/endpoints.ts';
+import { listens } from '../../shared/rpc/listens.ts';
+import type { Surroundings } from '../../shared/ops/endpoints.ts';
 import { askSecret } from './secret.ts';
 
 export interface Io extends Surroundings {

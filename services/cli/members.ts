@@ -1,8 +1,8 @@
 /** Members by name on a command line: `acceptor-1`, `proposers`, `all`, `clients`. */
 import type { FaultPeer } from '../../shared/client/faults.ts';
-import { ROLES } from '../../shared/view/endpoints.ts';
-import type { Endpoints, Place, RoleName } from '../../shared/view/endpoints.ts';
-import { UsageError } from '../../shared/view/usage.ts';
+import { ROLES } from '../../shared/ops/endpoints.ts';
+import type { Endpoints, Place, RoleName } from '../../shared/ops/endpoints.ts';
+import { UsageError } from '../../shared/ops/usage.ts';
 
 /** A member, or all clients, which have no place where they could be asked for something. */
 export interface Named {

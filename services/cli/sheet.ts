@@ -1,6 +1,6 @@
 /** Sentences and tables for a person: as wide as the terminal, or 80 columns, and with states in colour where colours are shown. */
 import type { Io } from './io.ts';
-import { columnsOf, showLine } from '../../shared/view/text.ts';
+import { columnsOf, showLine } from '../../shared/ops/text.ts';
 
 const [RED, GREEN, YELLOW] = [31, 32, 33];
 /** By the first words of a cell or a sentence. */

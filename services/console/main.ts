@@ -2,10 +2,10 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../shared/base/errors.ts';
-import { Lifecycle } from '../../shared/platform/lifecycle.ts';
-import { configure, runMain } from '../../shared/platform/main.ts';
-import { createLogger } from '../../shared/platform/telemetry/logger.ts';
-import { standardOutput } from '../../shared/platform/telemetry/output.ts';
+import { Lifecycle } from '../../shared/process/lifecycle.ts';
+import { configure, runMain } from '../../shared/host/main.ts';
+import { createLogger } from '../../shared/process/telemetry/logger.ts';
+import { standardOutput } from '../../shared/process/telemetry/output.ts';
 import { consoleSettings, optionsOf } from './config.ts';
 import { startConsole } from './server/console.ts';
 import { supervisorOf } from './supervisor.ts';

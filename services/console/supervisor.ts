@@ -1,5 +1,5 @@
 /**
- * The channel between a console and the `npm start` that runs it (deploy/local/console.ts). The console is a process of its own, so that
+ * The channel between a console and the `npm start` that runs it (services/local/console.ts). The console is a process of its own, so that
  * nothing in it can take the cluster down; but only the parent of the members can stop them and bring them back.
  */
 import { SynodError } from '../../shared/base/errors.ts';

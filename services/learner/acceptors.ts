@@ -1,163 +1,302 @@
-/** The streams to all acceptors. Their messages go to the node, which decides what counts. */
-import { SynodError } from '../../shared/base/errors.ts';
-import { PROBE } from '../../shared/node/learner/acceptors.ts';
-import type { Acceptors } from '../../shared/node/learner/acceptors.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+/**
+ * What this learner knows of each acceptor: whether it hears it, in which start, and whether that start may count (R5). One acceptor
+ * sends values with its votes, the others send votes alone; the learner's number decides which one, so that learners spread over them.
+ */
+import { rosterOf } from '../../shared/membership/configuration.ts';
+import { remember, sameDisks, sameStart } from '../../shared/membership/introduction.ts';
+import { foreignLearner } from '../../shared/membership/refusals.ts';
+import type { Disks, Remembered } from '../../shared/membership/introduction.ts';
+import { PROBE, PROBE_ID } from '../../shared/paxos/messages.ts';
+import type { RecordedLearner, Tip, ToLearner } from '../../shared/paxos/messages.ts';
+import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
-import { Member } from '../../shared/platform/member.ts';
-import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
-import type { Header } from '../../shared/wire/codec/header.ts';
-import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../../shared/wire/codec/learner.ts';
-import type { FollowFrame, FromLearner } from '../../shared/wire/codec/learner.ts';
-import { pulseOf } from '../../shared/wire/codec/pulse.ts';
-import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { NO_SUBSCRIBERS } from '../../shared/wire/status.ts';
-import { raw } from '../../shared/wire/raw.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import type { Log } from '../../shared/base/log.ts';
+import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
+import type { Welcome } from '../../shared/wire/codec/introduction.ts';
 
-export interface AcceptorStreamsPorts {
-  readonly learnerDisk: string;
-  /** The node's part, which is created after this one. */
-  readonly acceptors: () => Acceptors;
-  /** Counts the slots of votes that came from an acceptor. */
-  readonly onVotes: (acceptor: number, slots: number) => void;
-  /** Whether the learner would go on in a configuration that an acceptor names (R17). */
-  readonly isNewer: (told: Configuration) => boolean;
-  /** It is to go on in this one now. */
-  readonly onConfiguration: (newest: Configuration) => void;
+export interface AcceptorsPorts {
+  /** The acceptors' ids, in the order of the configuration; everywhere else an acceptor is its position in this list. */
+  readonly ids: readonly number[];
+  /** The position of the acceptor that is asked for values first. */
+  readonly preferred: number;
+  readonly store: LearnerStore;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Sends on the stream to an acceptor; false when there is no room. Called only while that acceptor is heard. */
+  readonly send: (acceptor: number, message: FromLearner) => boolean;
+  readonly onMessage: (acceptor: number, message: ToLearner) => void;
+  readonly onTip: (acceptor: number, tip: Tip) => void;
+  /** An acceptor has dropped a log that was ended. */
+  readonly onEnded: (acceptor: number, log: string) => void;
+  readonly onUp: (acceptor: number) => void;
+  readonly onDown: (acceptor: number) => void;
+  readonly onFatal: (error: unknown) => void;
 }
 
-export interface AcceptorStream {
-  readonly member: Member;
-  readonly stream: MemberStream<FromLearner, Buffer, Buffer, FollowFrame>;
+export interface HeardAcceptor {
+  readonly position: number;
+  readonly id: number;
+  /** `contradicted`: it has another roster, is an earlier start, or its disk holds less than it once sent here, so it does not count (R5). */
+  state: 'down' | 'heard' | 'contradicted';
+  /** This start of it, while it is heard. */
+  start: Remembered | undefined;
+  /** Why it is not heard, for people. */
+  reason: string;
+  heardAt: number;
+  /** Probes that were sent since its last frame. */
+  unanswered: number;
+  /** How often in a row it has said that no probes arrive, and how many were sent since the first time; undefined while they arrive. */
+  unheard: { said: number; probes: number } | undefined;
+  /** Until then another acceptor is asked for values, because this one fell behind the rest. */
+  slowUntil: number;
+  /** The learners that it has recorded; undefined until it has answered a probe on this stream, with all logs inherited. */
+  learners: readonly RecordedLearner[] | undefined;
 }
 
-const QUEUE_BYTES = 32 * 1024 * 1024;
-/** When one acceptor has closed a configuration, the others have this long to send their last votes. Milliseconds. */
-const LAST_VOTES_MS = 100;
+/** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
+const SLOW_MS = 2_000;
+const SLOW_FOR_MS = 10_000;
+/** How often `probe` is to be called. Milliseconds. */
+export const PROBE_MS = 1_000;
+/** After so many probes without any frame, an acceptor is silent. They are counted, not timed, so a pause of this process proves nothing. */
+const UNANSWERED_MAX = 5;
 
-export class AcceptorStreams {
-  readonly #host: MemberPorts;
-  readonly #ports: AcceptorStreamsPorts;
-  /** By position in the configuration. */
-  links: readonly AcceptorStream[];
-  /** The acceptors that have closed the configuration, as a set of positions, and the end of the wait for the others. */
-  #closing: { acceptors: number; readonly cancel: () => void } | undefined;
-  /** The acceptors that have named their logs since this start, as a set of positions. */
-  #named = 0;
-  #hasKnown = false;
+/** An acceptor says so once after any short pause, and its next answer can wait behind votes for seconds. */
+const UNHEARD_SAID_MIN = 3;
 
-  /** `header`: names the configuration. */
-  constructor(addresses: ReadonlyMap<number, string>, header: Header, host: MemberPorts, ports: AcceptorStreamsPorts) {
-    this.#host = host;
+export class Acceptors {
+  readonly #ports: AcceptorsPorts;
+  all: readonly HeardAcceptor[] = [];
+  #preferred = 0;
+  #source = 0;
+
+  constructor(ports: AcceptorsPorts) {
     this.#ports = ports;
-    this.links = [...addresses].map(([id, address], position) => this.#link(id, address, position, header));
+    this.begin(ports.ids, ports.preferred);
   }
 
-  start(): void {
-    for (const { stream } of this.links) stream.start();
+  /** Begins with the acceptors of a configuration, none of which is heard yet. */
+  begin(ids: readonly number[], preferred: number): void {
+    this.#source = this.#preferred = preferred;
+    this.all = ids.map((id, position) => ({
+      position,
+      id,
+      state: 'down',
+      start: undefined,
+      reason: 'not connected yet',
+      heardAt: -Infinity,
+      unanswered: 0,
+      unheard: undefined,
+      slowUntil: -Infinity,
+      learners: undefined,
+    }));
   }
 
-  /** Ends all streams, and begins those to the acceptors of a later configuration. */
-  reconnect(addresses: ReadonlyMap<number, string>, header: Header): void {
-    this.close();
-    this.#named = 0;
-    this.links = [...addresses].map(([id, address], position) => this.#link(id, address, position, header));
-    this.start();
+  /** The position of the acceptor that sends values. */
+  get source(): number {
+    return this.#source;
   }
 
-  close(): void {
-    this.#closing?.cancel();
-    this.#closing = undefined;
-    for (const { member, stream } of this.links) {
-      stream.close();
-      member.close();
-    }
+  /** The acceptors that are heard, as a set of positions. */
+  get connected(): number {
+    return this.all.reduce((set, { state, position }) => (state === 'heard' ? set | (1 << position) : set), 0);
   }
 
-  send(acceptor: number, message: FromLearner): boolean {
-    return this.links[acceptor]?.stream.send(message) ?? false;
-  }
-
-  /** Why an acceptor cannot be reached; undefined if it can. */
-  trouble(acceptor: number): string | undefined {
-    return this.links[acceptor]?.member.trouble;
-  }
-
-  /** Throws UNAVAILABLE unless this start has heard a quorum. A subscriber keeps to the cluster id that it is told, and this one may be mistyped. */
-  requireConfirmed(quorum: QuorumSystem): void {
-    const hears = this.#ports.acceptors().hears(quorum, (acceptor) => this.trouble(acceptor));
-    if (hears === true || this.knowsAllLogs(quorum)) return;
-    throw new SynodError(
-      'UNAVAILABLE',
-      `learner ${String(this.#host.header.id)} has heard no quorum of acceptors since its start, so it ${NO_SUBSCRIBERS}: ${hears}`,
-    );
+  /** Those of them that are not silent. A stream can stand while nothing gets through. */
+  get answering(): number {
+    return this.all.reduce((set, each) => (answers(each) ? set | (1 << each.position) : set), 0);
   }
 
   /**
-   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
-   * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.
+   * True when enough acceptors are heard for this learner to learn values: a phase-2 quorum. Otherwise what is missing, for a person.
+   * A linearizable read needs a phase-1 quorum, and reports that itself. `trouble`: why an acceptor cannot be reached.
    */
-  knowsAllLogs(quorum: QuorumSystem): boolean {
-    // What it has heard in one configuration, it knows in the next.
-    return (this.#hasKnown ||= quorum.isPhase1(this.#named));
+  hears(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): true | string {
+    if (quorum.isPhase2(this.answering)) return true;
+    const whyNot = ({ state, position, reason, unanswered }: HeardAcceptor): string =>
+      state === 'heard'
+        ? `it is connected, but has not answered the last ${String(unanswered)} probes`
+        : (trouble(position) ?? reason);
+    const why = this.all
+      .filter((each) => !answers(each))
+      .map((each) => `acceptor ${String(each.id)}: ${whyNot(each)}`)
+      .join('; ');
+    return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
   }
 
-  /** An acceptor sends its welcome at once, and names its logs after its next sync. The answer to a probe comes behind those. */
-  #noteNaming(position: number, { welcome, messages }: FollowFrame): void {
-    if ((this.#named & (1 << position)) !== 0) return;
-    if (welcome !== undefined) this.send(position, PROBE);
-    // The node handles what it has heard at the end of this turn.
-    const { links } = this;
-    if (messages.some((each) => each.kind === 'tip' && each.id === PROBE.id && each.isIncomplete !== true))
-      setImmediate(() => (this.#named |= links === this.links ? 1 << position : 0));
+  /**
+   * True unless so many acceptors say that they do not hear this learner that no phase-2 quorum is left. Only their word counts: answers
+   * can be late or dropped behind votes, at all learners at once.
+   */
+  isHeard(quorum: QuorumSystem): true | string {
+    const deaf = this.all.filter(
+      ({ unheard }) => unheard !== undefined && unheard.said >= UNHEARD_SAID_MIN && unheard.probes >= UNANSWERED_MAX,
+    );
+    if (deaf.length === 0 || quorum.isPhase2(deaf.reduce((set, each) => set & ~(1 << each.position), this.answering)))
+      return true;
+    return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${String(id)} does not hear it`).join('; ')}`;
   }
 
-  /** Without the last votes of the other acceptors, slots that are chosen would have to be voted for again. */
-  #onClosed(position: number, newest: Configuration): void {
-    const { acceptors, isNewer, onConfiguration } = this.#ports;
-    if (!isNewer(newest)) return;
-    this.links[position]?.stream.close();
-    const goOn = (): void => {
-      onConfiguration(newest);
+  /** An acceptor has sent a pulse back, or 0 because none comes. */
+  pulsed(acceptor: number, pulse: number): void {
+    const from = this.all[acceptor];
+    if (from === undefined) return;
+    const { said = 0, probes = 0 } = from.unheard ?? {};
+    from.unheard = pulse > 0 ? undefined : { said: said + 1, probes };
+  }
+
+  /** What a new stream to an acceptor begins with. */
+  hello(acceptor: number): Omit<FollowHello, 'header' | 'learnerDisk'> {
+    const { store } = this.#ports;
+    const id = this.all[acceptor]?.id ?? 0;
+    return {
+      acceptor: id,
+      values: acceptor === this.#source,
+      remembered: store.known.remembered(id),
+      roster: this.#roster,
     };
-    const closing = (this.#closing ??= { acceptors: 0, cancel: this.#host.clock.after(LAST_VOTES_MS, goOn) });
-    closing.acceptors |= 1 << position;
-    if ((acceptors().connected & ~closing.acceptors) === 0) goOn();
   }
 
-  #link(id: number, address: string, position: number, header: Header): AcceptorStream {
-    const { learnerDisk, acceptors, onVotes } = this.#ports;
-    const member = new Member('acceptor', id, address, this.#host, FOR_VALUES);
-    const stream: AcceptorStream['stream'] = member.stream({
-      method: raw(AcceptorServiceService.follow),
-      hello: () => encodeFollowHello({ header, learnerDisk, ...acceptors().hello(position) }),
-      frame: (messages) => {
-        const frame = encodeFromLearner(messages);
-        return messages.includes(PROBE) ? Buffer.concat([frame, member.pulse()]) : frame;
-      },
-      bytesOf: (message) => 32 + ('log' in message ? message.log.length : 0),
-      queueBytesMax: QUEUE_BYTES,
-      read: decodeFollowResponse,
-      pulse: pulseOf,
-      onPulse: (value) => {
-        acceptors().pulsed(position, value);
-      },
-      welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
-      onDown: (reason) => {
-        acceptors().lost(position, reason.message);
-      },
-      onFrame: (frame) => {
-        acceptors().heard(position, frame);
-        // R5: votes of an acceptor that contradicts itself do not count.
-        if (acceptors().all[position]?.state !== 'heard') return;
-        this.#noteNaming(position, frame);
-        for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);
-      },
-      afterFrame: ({ configuration }) => {
-        if (configuration !== undefined) this.#onClosed(position, configuration);
-      },
-    });
-    return { member, stream };
+  /** From the second configuration on, the configuration is the roster (R5). */
+  get #roster(): Disks | undefined {
+    const later = this.#ports.store.known.later();
+    return later === undefined ? this.#ports.store.known.roster() : rosterOf(later);
   }
+
+  /** Sends a message to an acceptor. False, and nothing is sent, while that acceptor is not heard. */
+  send(acceptor: number, message: FromLearner): boolean {
+    return this.all[acceptor]?.state === 'heard' && this.#ports.send(acceptor, message);
+  }
+
+  /** The stream to an acceptor ended. */
+  lost(acceptor: number, reason: string): void {
+    const from = this.all[acceptor];
+    if (from === undefined) return;
+    if (from.state !== 'down') this.#ports.log.warn({ acceptor: from.id, reason }, 'an acceptor is not heard any more');
+    from.state = 'down';
+    from.start = undefined;
+    from.unheard = undefined;
+    from.learners = undefined;
+    from.reason = reason;
+    this.#ports.onDown(acceptor);
+    this.#chooseSource();
+  }
+
+  /** A frame came on the stream from an acceptor. */
+  heard(acceptor: number, frame: FollowFrame): void {
+    const from = this.all[acceptor];
+    if (from === undefined) return;
+    from.heardAt = this.#ports.clock.now();
+    from.unanswered = 0;
+    try {
+      if (frame.welcome !== undefined) this.#onWelcome(from, frame.welcome);
+      if (from.state !== 'heard' || from.start === undefined) return;
+      if (frame.position > from.start.position) {
+        from.start = { ...from.start, position: frame.position };
+        this.#ports.store.known.remember(from.id, from.start);
+      }
+    } catch (error) {
+      this.#ports.onFatal(error);
+      return;
+    }
+    for (const message of frame.messages)
+      if (message.kind === 'tip') this.#onTip(from, message);
+      else if (message.kind === 'ended') this.#ports.onEnded(acceptor, message.log);
+      else this.#ports.onMessage(acceptor, message);
+  }
+
+  #onTip(from: HeardAcceptor, tip: Tip): void {
+    if (tip.id !== PROBE_ID) this.#ports.onTip(from.position, tip);
+    else if (tip.isIncomplete !== true) from.learners = tip.learners ?? [];
+  }
+
+  /**
+   * The learners that may hold trimmed values (R10), once for each acceptor that has recorded them. Undefined until a phase-1 quorum has
+   * named them: it has an acceptor in common with each quorum that a learner has followed.
+   */
+  recordedLearners(quorum: QuorumSystem): RecordedLearner[] | undefined {
+    const named = this.all.reduce((set, each) => (each.learners === undefined ? set : set | (1 << each.position)), 0);
+    return quorum.isPhase1(named) ? this.all.flatMap(({ learners }) => learners ?? []) : undefined;
+  }
+
+  /** Gives every acceptor something to answer. It also tells them that this start still runs. */
+  probe(): void {
+    for (const each of this.all) {
+      each.unanswered++;
+      if (each.unheard !== undefined) each.unheard.probes++;
+      this.send(each.position, PROBE);
+    }
+  }
+
+  /** Call about every second. `isBehind`: slots are missing. */
+  tick(isBehind: boolean): void {
+    const source = this.all[this.#source];
+    const newest = Math.max(...this.all.map(({ heardAt }) => heardAt));
+    if (isBehind && source !== undefined && newest - source.heardAt > SLOW_MS)
+      source.slowUntil = this.#ports.clock.now() + SLOW_FOR_MS;
+    this.#chooseSource();
+  }
+
+  #onWelcome(from: HeardAcceptor, welcome: Welcome): void {
+    const { store, log, onFatal, onUp } = this.#ports;
+    const roster = this.#roster;
+    // The acceptor checks this as well, but a hello may have left before the first roster was known here.
+    if (roster !== undefined && welcome.roster !== undefined && !sameDisks(roster, welcome.roster))
+      return this.#ignore(from, foreignLearner(roster, welcome.roster));
+    const before = store.known.remembered(from.id);
+    const kept = remember(before, welcome);
+    if (!sameStart(kept, welcome)) {
+      // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
+      const other = kept.start === welcome.start ? 'another ' : '';
+      const reason = `it is start ${String(welcome.start)} at journal position ${String(welcome.position)}, and ${other}start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
+      return this.#ignore(from, reason);
+    }
+    from.state = 'heard';
+    from.start = kept;
+    from.reason = '';
+    log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
+    const first = roster === undefined ? welcome.roster : undefined;
+    if (first !== undefined) store.known.keepRoster(first);
+    if (kept !== before || first !== undefined) {
+      store.known.remember(from.id, kept);
+      // Durable at once, not only with the next transaction: a log may be idle for long (R5).
+      store.save().catch(onFatal);
+    }
+    this.#chooseSource();
+    onUp(from.position);
+  }
+
+  #ignore(from: HeardAcceptor, reason: string): void {
+    from.state = 'contradicted';
+    from.reason = reason;
+    this.#ports.log.error({ acceptor: from.id, reason }, 'an acceptor is ignored');
+  }
+
+  /** Takes the first acceptor from the preferred one on that is heard and not slow. If there is none, the source stays. */
+  #chooseSource(): void {
+    const now = this.#ports.clock.now();
+    const { length } = this.all;
+    for (const takesSlow of [false, true])
+      for (let i = 0; i < length; i++) {
+        const position = (this.#preferred + i) % length;
+        const candidate = this.all[position];
+        if (candidate?.state !== 'heard' || (!takesSlow && candidate.slowUntil > now)) continue;
+        this.#wish(position);
+        return;
+      }
+  }
+
+  #wish(position: number): void {
+    const before = this.#source;
+    if (position === before) return;
+    this.#source = position;
+    this.send(position, { kind: 'wish', values: true });
+    this.send(before, { kind: 'wish', values: false });
+  }
+}
+
+function answers({ state, unanswered }: HeardAcceptor): boolean {
+  return state === 'heard' && unanswered < UNANSWERED_MAX;
 }

@@ -7,7 +7,7 @@ import {
   dataFolder,
   discoverySettings,
   quorumFault,
-} from '../../shared/platform/config/common.ts';
+} from '../../shared/host/settings.ts';
 import {
   duration,
   hostPort,
@@ -17,7 +17,7 @@ import {
   size,
   text,
   yesNo,
-} from '../../shared/platform/config/values.ts';
+} from '../../shared/process/config/values.ts';
 
 export const learnerSettings = z
   .object({

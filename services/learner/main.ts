@@ -1,7 +1,7 @@
 /** The learner as a program: `node dist/services/learner/main.js --help`. */
-import { runRole } from '../../shared/platform/main.ts';
+import { runRole } from '../../shared/host/main.ts';
 import { learnerSettings } from './config.ts';
-import { startLearner } from './learner.ts';
+import { startLearner } from './grpc/start.ts';
 
 runRole({
   role: 'learner',

@@ -1,11 +1,11 @@
 /** The settings of a proposer. */
 import { z } from 'zod';
 import { LIMITS } from '../../shared/base/limits.ts';
-import { BUSY_LOGS_MAX } from '../../shared/node/proposer/busy-logs.ts';
+import { BUSY_LOGS_MAX } from './busy-logs.ts';
 import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/types.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/platform/config/common.ts';
-import { choice, duration, integer, isFixed, optional, size } from '../../shared/platform/config/values.ts';
+import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
+import { choice, duration, integer, isFixed, optional, size } from '../../shared/process/config/values.ts';
 
 const MIB = 1024 * 1024;
 const ms = (of: number): string => `${String(of)}ms`;

@@ -1,7 +1,7 @@
 /** The proposer as a program: `node dist/services/proposer/main.js --help`. */
-import { runRole } from '../../shared/platform/main.ts';
+import { runRole } from '../../shared/host/main.ts';
 import { proposerSettings } from './config.ts';
-import { startProposer } from './proposer.ts';
+import { startProposer } from './grpc/start.ts';
 
 runRole({
   role: 'proposer',

@@ -1,7 +1,7 @@
 /** The metrics of a proposer: notes of its machine, and proposals by outcome. */
 import type { FastLeft, FastOutcome, Note, Phase, Protocol, QuorumOutcome } from '../../shared/paxos/notes.ts';
-import { BATCH_BUCKETS } from '../../shared/platform/telemetry/metrics.ts';
-import type { ActivityNames, ActivityNow, Metrics } from '../../shared/platform/telemetry/metrics.ts';
+import { BATCH_BUCKETS } from '../../shared/process/telemetry/metrics.ts';
+import type { ActivityNames, ActivityNow, Metrics } from '../../shared/process/telemetry/metrics.ts';
 import type { Protocol as ClientProtocol } from '../../shared/wire/codec/client.ts';
 import type { ProposalEnd } from '../../shared/wire/codec/history.ts';
 

@@ -1,10 +1,10 @@
 /** What the scaler asks of the acceptors, as an operator. */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { CALL_MS } from '../../shared/node/configurations/peer.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { CALL_MS } from '../../shared/reconfiguration/peer.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
-import type { Connection, ConnectOptions } from '../../shared/platform/grpc/connection.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import type { Connection, ConnectOptions } from '../../shared/rpc/connection.ts';
 import { readConfiguration, readHistory } from '../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { readStanding } from '../../shared/wire/codec/succession.ts';

@@ -1,9 +1,9 @@
 /** Deletes the claim and the pod of an acceptor whose disk went with its node, so that Kubernetes makes both anew. In doubt, it does nothing. */
 import { messageOf } from '../../shared/base/errors.ts';
-import type { ConfigurationMember } from '../../shared/paxos/membership/configuration.ts';
-import type { Clock } from '../../shared/ports/clock.ts';
-import type { Log } from '../../shared/ports/telemetry.ts';
-import type { Api } from '../../shared/platform/kubernetes.ts';
+import type { ConfigurationMember } from '../../shared/membership/configuration.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import type { Log } from '../../shared/base/log.ts';
+import type { Api } from '../../shared/process/kubernetes.ts';
 import { deleteStranded, readStranded } from './kubernetes.ts';
 import type { Stranded } from './kubernetes.ts';
 import { isPodOf, silentIn, whyKeepClaims } from './order.ts';

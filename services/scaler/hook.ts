@@ -5,12 +5,12 @@ import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { pause } from '../../shared/node/configurations/peer.ts';
-import { Certificates } from '../../shared/platform/tls/certificates.ts';
-import type { CertificateFiles } from '../../shared/platform/tls/certificates.ts';
-import { shakeHands } from '../../shared/platform/tls/handshake.ts';
-import type { Identities } from '../../shared/platform/tls/identity.ts';
-import type { Clock } from '../../shared/ports/clock.ts';
+import { pause } from '../../shared/reconfiguration/peer.ts';
+import { Certificates } from '../../shared/rpc/tls/certificates.ts';
+import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
+import { shakeHands } from '../../shared/rpc/tls/handshake.ts';
+import type { Identities } from '../../shared/rpc/tls/identity.ts';
+import type { Clock } from '../../shared/base/clock.ts';
 
 /** How long questions may fail in a row. Long enough for the scaler's pod to move to another node. Milliseconds. */
 const UNKNOWN_MS = 30_000;

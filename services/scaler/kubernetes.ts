@@ -1,8 +1,8 @@
 /** What the scaler asks of Kubernetes: the acceptors' StatefulSet, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/platform/kubernetes.ts';
-import type { Api } from '../../shared/platform/kubernetes.ts';
+import { CORE, OWN, bodyOf, find, isNotFound } from '../../shared/process/kubernetes.ts';
+import type { Api } from '../../shared/process/kubernetes.ts';
 import type { Pod, Pods } from './order.ts';
 
 const SELECTED_NODE = 'volume.kubernetes.io/selected-node';

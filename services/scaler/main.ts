@@ -1,16 +1,16 @@
 /** The scaler as a program: `synod scaler --help`. */
 import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
-import { pause } from '../../shared/node/configurations/peer.ts';
-import { listen } from '../../shared/platform/admin/http.ts';
-import { realClock } from '../../shared/platform/clock.ts';
-import { commonSettings } from '../../shared/platform/config/common.ts';
-import { duration, hostPort, optional, text } from '../../shared/platform/config/values.ts';
-import { apiOf } from '../../shared/platform/kubernetes.ts';
-import { Lifecycle } from '../../shared/platform/lifecycle.ts';
-import { configure, runMain } from '../../shared/platform/main.ts';
-import { createLogger } from '../../shared/platform/telemetry/logger.ts';
-import { Identities } from '../../shared/platform/tls/identity.ts';
+import { pause } from '../../shared/reconfiguration/peer.ts';
+import { listen } from '../../shared/rpc/admin.ts';
+import { realClock } from '../../shared/process/clock.ts';
+import { commonSettings } from '../../shared/host/settings.ts';
+import { duration, hostPort, optional, text } from '../../shared/process/config/values.ts';
+import { apiOf } from '../../shared/process/kubernetes.ts';
+import { Lifecycle } from '../../shared/process/lifecycle.ts';
+import { configure, runMain } from '../../shared/host/main.ts';
+import { createLogger } from '../../shared/process/telemetry/logger.ts';
+import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { Acceptors } from './acceptors.ts';
 import { GoneNodes } from './gone.ts';
 import { readPod, readPods } from './kubernetes.ts';

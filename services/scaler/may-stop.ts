@@ -2,8 +2,8 @@
  * `synod may-stop`, the preStop hook of an acceptor's pod: it ends when the scaler lets the acceptor go. The acceptor works meanwhile.
  * Kubernetes shows the last line as an event if the hook fails, and stops the pod in either case.
  */
-import { realClock } from '../../shared/platform/clock.ts';
-import { Identities } from '../../shared/platform/tls/identity.ts';
+import { realClock } from '../../shared/process/clock.ts';
+import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { towardsOperator, waitToStop } from './hook.ts';
 
 /** Resolves with the reason why the acceptor has no permission. It reads the acceptor's variables for TLS. */

@@ -1,7 +1,7 @@
 /** What the scaler decides, from what Kubernetes wants and where the acceptors stand: the next change, which pods may stop, and whether a claim may go. */
-import { setOf } from '../../shared/node/configurations/peer.ts';
-import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../shared/paxos/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../shared/paxos/membership/configuration.ts';
+import { setOf } from '../../shared/reconfiguration/peer.ts';
+import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
 import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';

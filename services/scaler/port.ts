@@ -2,16 +2,16 @@
 import type { IncomingMessage, Server } from 'node:http';
 import { createServer } from 'node:https';
 import { TLSSocket, type TlsOptions } from 'node:tls';
-import { boundHandshakes, FULL_HANDSHAKES } from '../../shared/grpc-server/handshakes.ts';
-import { boundCallers } from '../../shared/platform/admin/http.ts';
-import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/platform/http-server.ts';
-import { Certificates } from '../../shared/platform/tls/certificates.ts';
-import type { CertificateFiles } from '../../shared/platform/tls/certificates.ts';
-import { warnOfExpiry } from '../../shared/platform/tls/expiry.ts';
-import type { Identities } from '../../shared/platform/tls/identity.ts';
-import { knownAt } from '../../shared/platform/tls/membership.ts';
-import type { Known } from '../../shared/platform/tls/membership.ts';
-import type { Log } from '../../shared/ports/telemetry.ts';
+import { boundHandshakes, FULL_HANDSHAKES } from '../../shared/rpc/server/handshakes.ts';
+import { boundCallers } from '../../shared/rpc/admin.ts';
+import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/rpc/http-server.ts';
+import { Certificates } from '../../shared/rpc/tls/certificates.ts';
+import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
+import { warnOfExpiry } from '../../shared/rpc/tls/expiry.ts';
+import type { Identities } from '../../shared/rpc/tls/identity.ts';
+import { knownAt } from '../../shared/rpc/tls/membership.ts';
+import type { Known } from '../../shared/rpc/tls/membership.ts';
+import type { Log } from '../../shared/base/log.ts';
 import type { Scaler } from './scaler.ts';
 
 /** `hook.ts` reads these. */

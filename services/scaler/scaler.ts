@@ -1,9 +1,9 @@
 /** Looks at the StatefulSet and at the acceptors, again and again. A new start costs it only time. */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { idsOf } from '../../shared/paxos/membership/configuration.ts';
+import { idsOf } from '../../shared/membership/configuration.ts';
 import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
-import type { Clock } from '../../shared/ports/clock.ts';
-import type { Log } from '../../shared/ports/telemetry.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import type { Log } from '../../shared/base/log.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { GoneNodes } from './gone.ts';
 import { mayStop, nextStep, whyNotBegin } from './order.ts';

@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import type { ServiceError } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
-import { newId, realClock, realRandom } from '../platform/clock.ts';
+import { newId, realClock, realRandom } from '../process/clock.ts';
 import { ID_BYTES, readBallot } from '../wire/codec/fields.ts';
 import { writeHeader } from '../wire/codec/header.ts';
 import type { Ballot as WireBallot, Header } from '../wire/gen/synod/v1/common.ts';

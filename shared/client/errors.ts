@@ -2,11 +2,11 @@
 import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
 import { messageOf } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
-import { ClientError } from '../platform/grpc/call-error.ts';
-import type { Connection } from '../platform/grpc/connection.ts';
+import { ClientError } from '../rpc/call-error.ts';
+import type { Connection } from '../rpc/connection.ts';
 import { OTHER_CLUSTER } from '../wire/codec/header.ts';
 
-export { ClientError, errorReader } from '../platform/grpc/call-error.ts';
+export { ClientError, errorReader } from '../rpc/call-error.ts';
 
 /** A watch needs changes that the store has compacted. Its code is OUT_OF_RANGE. Read the keys again, and watch from there. */
 export class CompactedError extends ClientError {

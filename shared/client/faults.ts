@@ -1,6 +1,6 @@
 /** Injects faults into one role of a running cluster, for tests: add, list and heal. See proto/synod/v1/fault.proto. */
-import { connect } from '../platform/grpc/connection.ts';
-import type { Connection } from '../platform/grpc/connection.ts';
+import { connect } from '../rpc/connection.ts';
+import type { Connection } from '../rpc/connection.ts';
 import { readFault, writeFault } from '../wire/codec/fault.ts';
 import type { Fault } from '../wire/codec/fault.ts';
 import { FaultServiceService } from '../wire/gen/synod/v1/fault_service.ts';

@@ -2,8 +2,8 @@
  * A client's connection to one address. The only address of a client may be that of a balancer, which chooses a learner for each
  * connection. So there can be a spare connection, for when the learner behind the first has vanished or cannot serve.
  */
-import type { Connection } from '../platform/grpc/connection.ts';
-import type { Clock } from '../ports/clock.ts';
+import type { Connection } from '../rpc/connection.ts';
+import type { Clock } from '../base/clock.ts';
 import { isStoppedThere } from './errors.ts';
 import type { ClientError } from './errors.ts';
 

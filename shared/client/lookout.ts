@@ -2,8 +2,8 @@
  * Finds the leader of a log for a stream or a call whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
  * proposer is silent too. So they stay where they are until another proposer leads the log. Asking proposes nothing.
  */
-import { realClock } from '../platform/clock.ts';
-import type { Connection } from '../platform/grpc/connection.ts';
+import { realClock } from '../process/clock.ts';
+import type { Connection } from '../rpc/connection.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import type { ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';

@@ -1,5 +1,5 @@
 /** What the failed attempts of one call or stream say about the addresses. */
-import type { Connection } from '../platform/grpc/connection.ts';
+import type { Connection } from '../rpc/connection.ts';
 import { isStranger, isOtherCluster, isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Routes } from './routes.ts';

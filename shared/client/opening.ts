@@ -1,6 +1,6 @@
 /** The opening of one session. All proposals that need the session share it, but each waits with its own signal and time limit. */
 import { messageOf } from '../base/errors.ts';
-import { realClock } from '../platform/clock.ts';
+import { realClock } from '../process/clock.ts';
 import { ClientError } from './errors.ts';
 import { OutOfTime } from './retry.ts';
 import type { Session } from './session.ts';

@@ -1,6 +1,6 @@
 /** The few calls of programs that are for operators: commands of `retention` and `stores`, and faults. */
-import { showSecrets } from '../platform/grpc/keyring.ts';
-import { localClusters } from '../platform/local-clusters.ts';
+import { showSecrets } from '../rpc/keyring.ts';
+import { localClusters } from './local-clusters.ts';
 
 /** While `run` lasts, calls to these addresses show the secret of this user's local cluster, or else that of SYNOD_SECRET. */
 export async function asOperator<T>(addresses: readonly string[], run: () => Promise<T>): Promise<T> {

@@ -1,5 +1,5 @@
 /** Which store a learner serves, for those who have found a store only by its port. */
-import { connect } from '../platform/grpc/connection.ts';
+import { connect } from '../rpc/connection.ts';
 import { writeHeader } from '../wire/codec/header.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { securedBy } from './tls.ts';

@@ -1,5 +1,5 @@
 /** Where a cluster is when nobody names it: in the environment, or on this machine. Programs and synodctl look in the same places. */
-import { parseDnsName, parseHostPort } from '../platform/config/values.ts';
+import { parseDnsName, parseHostPort } from '../process/config/values.ts';
 import { ClientError } from './errors.ts';
 import {
   DEFAULT_PORT_BASE,
@@ -14,7 +14,7 @@ import {
 import type { RoleName } from './local-ports.ts';
 import { storeUrlAt } from './own-store.ts';
 import type { TlsFiles } from './tls.ts';
-import { listens } from '../platform/listens.ts';
+import { listens } from '../rpc/listens.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

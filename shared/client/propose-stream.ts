@@ -9,9 +9,9 @@ import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { windowOf } from './session.ts';
-import { realClock, realRandom } from '../platform/clock.ts';
-import { Backoff } from '../platform/grpc/backoff.ts';
-import type { Connection } from '../platform/grpc/connection.ts';
+import { realClock, realRandom } from '../process/clock.ts';
+import { Backoff } from '../base/backoff.ts';
+import type { Connection } from '../rpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import type {

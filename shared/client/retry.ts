@@ -1,10 +1,10 @@
 /** One call with all its attempts: at different members, with growing random delays, until it succeeds or its time is up. */
 import type { Outcome } from '../base/errors.ts';
 import { SynodError } from '../base/errors.ts';
-import { realClock, realRandom } from '../platform/clock.ts';
-import { Backoff } from '../platform/grpc/backoff.ts';
-import type { Connection } from '../platform/grpc/connection.ts';
-import type { Clock, Random } from '../ports/clock.ts';
+import { realClock, realRandom } from '../process/clock.ts';
+import { Backoff } from '../base/backoff.ts';
+import type { Connection } from '../rpc/connection.ts';
+import type { Clock, Random } from '../base/clock.ts';
 import { ClientError, abortedError, closedError, isOtherRole } from './errors.ts';
 import { Misses } from './misses.ts';
 import { CONNECT_MS, reach } from './routes.ts';

@@ -1,13 +1,13 @@
 /** Connections to the members of one role, and which one to ask next. */
 import { setMaxListeners } from 'node:events';
 import { SynodError } from '../base/errors.ts';
-import { realClock } from '../platform/clock.ts';
-import { parseHostPort } from '../platform/config/values.ts';
-import { connect } from '../platform/grpc/connection.ts';
-import type { Connection, ConnectOptions } from '../platform/grpc/connection.ts';
-import { FOR_VALUES } from '../platform/grpc/options.ts';
-import type { ChannelTuning } from '../platform/grpc/options.ts';
-import type { Clock } from '../ports/clock.ts';
+import { realClock } from '../process/clock.ts';
+import { parseHostPort } from '../process/config/values.ts';
+import { connect } from '../rpc/connection.ts';
+import type { Connection, ConnectOptions } from '../rpc/connection.ts';
+import { FOR_VALUES } from '../rpc/options.ts';
+import type { ChannelTuning } from '../rpc/options.ts';
+import type { Clock } from '../base/clock.ts';
 import { ClientError, errorReader, isStranger, isOtherRole, isLackingThere, isStoppedThere } from './errors.ts';
 import { Link } from './link.ts';
 import { waitWithin } from './waiters.ts';

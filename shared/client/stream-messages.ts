@@ -1,6 +1,6 @@
 /** Messages of a stream of proposals. */
 import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import type { Connection } from '../platform/grpc/connection.ts';
+import type { Connection } from '../rpc/connection.ts';
 import { Outcome } from '../wire/gen/synod/v1/common.ts';
 import type { Proposals, ProposalsRefused } from '../wire/gen/synod/v1/proposer.ts';
 import { codeOf } from '../wire/status.ts';

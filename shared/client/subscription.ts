@@ -1,9 +1,9 @@
 /** A subscription that survives failures: it continues at another learner, and never returns a slot twice. */
 import type { ClientReadableStream } from '@grpc/grpc-js';
-import { realClock, realRandom } from '../platform/clock.ts';
-import { Backoff } from '../platform/grpc/backoff.ts';
-import type { Connection } from '../platform/grpc/connection.ts';
-import type { Clock, Random } from '../ports/clock.ts';
+import { realClock, realRandom } from '../process/clock.ts';
+import { Backoff } from '../base/backoff.ts';
+import type { Connection } from '../rpc/connection.ts';
+import type { Clock, Random } from '../base/clock.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';

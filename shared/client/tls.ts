@@ -2,9 +2,9 @@
 import { checkServerIdentity } from 'node:tls';
 import type { PeerCertificate } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
-import { Certificates } from '../platform/tls/certificates.ts';
-import type { Secured } from '../platform/grpc/connection.ts';
-import type { MemberRole } from '../platform/membership.ts';
+import { Certificates } from '../rpc/tls/certificates.ts';
+import type { Secured } from '../rpc/connection.ts';
+import type { MemberRole } from '../rpc/membership.ts';
 
 /** PEM files. They are read again while the program runs, so certificates can be renewed. */
 export interface TlsFiles {

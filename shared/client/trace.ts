@@ -1,9 +1,9 @@
 /** Follows the events of a running cluster. proto/synod/v1/trace.proto explains each event. */
 import { setMaxListeners } from 'node:events';
 import { messageOf } from '../base/errors.ts';
-import { realClock, realRandom } from '../platform/clock.ts';
-import { Backoff } from '../platform/grpc/backoff.ts';
-import { connect } from '../platform/grpc/connection.ts';
+import { realClock, realRandom } from '../process/clock.ts';
+import { Backoff } from '../base/backoff.ts';
+import { connect } from '../rpc/connection.ts';
 import { readEnum } from '../wire/codec/fields.ts';
 import { readTraceEvent, writeProposal } from '../wire/codec/trace.ts';
 import type { ProposalId, TraceMember } from '../wire/codec/trace.ts';

@@ -1,5 +1,5 @@
 /** Callers that wait until something has happened. */
-import { realClock } from '../platform/clock.ts';
+import { realClock } from '../process/clock.ts';
 import { abortedError } from './errors.ts';
 
 interface Limit {

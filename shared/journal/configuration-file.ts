@@ -1,9 +1,9 @@
 /** What an acceptor's disk keeps about configurations (R17): a small file with a journal.v1.ConfigurationRecord. */
 import { SynodError } from '../base/errors.ts';
-import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { NO_CHANGE } from '../paxos/membership/successor.ts';
-import type { ConfigurationState } from '../paxos/membership/successor.ts';
-import type { Disk } from '../ports/disk.ts';
+import { REPLACE_DISK } from '../membership/refusals.ts';
+import { NO_CHANGE } from '../membership/successor.ts';
+import type { ConfigurationState } from '../membership/successor.ts';
+import type { Disk } from '../base/disk.ts';
 import { decodeConfigurationState, encodeConfigurationState } from '../wire/codec/configuration.ts';
 import { readSmallFile, writeSmallFile } from './small-file.ts';
 

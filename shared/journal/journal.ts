@@ -3,9 +3,9 @@
  * appended in the meantime are batched into the next record, so one fdatasync serves all of them, and no timer is needed.
  */
 import { SynodError, messageOf } from '../base/errors.ts';
-import type { Disk } from '../ports/disk.ts';
-import { isShortage } from '../ports/disk.ts';
-import type { Journal } from '../ports/journal.ts';
+import type { Disk } from '../base/disk.ts';
+import { isShortage } from '../base/disk.ts';
+import type { Journal } from './port.ts';
 import { fetchedWith, readEntries } from './read.ts';
 import type { JournalOptions } from './options.ts';
 import { HEADER, recordBytes, SECTOR, writeRecord } from './record.ts';

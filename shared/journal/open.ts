@@ -1,8 +1,8 @@
 /** Opens a journal: scans it, judges how it ends, and makes the last write durable if that is not certain (R6). */
 import { SynodError, messageOf } from '../base/errors.ts';
-import type { Disk } from '../ports/disk.ts';
-import { isShortage } from '../ports/disk.ts';
-import type { Journal } from '../ports/journal.ts';
+import type { Disk } from '../base/disk.ts';
+import { isShortage } from '../base/disk.ts';
+import type { Journal } from './port.ts';
 import { SegmentedJournal } from './journal.ts';
 import type { JournalOptions } from './options.ts';
 import { align, entriesOf, patternWord, recordBytes, seedOf, writeRecord } from './record.ts';

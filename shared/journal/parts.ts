@@ -4,8 +4,8 @@
  *   0000000000.seg  roster                                    the first configuration
  *   configuration-2.0000000000.seg  configuration-2.roster    the second
  */
-import type { ConfigurationState } from '../paxos/membership/successor.ts';
-import type { Disk } from '../ports/disk.ts';
+import type { ConfigurationState } from '../membership/successor.ts';
+import type { Disk } from '../base/disk.ts';
 import { isTemporary, segmentNumber } from './segment.ts';
 import { dumpJournal } from './verify.ts';
 

@@ -3,7 +3,7 @@
  * before the member with the proof reaches it. Without the mark, the folder would catch up with that proof, and pass for the right one.
  */
 import { SynodError } from '../base/errors.ts';
-import type { Disk } from '../ports/disk.ts';
+import type { Disk } from '../base/disk.ts';
 
 const NAME = 'refused';
 const BYTES_MAX = 4_096;

@@ -5,9 +5,9 @@
 import { assert } from '../base/assert.ts';
 import { tombstonePages } from '../base/tombstone.ts';
 import { CLASSIC, type Ballot } from '../paxos/ballot.ts';
-import type { Disks, Remembered } from '../paxos/membership/introduction.ts';
-import type { Disk } from '../ports/disk.ts';
-import type { Journal } from '../ports/journal.ts';
+import type { Disks, Remembered } from '../membership/introduction.ts';
+import type { Disk } from '../base/disk.ts';
+import type { Journal } from './port.ts';
 import { encodeRecord } from '../wire/codec/record.ts';
 import { openJournal } from './open.ts';
 import { writeRoster } from './roster-file.ts';

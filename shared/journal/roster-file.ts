@@ -3,10 +3,10 @@
  * with a journal.v1.RosterRecord.
  */
 import { SynodError } from '../base/errors.ts';
-import type { RosterState } from '../paxos/membership/introduction.ts';
-import { EMPTY_ROSTER_STATE } from '../paxos/membership/introduction.ts';
-import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import type { Disk } from '../ports/disk.ts';
+import type { RosterState } from '../membership/introduction.ts';
+import { EMPTY_ROSTER_STATE } from '../membership/introduction.ts';
+import { REPLACE_DISK } from '../membership/refusals.ts';
+import type { Disk } from '../base/disk.ts';
 import { decodeRosterState, encodeRosterState } from '../wire/codec/introduction.ts';
 import { prefixOf } from './parts.ts';
 import { readSmallFile, writeSmallFile } from './small-file.ts';

@@ -1,5 +1,5 @@
 /** Reads segments record by record and determines how each ends. Used at a start, by `verify` and by `dump`. It changes nothing. */
-import type { Disk, DiskFile } from '../ports/disk.ts';
+import type { Disk, DiskFile } from '../base/disk.ts';
 import type { Header, RecordType } from './record.ts';
 import {
   entriesOf,

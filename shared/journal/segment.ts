@@ -5,7 +5,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
-import type { Disk, DiskFile } from '../ports/disk.ts';
+import type { Disk, DiskFile } from '../base/disk.ts';
 import { align, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
 
 /** The owner of a journal. Every segment contains all three fields. */

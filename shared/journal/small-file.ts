@@ -8,9 +8,9 @@
  */
 import { crc32 } from 'node:zlib';
 import { messageOf, SynodError } from '../base/errors.ts';
-import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { isShortage } from '../ports/disk.ts';
-import type { Disk } from '../ports/disk.ts';
+import { REPLACE_DISK } from '../membership/refusals.ts';
+import { isShortage } from '../base/disk.ts';
+import type { Disk } from '../base/disk.ts';
 
 /** A roster of 65,535 acceptors is smaller than this. */
 const BYTES_MAX = 16 * 1024 * 1024;

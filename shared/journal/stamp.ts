@@ -6,9 +6,9 @@ import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
 import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
-import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { diskErrorCode, isShortage } from '../ports/disk.ts';
-import type { Disk } from '../ports/disk.ts';
+import { REPLACE_DISK } from '../membership/refusals.ts';
+import { diskErrorCode, isShortage } from '../base/disk.ts';
+import type { Disk } from '../base/disk.ts';
 import { journalOf } from './parts.ts';
 import { replaceFile } from './small-file.ts';
 

@@ -4,7 +4,7 @@
  */
 import { assertNever } from '../base/assert.ts';
 import { SynodError } from '../base/errors.ts';
-import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
+import { REPLACE_DISK } from '../membership/refusals.ts';
 
 export type Verdict =
   /** The folder contained no journal, and a new one was created. */

@@ -3,8 +3,8 @@
  * and trims.
  */
 import { decodeText } from '../base/text.ts';
-import type { Disk } from '../ports/disk.ts';
-import { diskErrorCode } from '../ports/disk.ts';
+import type { Disk } from '../base/disk.ts';
+import { diskErrorCode } from '../base/disk.ts';
 import { eachEntry } from './record.ts';
 import type { Found } from './scan.ts';
 import { closeAll, scanJournal, tailVerdict } from './scan.ts';

@@ -9,7 +9,7 @@
  * Each command may name the state that its sender saw (`seen.ts`). The log of a module has no limits, but takes a "keep" without any: that
  * cancels an "end" which is still on its way.
  *
- * What it says takes effect in the background (`shared/node/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
+ * What it says takes effect in the background (`services/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';

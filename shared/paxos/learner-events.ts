@@ -3,7 +3,7 @@ import type { Batch } from '../base/batch.ts';
 import type { Ballot } from './ballot.ts';
 import type { Fetch, ToLearner } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
-import type { NoteEffect } from './step.ts';
+import type { NoteEffect } from './notes.ts';
 
 export type LearnerEvent =
   /** From the acceptor at this position in the configuration. */

@@ -15,7 +15,7 @@ import { newLog, patienceOf, waitsFor, type LearnerLog, type LearnerLogStatus } 
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { ChosenAt, Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
-import type { Machine, Moment } from './step.ts';
+import type { Machine, Moment } from '../base/step.ts';
 import { takeChosen } from './taken.ts';
 import { assertOneChosen, bytesOf, isChosen, type Tally } from './tally.ts';
 import { VoteMemory } from './vote-memory.ts';

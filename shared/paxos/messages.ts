@@ -282,6 +282,7 @@ export interface Tip {
 
 /** The id of the question with which a learner probes an acceptor. Those of reads begin at 1. */
 export const PROBE_ID = 0;
+export const PROBE = { kind: 'tip?', log: 'synod.probe', id: PROBE_ID } as const;
 
 /** A learner with its latest disk, which may hold trimmed values (R10). Acceptors keep it durably until that disk is forgotten. */
 export interface RecordedLearner {

@@ -113,3 +113,9 @@ export type Note =
       readonly to: number;
       readonly asked: 'acceptors' | 'learners' | 'finish';
     };
+
+/** A note about an event, for metrics, log lines and traces. Notes change nothing. */
+export interface NoteEffect {
+  readonly kind: 'note';
+  readonly note: Note;
+}

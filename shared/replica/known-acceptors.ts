@@ -1,6 +1,6 @@
 /** What a learner's disk knows of the acceptors: their roster and their starts (R5), and the newest configuration (R17). */
-import type { Configuration } from '../paxos/membership/configuration.ts';
-import type { Disks, Remembered } from '../paxos/membership/introduction.ts';
+import type { Configuration } from '../membership/configuration.ts';
+import type { Disks, Remembered } from '../membership/introduction.ts';
 import type { RowBuffer } from './buffer.ts';
 import { readAcceptors, readLater, readRoster, writeAcceptor, writeLater, writeRoster } from './head.ts';
 import { keys } from './rows.ts';

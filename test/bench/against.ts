@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import type { Cluster, ClusterOptions } from '../../deploy/local/cluster.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import type { Cluster, ClusterOptions } from '../../services/local/cluster.ts';
 import { casesOf, loadOf } from './cases.ts';
 import type { Case } from './cases.ts';
 import { median } from './histogram.ts';
@@ -33,7 +33,7 @@ export async function measureAgainst(
   signal: AbortSignal,
   say: (line: string) => void,
 ): Promise<Compared[]> {
-  const file = join(resolve(other), 'dist', 'deploy', 'local', 'cluster.js');
+  const file = join(resolve(other), 'dist', 'services', 'local', 'cluster.js');
   if (!existsSync(file)) throw new Error(`${other} has no build: run npm start there first`);
   const { startCluster: start } = (await import(pathToFileURL(file).href)) as { startCluster: Start };
   return measureBoth([startCluster, start], folder, options, signal, say);

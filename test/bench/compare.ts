@@ -1,8 +1,8 @@
 /** Synod beside a real etcd of three members: the same load on each of them in turn. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import { claimPortBase } from '../../deploy/local/layout.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
 import { Etcd } from '../etcd/etcd.ts';
 import { measureGaps } from './gaps.ts';
 import { FIRST_WARM_UP_IN_FLIGHT, hasGoal, NAMES } from './goals.ts';

@@ -4,11 +4,11 @@
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { connect as connectClient } from '../../shared/client/index.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
+import { connect } from '../../shared/rpc/connection.ts';
 import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { STREAMS } from './cases.ts';
 import { isBounded, mib } from './report.ts';

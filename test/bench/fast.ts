@@ -3,7 +3,7 @@
  * held for a fixed time each way; clients stand beside their proposers, one to each, with one proposal under way.
  */
 import { join } from 'node:path';
-import { startCluster } from '../../deploy/local/cluster.ts';
+import { startCluster } from '../../services/local/cluster.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { faults } from '../../shared/client/faults.ts';
 import { ClientError, connect } from '../../shared/client/index.ts';

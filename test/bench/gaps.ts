@@ -14,10 +14,10 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import { claimPortBase } from '../../deploy/local/layout.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
-import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import type { Connection } from '../../shared/rpc/connection.ts';
 import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { eventually } from '../e2e/cluster.ts';
 import { Etcd } from '../etcd/etcd.ts';

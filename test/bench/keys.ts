@@ -3,10 +3,10 @@
  * takes to have everything.
  */
 import { rmSync } from 'node:fs';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
-import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import type { Connection } from '../../shared/rpc/connection.ts';
 import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { usageOf } from './resources.ts';

@@ -1,8 +1,8 @@
 /** The loads of `bench compare` and `bench memory`. Each one checks afterwards that what was acknowledged is there. */
-import { portOf } from '../../deploy/local/layout.ts';
+import { portOf } from '../../services/local/layout.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
-import { framed } from '../../shared/grpc-server/output.ts';
+import { framed } from '../../shared/rpc/server/output.ts';
 import {
   Compare_CompareResult,
   Compare_CompareTarget,

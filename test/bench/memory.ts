@@ -3,8 +3,8 @@
  * compacted. Both are written as fast as they can be.
  */
 import { join } from 'node:path';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { connect } from '../../shared/client/index.ts';
 import { encodeJson } from '../../shared/machine/json.ts';

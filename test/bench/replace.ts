@@ -3,7 +3,7 @@
  * place (`replace.after`). Each log in use has one proposal in flight all the time. The other logs were written once.
  */
 import { rm } from 'node:fs/promises';
-import type { ClusterOptions } from '../../deploy/local/cluster.ts';
+import type { ClusterOptions } from '../../services/local/cluster.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { ClientError, connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';

@@ -1,8 +1,8 @@
 /** The load of `npm run bench -- scale`: puts, gets and watches on stores, and what each process uses meanwhile. */
 import { readdirSync, readFileSync } from 'node:fs';
-import type { Cluster, Member } from '../../deploy/local/cluster.ts';
-import { portOf } from '../../deploy/local/layout.ts';
-import { framed } from '../../shared/grpc-server/output.ts';
+import type { Cluster, Member } from '../../services/local/cluster.ts';
+import { portOf } from '../../services/local/layout.ts';
+import { framed } from '../../shared/rpc/server/output.ts';
 import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { allWork, drain, LoadConnection } from './load-connection.ts';
 import type { Load } from './load-connection.ts';

@@ -2,13 +2,13 @@
 import { mkdtempSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import type { Cluster, ClusterOptions, Member } from '../../deploy/local/cluster.ts';
-import { idsUpTo, ROLES } from '../../deploy/local/layout.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import type { Cluster, ClusterOptions, Member } from '../../services/local/cluster.ts';
+import { idsUpTo, ROLES } from '../../services/local/layout.ts';
 import { processIo } from '../../services/cli/io.ts';
 import { run as runSynodctl } from '../../services/cli/program.ts';
 import { faults } from '../../shared/client/faults.ts';
-import { storeLog } from '../../shared/store/log.ts';
+import { storeLog } from '../../shared/kv/log.ts';
 import { markdown } from './goals.ts';
 import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';

@@ -9,8 +9,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { Services } from '../../shared/grpc-server/grpc-js.ts';
-import { GrpcServer } from '../../shared/grpc-server/server.ts';
+import { Services } from '../../shared/rpc/server/grpc-js.ts';
+import { GrpcServer } from '../../shared/rpc/server/server.ts';
 import { ECHO } from './server.ts';
 import type { ServerKind } from './server.ts';
 

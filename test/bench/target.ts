@@ -1,10 +1,10 @@
 /** The cluster under load: who leads, how far each role is, and whether a log holds what was acknowledged. */
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { errorReader } from '../../shared/client/errors.ts';
 import { messageOf } from '../../shared/base/errors.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
-import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import type { Connection } from '../../shared/rpc/connection.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../shared/wire/gen/synod/v1/configuration_service.ts';

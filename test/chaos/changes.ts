@@ -6,18 +6,18 @@
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
-import type { Wish } from '../../shared/view/configuration/acceptors.ts';
-import { progressOf } from '../../shared/view/configuration/progress.ts';
-import type { View } from '../../shared/view/configuration/progress.ts';
+import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
+import type { Wish } from '../../shared/ops/configuration/acceptors.ts';
+import { progressOf } from '../../shared/ops/configuration/progress.ts';
+import type { View } from '../../shared/ops/configuration/progress.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { journalsOn } from '../../shared/journal/parts.ts';
-import { hasBothQuorums, idsOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { hasBothQuorums, idsOf, quorumOf } from '../../shared/membership/configuration.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import { readFolder } from '../../shared/platform/disk.ts';
+import { readFolder } from '../../shared/process/disk.ts';
 import { Prng } from '../support/prng.ts';
 import { nameOf, PATIENCE_MS, pause, within } from './crew.ts';
 import type { Member } from './crew.ts';

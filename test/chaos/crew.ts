@@ -11,10 +11,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { TlsFiles } from '../../shared/client/index.ts';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import type { Cluster, Member, Role, Shape } from '../../deploy/local/cluster.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import type { Cluster, Member, Role, Shape } from '../../services/local/cluster.ts';
 
-export type { Member, Role, Shape } from '../../deploy/local/cluster.ts';
+export type { Member, Role, Shape } from '../../services/local/cluster.ts';
 
 /**
  * How long a run waits for what must come, and for one answer meanwhile. They only end a run that hangs: a machine that is merely slow must

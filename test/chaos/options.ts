@@ -1,7 +1,7 @@
 /** The command line of a chaos run. What is not given is drawn from the seed. */
 import { parseArgs } from 'node:util';
-import type { Shape } from '../../deploy/local/cluster.ts';
-import { idsUpTo } from '../../deploy/local/layout.ts';
+import type { Shape } from '../../services/local/cluster.ts';
+import { idsUpTo } from '../../services/local/layout.ts';
 import { Prng } from '../support/prng.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 

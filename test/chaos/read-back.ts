@@ -5,7 +5,7 @@ import { ClientError, connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { securedBy } from '../../shared/client/tls.ts';
 import type { CounterList } from '../../shared/machine/counters.ts';
-import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
+import { connect as connectTo } from '../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { Learned } from '../e2e/history.ts';
 import { PATIENCE_MS, within } from './crew.ts';

@@ -8,7 +8,7 @@ import { authorityIn, fileOf, hostsBefore, replace } from '../../services/cli/ce
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import { certificatesIn, textIn } from '../../services/cli/cert/read.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
-import { MEMBERS_PORT } from '../../shared/platform/tls/membership.ts';
+import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
 import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { FaultKind, Ground } from './fault.ts';

@@ -1,5 +1,5 @@
 /** What a run found, as it is written to a file and shown to a person. */
-import type { Shape } from '../../deploy/local/cluster.ts';
+import type { Shape } from '../../services/local/cluster.ts';
 import type { Moment, Outcome } from './history.ts';
 import type { Judgement } from './verify.ts';
 

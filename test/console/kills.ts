@@ -1,7 +1,7 @@
 /** `watch.ts --kills`: the time from the SIGKILL of a leader until the overview shows that it is down. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 
 interface Stage {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Browser } from 'playwright-core';
-import { certify, filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
+import { certify, filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
 import { scratch } from '../e2e/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';

@@ -7,11 +7,11 @@ import type { Browser, Page } from 'playwright-core';
 import { PROBE_LOG, PROBE_SLOTS } from '../../services/console/api/play.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
 import type { Processes } from '../../services/console/server/route.ts';
-import { startTestCluster } from '../../services/embedded/testing.ts';
-import type { TestCluster } from '../../services/embedded/testing.ts';
+import { startTestCluster } from '../../services/local/embedded/testing.ts';
+import type { TestCluster } from '../../services/local/embedded/testing.ts';
 import { faults } from '../../shared/client/faults.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import { parseEndpoints } from '../../shared/view/endpoints.ts';
+import { parseEndpoints } from '../../shared/ops/endpoints.ts';
 import { eventually } from '../e2e/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, noteRepeat, openTab, patiently, testConsole } from './browser.ts';
 

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { Browser, Page } from 'playwright-core';
 import type { RunningConsole } from '../../services/console/server/console.ts';
-import { startTestCluster } from '../../services/embedded/testing.ts';
-import type { TestCluster } from '../../services/embedded/testing.ts';
+import { startTestCluster } from '../../services/local/embedded/testing.ts';
+import type { TestCluster } from '../../services/local/embedded/testing.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { formatProposalId } from '../../shared/client/proposal-id.ts';
 import { mergeTraces } from '../../shared/client/trace.ts';
-import { parseEndpoints } from '../../shared/view/endpoints.ts';
-import { jsonLine } from '../../shared/view/trace/recording.ts';
+import { parseEndpoints } from '../../shared/ops/endpoints.ts';
+import { jsonLine } from '../../shared/ops/trace/recording.ts';
 import { eventually, scratch } from '../e2e/cluster.ts';
 import {
   barriersOf,

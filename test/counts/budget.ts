@@ -1,5 +1,5 @@
 /** The budget: a table with a column for each scene and a row for each count. */
-import { table } from '../../shared/view/table.ts';
+import { table } from '../../shared/ops/table.ts';
 import type { Counted } from './scenes.ts';
 import type { Part } from './work.ts';
 

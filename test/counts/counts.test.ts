@@ -47,7 +47,7 @@ describe('the budget', () => {
     expect(grown(planted, LONE_PUTS)).toEqual(['work: acceptor', 'work: proposer', 'work: learner']);
     for (const scene of [PUTS, LONE_GETS, GETS]) expect(grown(planted, scene)).toContain('work: learner');
     const texts = differences(budgetOf(usual), planted).map(({ text }) => text);
-    expect(texts.join('\n')).toContain('shared/store/checks.js checkRange');
+    expect(texts.join('\n')).toContain('shared/kv/checks.js checkRange');
   });
 
   test('control: is exceeded by the messages and syncs of five acceptors', () => {

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { Duplex } from 'node:stream';
-import { FRAME, HEAD_BYTES, PREFACE } from '../../shared/grpc-server/frames.ts';
+import { FRAME, HEAD_BYTES, PREFACE } from '../../shared/rpc/server/frames.ts';
 import { schedule } from './time.ts';
 
 /** How long bytes are on their way. Milliseconds; a power of two, so that sums are exact. */

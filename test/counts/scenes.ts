@@ -1,9 +1,9 @@
 /** What is counted: an embedded cluster, and one virtual second of each kind of call of etcd's clients, all to one learner. */
-import { startCluster } from '../../services/embedded/index.ts';
-import { portOf } from '../../services/embedded/layout.ts';
-import { Member } from '../../services/embedded/member.ts';
-import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
-import { framed } from '../../shared/grpc-server/output.ts';
+import { startCluster } from '../../services/local/embedded/index.ts';
+import { portOf } from '../../services/local/embedded/layout.ts';
+import { Member } from '../../services/local/embedded/member.ts';
+import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
+import { framed } from '../../shared/rpc/server/output.ts';
 import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { LoadConnection } from '../bench/load-connection.ts';
 import type { Request } from '../bench/load-connection.ts';

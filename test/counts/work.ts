@@ -15,7 +15,7 @@ export type Part = keyof typeof PARTS;
 
 export interface Work {
   readonly total: number;
-  /** The functions with the most, each as `1234 shared/store/put.js put`. */
+  /** The functions with the most, each as `1234 shared/kv/put.js put`. */
   readonly most: readonly string[];
 }
 

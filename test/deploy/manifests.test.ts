@@ -10,7 +10,7 @@ import { parse } from 'yaml';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
-import { envOf, loadConfig } from '../../shared/platform/config/load.ts';
+import { envOf, loadConfig } from '../../shared/process/config/load.ts';
 import { ROOT, textOf } from '../tidy/source.ts';
 import { APPLIED, missing, nameOf, objectsOf, parseObjects } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';

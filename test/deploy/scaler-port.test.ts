@@ -16,7 +16,7 @@ import type { Pair } from '../../services/cli/cert/authority.ts';
 import { PAUSE_MS, towardsOperator, waitToStop } from '../../services/scaler/hook.ts';
 import { serverOf } from '../../services/scaler/port.ts';
 import type { ScalerTls } from '../../services/scaler/port.ts';
-import { Identities } from '../../shared/platform/tls/identity.ts';
+import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { authorityOf, rightPair, WRONG } from '../hostile/certificates.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { silentLog } from '../support/silent-log.ts';

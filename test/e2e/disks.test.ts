@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
-import { EXIT } from '../../shared/platform/lifecycle.ts';
+import { EXIT } from '../../shared/process/lifecycle.ts';
 import { Harness, built, eventually, synodctl } from './cluster.ts';
 import { readAll } from './load.ts';
 

@@ -8,8 +8,8 @@ import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { connect } from '../../shared/client/index.ts';
-import { EXIT } from '../../shared/platform/lifecycle.ts';
-import type { Role } from '../../deploy/local/cluster.ts';
+import { EXIT } from '../../shared/process/lifecycle.ts';
+import type { Role } from '../../services/local/cluster.ts';
 import { Harness, built, main, runToEnd, scratch } from './cluster.ts';
 
 jest.setTimeout(120_000);

@@ -1,7 +1,7 @@
 /** Clients that propose and remember what they were told; and the reading of all learners at the end. */
 import { ClientError, connect } from '../../shared/client/index.ts';
 import type { ProposeStream, SynodClient } from '../../shared/client/index.ts';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { Harness } from './cluster.ts';

@@ -20,11 +20,11 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import { learnersIn } from '../../deploy/local/folder.ts';
-import { readOptions } from '../../deploy/local/main.ts';
-import type { Cluster, ClusterOptions } from '../../deploy/local/cluster.ts';
-import { claimPortBase } from '../../deploy/local/layout.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import { learnersIn } from '../../services/local/folder.ts';
+import { readOptions } from '../../services/local/main.ts';
+import type { Cluster, ClusterOptions } from '../../services/local/cluster.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
 import { until } from '../support/until.ts';
 
 const FAKE = fileURLToPath(new URL('../support/fake-role.mjs', import.meta.url));

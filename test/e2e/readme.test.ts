@@ -8,8 +8,8 @@ import type { ChildProcess } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { claimPortBase } from '../../deploy/local/layout.ts';
-import type { PortClaim } from '../../deploy/local/layout.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
+import type { PortClaim } from '../../services/local/layout.ts';
 import { parsePage } from '../tidy/markdown.ts';
 import { ROOT, built, eventually, main, scratch } from './cluster.ts';
 

@@ -13,7 +13,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { Entry, SynodClient } from '../../shared/client/index.ts';
-import { EXIT } from '../../shared/platform/lifecycle.ts';
+import { EXIT } from '../../shared/process/lifecycle.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';

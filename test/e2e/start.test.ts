@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, jest, test } from '@jest/globals';
-import { isFree } from '../../deploy/local/layout.ts';
+import { isFree } from '../../services/local/layout.ts';
 import { send } from '../console/http.ts';
 import { eventually, isAlive, runToEnd, synodctl } from './cluster.ts';
 import type { Ended } from './cluster.ts';

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect } from '@jest/globals';
-import { claimPortBase } from '../../deploy/local/layout.ts';
-import type { PortClaim } from '../../deploy/local/layout.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
+import type { PortClaim } from '../../services/local/layout.ts';
 import { ROOT, built, eventually, isAlive, scratch } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 

@@ -7,7 +7,7 @@ import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { allRenewals } from '../../services/learner/etcd/lease.ts';
-import { CallContext } from '../../shared/platform/grpc/context.ts';
+import { CallContext } from '../../shared/rpc/context.ts';
 import {
   AuthService,
   ClusterService,

@@ -17,8 +17,8 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { ClientError } from '../../shared/client/index.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
-import { paddingAfter, SNAPSHOT_START, writeRecord } from '../../shared/store/snapshot.ts';
-import type { Recorded } from '../../shared/store/snapshot.ts';
+import { paddingAfter, SNAPSHOT_START, writeRecord } from '../../shared/kv/snapshot.ts';
+import type { Recorded } from '../../shared/kv/snapshot.ts';
 import { Permission_Type as Type, User } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
 import {

@@ -12,7 +12,7 @@ import { compare } from './differential.ts';
 import type { Side } from './differential.ts';
 import { buildEtcd, Etcd, etcdTools } from './etcd.ts';
 import type { Programs } from './etcd.ts';
-import { realClock } from '../../shared/platform/clock.ts';
+import { realClock } from '../../shared/process/clock.ts';
 import { StoreLog } from '../support/store-log.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';

@@ -4,9 +4,9 @@ import type { AddressInfo, Server, Socket } from 'node:net';
 import type { ServerResponse } from 'node:http';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
-import { Budget } from '../../shared/grpc-server/budget.ts';
-import { relieveMemory, Room } from '../../shared/grpc-server/relief.ts';
-import { Http1, Unread } from '../../shared/platform/grpc/http1.ts';
+import { Budget } from '../../shared/rpc/server/budget.ts';
+import { relieveMemory, Room } from '../../shared/rpc/server/relief.ts';
+import { Http1, Unread } from '../../shared/rpc/http1.ts';
 import { until } from '../support/until.ts';
 
 /** More than the system takes for a caller. */

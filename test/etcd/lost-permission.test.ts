@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import type { Client, ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import { readRights } from '../../shared/store/rights.ts';
+import { readRights } from '../../shared/kv/rights.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Request } from '../../shared/wire/gen-store/synod/store/v1/store.ts';

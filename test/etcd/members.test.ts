@@ -1,7 +1,7 @@
 /** Goal: members are added, taken over, promoted, updated and removed as in etcd. Method: a store on a log in memory, called by JSON. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { OwnMember } from '../../services/learner/etcd/own-member.ts';
-import { membersOf } from '../../shared/store/members.ts';
+import { membersOf } from '../../shared/kv/members.ts';
 import { Member } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestStore } from '../support/store.ts';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import { isPrivileged, requireInstaller } from '../../services/learner/etcd/privilege.ts';
-import { CallContext } from '../../shared/platform/grpc/context.ts';
+import { CallContext } from '../../shared/rpc/context.ts';
 import { ANONYMOUS, SECRET_HOLDER } from '../../shared/wire/codec/header.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';

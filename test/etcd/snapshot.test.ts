@@ -25,8 +25,8 @@ import type { StoreClient } from '../../shared/client/store/client.ts';
 import { errorLine, exitCodeOf } from '../../services/cli/exit.ts';
 import { saveSnapshot, withSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
-import { isWhole, paddingAfter, SNAPSHOT_START, SnapshotReader, writeRecord } from '../../shared/store/snapshot.ts';
-import type { Recorded } from '../../shared/store/snapshot.ts';
+import { isWhole, paddingAfter, SNAPSHOT_START, SnapshotReader, writeRecord } from '../../shared/kv/snapshot.ts';
+import type { Recorded } from '../../shared/kv/snapshot.ts';
 import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
 import { utf8 } from '../support/store.ts';
 

@@ -19,9 +19,9 @@ import {
   proposer,
   start,
   to,
-} from '../integration/acceptor-support.ts';
-import { configurationId } from '../../shared/platform/configuration.ts';
-import type { Connection } from '../../shared/platform/grpc/connection.ts';
+} from '../integration/acceptor/support.ts';
+import { configurationId } from '../../shared/host/configuration.ts';
+import type { Connection } from '../../shared/rpc/connection.ts';
 import { createCluster } from '../support/init.ts';
 import { freePorts } from '../support/ports.ts';
 import { SECRET } from '../support/secret.ts';

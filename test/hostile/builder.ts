@@ -2,13 +2,13 @@
  * Correct requests of any type, as a member or a client would send them. Fields are found by reflection, and filled by what their names
  * mean; a field that is new gets some value of its type.
  */
-import { idOf, successorOf } from '../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { idOf, successorOf } from '../../shared/membership/configuration.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
 import { encodeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { ANY_ROLE, writeRole } from '../../shared/wire/codec/header.ts';
 import type { Role } from '../../shared/wire/codec/header.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
-import type { Field } from '../wire/reflect.ts';
+import type { Field } from '../unit/wire/reflect.ts';
 import type { Prng } from '../support/prng.ts';
 import type { Known, KnownMember } from './known.ts';
 import { decode, fieldsOf, messageIn, numbersOf } from './message.ts';

@@ -1,7 +1,7 @@
 /** Sends any bytes to any method, in any order, and says how the call ended. */
 import { Agent, request } from 'node:http';
 import { Metadata, status as STATUS, type Client } from '@grpc/grpc-js';
-import { SECRET_HEADER } from '../../shared/platform/grpc/keyring.ts';
+import { SECRET_HEADER } from '../../shared/rpc/keyring.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import type { Method } from './message.ts';
 

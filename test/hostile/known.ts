@@ -1,7 +1,7 @@
 /** What a hostile member knows of its cluster. It has the secret, and members tell the rest to everybody who asks for their status. */
-import type { Role } from '../../deploy/local/cluster.ts';
+import type { Role } from '../../services/local/cluster.ts';
 import { clientHeader } from '../../shared/client/client.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
 import { readHistory } from '../../shared/wire/codec/configuration.ts';
 import { Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';

@@ -3,14 +3,14 @@
  * those that servers have; and a server with a planted fault.
  */
 import { afterEach, expect, test } from '@jest/globals';
-import { firstConfiguration } from '../../shared/paxos/membership/configuration.ts';
-import { service } from '../../shared/platform/grpc/methods.ts';
-import { serve } from '../../shared/platform/grpc/server.ts';
+import { firstConfiguration } from '../../shared/membership/configuration.ts';
+import { service } from '../../shared/rpc/methods.ts';
+import { serve } from '../../shared/rpc/serve.ts';
 import { TipRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import { Prng } from '../support/prng.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { loadGenerated } from '../wire/reflect.ts';
+import { loadGenerated } from '../unit/wire/reflect.ts';
 import { attackOf } from './attack.ts';
 import { Builder, identityFor } from './builder.ts';
 import { attackAll } from './campaign.ts';

@@ -4,8 +4,8 @@
  */
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { Services } from '../../shared/grpc-server/grpc-js.ts';
-import { listens } from '../../shared/platform/listens.ts';
+import { Services } from '../../shared/rpc/server/grpc-js.ts';
+import { listens } from '../../shared/rpc/listens.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';

@@ -6,10 +6,10 @@ import type { ConnectionOptions, SecureVersion } from 'node:tls';
 import { credentials, Metadata, status as STATUS } from '@grpc/grpc-js';
 import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
 import type { Pair } from '../../services/cli/cert/authority.ts';
-import { SECRET_HEADER } from '../../shared/platform/grpc/keyring.ts';
+import { SECRET_HEADER } from '../../shared/rpc/keyring.ts';
 import { until } from '../support/until.ts';
 import { grpcClient } from '../support/grpc-client.ts';
-import { RawClient } from '../unit/grpc-server/raw-client.ts';
+import { RawClient } from '../unit/rpc/server/raw-client.ts';
 
 export interface Shown {
   /** Undefined: the connection is plain. */

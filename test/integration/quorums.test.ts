@@ -4,18 +4,18 @@
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
-import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
-import type { Plan } from '../../shared/view/configuration/acceptors.ts';
-import { warningsOf } from '../../shared/view/configuration/words.ts';
+import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
+import type { Plan } from '../../shared/ops/configuration/acceptors.ts';
+import { warningsOf } from '../../shared/ops/configuration/words.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
-import { configurationId } from '../../shared/platform/configuration.ts';
-import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import { configurationId } from '../../shared/host/configuration.ts';
+import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
-import { callPrepare, cleanUp, CLUSTER, configOf, prepare, proposer, start, to } from './acceptor-support.ts';
+import { callPrepare, cleanUp, CLUSTER, configOf, prepare, proposer, start, to } from './acceptor/support.ts';
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {

@@ -5,10 +5,10 @@
 import { connect as connectTo, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { afterEach, expect, test } from '@jest/globals';
-import { connect } from '../../shared/platform/grpc/connection.ts';
-import type { ChannelTuning } from '../../shared/platform/grpc/options.ts';
-import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
-import { serve } from '../../shared/platform/grpc/server.ts';
+import { connect } from '../../shared/rpc/connection.ts';
+import type { ChannelTuning } from '../../shared/rpc/options.ts';
+import { FOR_VALUES } from '../../shared/rpc/options.ts';
+import { serve } from '../../shared/rpc/serve.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import { silentLog } from '../support/silent-log.ts';
 

@@ -5,10 +5,10 @@
 import { once, setMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { followTrace, mergeTraces } from '../../shared/client/trace.ts';
-import { connect, Connection } from '../../shared/platform/grpc/connection.ts';
-import { serve } from '../../shared/platform/grpc/server.ts';
-import type { RunningServer } from '../../shared/platform/grpc/server.ts';
-import { Tracing } from '../../shared/platform/tracing.ts';
+import { connect, Connection } from '../../shared/rpc/connection.ts';
+import { serve } from '../../shared/rpc/serve.ts';
+import type { RunningServer } from '../../shared/rpc/serve.ts';
+import { Tracing } from '../../shared/host/tracing.ts';
 import { TRACE_LIMITS } from '../../shared/wire/codec/trace.ts';
 import { TraceServiceFollowRequest, TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_service.ts';
 import { silentLog } from '../support/silent-log.ts';

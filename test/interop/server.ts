@@ -11,8 +11,8 @@ import type {
   ServiceDefinition,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { Services } from '../../shared/grpc-server/grpc-js.ts';
-import { GrpcServer } from '../../shared/grpc-server/server.ts';
+import { Services } from '../../shared/rpc/server/grpc-js.ts';
+import { GrpcServer } from '../../shared/rpc/server/server.ts';
 
 export const PROTO = join(import.meta.dirname, 'interop.proto');
 

@@ -11,7 +11,7 @@
 import { fromClosed, fromComplete } from '../../shared/paxos/acceptor/inheritance.ts';
 import type { Window } from '../../shared/paxos/acceptor/inheritance.ts';
 import { isInherited } from '../../shared/paxos/ballot.ts';
-import { hasBothQuorums } from '../../shared/paxos/membership/configuration.ts';
+import { hasBothQuorums } from '../../shared/membership/configuration.ts';
 import type { AcceptorRecord, Promised } from '../../shared/paxos/messages.ts';
 import { canonical } from './canonical.ts';
 import type { Deed } from './deeds.ts';

@@ -12,7 +12,7 @@ import type { CopyHeader } from '../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../shared/replica/pieces.ts';
 import { KINDS } from '../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
-import { MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { canonical } from './canonical.ts';
 
 const LOG = 'counters';

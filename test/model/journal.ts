@@ -1,5 +1,5 @@
 /** A journal in memory whose syncs are deeds of the search. A crash loses what was not synced, or keeps it. */
-import type { Journal } from '../../shared/ports/journal.ts';
+import type { Journal } from '../../shared/journal/port.ts';
 
 export class ModelJournal implements Journal {
   onSynced: (synced: number) => void = () => undefined;

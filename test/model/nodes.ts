@@ -15,7 +15,7 @@ import type { Note } from '../../shared/paxos/notes.ts';
 import { Proposer, type ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { Admission, ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/types.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import { AcceptorNode, replay, type Outgoing } from '../../shared/node/acceptor/node.ts';
+import { AcceptorNode, replay, type Outgoing } from '../../services/acceptor/node.ts';
 import { decodeRecord, encodeRecord, voteReader } from '../../shared/wire/codec/record.ts';
 import { canonical, TIME_BEGIN, TIME_JUMP } from './canonical.ts';
 import type { Claim, Deed, Out, Outcome } from './deeds.ts';

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { buildSync } from 'esbuild';
-import { claimPortBase } from '../../deploy/local/layout.ts';
-import type { PortClaim } from '../../deploy/local/layout.ts';
-import { VERSION } from '../../shared/platform/version.ts';
+import { claimPortBase } from '../../services/local/layout.ts';
+import type { PortClaim } from '../../services/local/layout.ts';
+import { VERSION } from '../../shared/process/version.ts';
 import { ROOT, built, eventually, scratch } from '../e2e/cluster.ts';
 import { parsePage } from '../tidy/markdown.ts';
 

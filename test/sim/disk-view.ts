@@ -16,7 +16,7 @@ import {
 } from '../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
 import { decodeRecord } from '../../shared/wire/codec/record.ts';
-import type { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import type { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { identityBySight } from './oracle.ts';
 
 export interface DurableLog {

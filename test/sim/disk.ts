@@ -1,9 +1,9 @@
 /** An acceptor's disk in virtual time: it is slow, full, fails once, dies with its process, and is looked at from outside. */
 import { journalOf } from '../../shared/journal/parts.ts';
-import { NO_CHANGE, type ConfigurationState } from '../../shared/paxos/membership/successor.ts';
+import { NO_CHANGE, type ConfigurationState } from '../../shared/membership/successor.ts';
 import { decodeConfigurationState } from '../../shared/wire/codec/configuration.ts';
 import type { Prng } from '../support/prng.ts';
-import { diskError, MemoryDisk, type DiskOp } from '../../services/embedded/memory-disk.ts';
+import { diskError, MemoryDisk, type DiskOp } from '../../services/local/embedded/memory-disk.ts';
 import { mayDelete } from './changes/chain.ts';
 import { DiskView } from './disk-view.ts';
 

@@ -1,8 +1,8 @@
 /** The shipped steps of init, by an operator whose calls are lost with the rest of the network, and who loses all but the saved record. */
 import { SynodError } from '../../shared/base/errors.ts';
-import { stepInit } from '../../shared/node/configurations/init.ts';
-import type { Initialised, InitRecord } from '../../shared/node/configurations/init.ts';
-import type { Disks } from '../../shared/paxos/membership/introduction.ts';
+import { stepInit } from '../../shared/reconfiguration/init.ts';
+import type { Initialised, InitRecord } from '../../shared/reconfiguration/init.ts';
+import type { Disks } from '../../shared/membership/introduction.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import type { World } from './node.ts';
 

@@ -1,11 +1,11 @@
 /** What all simulated processes share: starts and ends, a clock of their own, stalls, and the network. */
 import type { Prng } from '../support/prng.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { SessionLimits } from '../../shared/machine/sessions.ts';
-import type { Clock } from '../../shared/ports/clock.ts';
-import type { InboxPorts } from '../../shared/node/inbox.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import type { InboxPorts } from '../../shared/base/inbox.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import type { Chain } from './changes/chain.ts';
 import type { Moment } from './changes/plan.ts';

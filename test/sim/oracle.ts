@@ -19,8 +19,8 @@ import {
 } from '../../shared/paxos/ballot.ts';
 import { ENDED_TIP } from '../../shared/paxos/messages.ts';
 import type { Accept, Prepare, Promised, ToLearner, VoteRange } from '../../shared/paxos/messages.ts';
-import type { Outgoing } from '../../shared/node/acceptor/node.ts';
-import { PROBE } from '../../shared/node/learner/acceptors.ts';
+import type { Outgoing } from '../../services/acceptor/node.ts';
+import { PROBE } from '../../shared/paxos/messages.ts';
 import { CounterModel } from './counters.ts';
 import type { DiskView } from './disk-view.ts';
 import { COUNTERS } from './plan.ts';

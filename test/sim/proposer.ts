@@ -1,11 +1,11 @@
 /** The shipped proposer, without sockets, on the simulated network. It keeps nothing: every start is a new incarnation. */
 import { Sessions } from '../../shared/machine/sessions.ts';
-import { createAdmission } from '../../shared/node/proposer/admission.ts';
-import { ProposerNode } from '../../shared/node/proposer/node.ts';
-import type { ProposerNodePorts } from '../../shared/node/proposer/node.ts';
-import { ProposerTrace } from '../../shared/node/trace/proposer-trace.ts';
+import { createAdmission } from '../../services/proposer/admission.ts';
+import { ProposerNode } from '../../services/proposer/node.ts';
+import type { ProposerNodePorts } from '../../services/proposer/node.ts';
+import { ProposerTrace } from '../../services/proposer/trace.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
-import { quorumOf, type Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { quorumOf, type Configuration } from '../../shared/membership/configuration.ts';
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { Answer, PeerMessage } from '../../shared/paxos/peers.ts';
 import type { Proposer, ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';

@@ -5,8 +5,8 @@
 import { formatBallot, type Ballot } from '../../shared/paxos/ballot.ts';
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
-import type { Outgoing } from '../../shared/node/acceptor/node.ts';
-import { Tracer, type TraceQueue } from '../../shared/node/trace/tracer.ts';
+import type { Outgoing } from '../../services/acceptor/node.ts';
+import { Tracer, type TraceQueue } from '../../shared/trace/tracer.ts';
 import type { AnyTraceEvent } from '../../shared/wire/codec/trace.ts';
 import type { Oracle } from './oracle.ts';
 

@@ -9,7 +9,7 @@ import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { SessionLimits } from '../../shared/machine/sessions.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import { SimAcceptor } from './acceptor.ts';
 import { Chain } from './changes/chain.ts';

@@ -1,5 +1,5 @@
 /** An acceptor for tests of learners: the real machine behind a real gRPC server, over a journal in memory, with faults to plant. */
-import { logsResponse } from '../../services/acceptor/status.ts';
+import { logsResponse } from '../../services/acceptor/grpc/status.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorEffect, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import { Batch } from '../../shared/base/batch.ts';
@@ -8,12 +8,12 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, Held } from '../../shared/paxos/messages.ts';
-import { service } from '../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../shared/platform/grpc/methods.ts';
-import { serve } from '../../shared/platform/grpc/server.ts';
-import type { RunningServer } from '../../shared/platform/grpc/server.ts';
+import { service } from '../../shared/rpc/methods.ts';
+import type { ServedService } from '../../shared/rpc/methods.ts';
+import { serve } from '../../shared/rpc/serve.ts';
+import type { RunningServer } from '../../shared/rpc/serve.ts';
 import { hexOf } from '../../shared/wire/codec/fields.ts';
-import type { Disks } from '../../shared/paxos/membership/introduction.ts';
+import type { Disks } from '../../shared/membership/introduction.ts';
 import { decodeFollowRequest, encodeFollowWelcome, encodeToLearner } from '../../shared/wire/codec/learner.ts';
 import { encodePulse } from '../../shared/wire/codec/pulse.ts';
 import type { ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../shared/ports/clock.ts';
+import type { Clock } from '../../shared/base/clock.ts';
 
 /** A clock that stands still until it is moved; then whatever is due is called, in its order. */
 export class ManualClock implements Clock {

@@ -1,7 +1,7 @@
 /** Free ports for the tests of a file, which no other file, run or cluster on this machine is given meanwhile. */
 import { afterAll } from '@jest/globals';
-import { claimPortBase, isFree } from '../../deploy/local/layout.ts';
-import type { PortClaim } from '../../deploy/local/layout.ts';
+import { claimPortBase, isFree } from '../../services/local/layout.ts';
+import type { PortClaim } from '../../services/local/layout.ts';
 
 let claim: PortClaim | undefined;
 let ports: number[] = [];

@@ -1,6 +1,6 @@
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
-import { atOnce } from '../../shared/store/steps.ts';
+import { atOnce } from '../../shared/kv/steps.ts';
 
 /** The session table of a log, as a new leader gets it from a learner. */
 export function sessionTable(store: LearnerStore, log: string): Sessions {

@@ -2,18 +2,18 @@
  * A log of a store that several learners apply, in memory. Whatever is proposed is chosen: there is no consensus, but there are delays. Each
  * learner has the store and the waiting readers of a real one.
  */
-import { STORE_VERSION } from '../../shared/store/machine.ts';
+import { STORE_VERSION } from '../../shared/kv/machine.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
-import { Results } from '../../shared/node/learner/results.ts';
-import { StoppedLogs } from '../../shared/node/learner/stopped.ts';
-import { Waiting } from '../../shared/node/learner/waiting.ts';
-import { StoreNode } from '../../shared/node/store/node.ts';
+import { Results } from '../../services/learner/results.ts';
+import { StoppedLogs } from '../../services/learner/stopped.ts';
+import { Waiting } from '../../services/learner/waiting.ts';
+import { StoreNode } from '../../services/learner/etcd/node.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
-import type { Clock } from '../../shared/ports/clock.ts';
+import type { Clock } from '../../shared/base/clock.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
-import { storeLog, withStores } from '../../shared/store/log.ts';
-import { MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
+import { storeLog, withStores } from '../../shared/kv/log.ts';
+import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from './silent-log.ts';
 
 const LOG = storeLog(1);

@@ -3,12 +3,12 @@ import { compareBytes } from '../../shared/base/batch.ts';
 import { textOfKey } from '../../shared/base/key-text.ts';
 import { Changes } from '../../shared/replica/changes.ts';
 import type { Row, WritableRows } from '../../shared/machine/state-machine.ts';
-import { liveRows } from '../../shared/store/banks.ts';
-import { readHead } from '../../shared/store/head.ts';
-import type { Head } from '../../shared/store/head.ts';
-import { store, STORE_VERSION } from '../../shared/store/machine.ts';
-import { range } from '../../shared/store/range.ts';
-import { atOnce } from '../../shared/store/steps.ts';
+import { liveRows } from '../../shared/kv/banks.ts';
+import { readHead } from '../../shared/kv/head.ts';
+import type { Head } from '../../shared/kv/head.ts';
+import { store, STORE_VERSION } from '../../shared/kv/machine.ts';
+import { range } from '../../shared/kv/range.ts';
+import { atOnce } from '../../shared/kv/steps.ts';
 import type { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
 import {
   DeleteRangeRequest,

@@ -6,38 +6,36 @@ import { describe, expect, test } from '@jest/globals';
 import type { Import } from './source.ts';
 import { ROOT, filesOf, importsOf, isTypeScript } from './source.ts';
 
-/** Which shared rooms a room may import. What is not named here may not be. */
-const BELOW: Readonly<Record<string, readonly string[]>> = {
-  base: [],
-  'grpc-server': ['base'],
-  paxos: ['base'],
-  machine: ['base'],
-  ports: ['paxos', 'machine', 'base'],
-  wire: ['paxos', 'machine', 'base'],
-  replica: ['paxos', 'machine', 'base'],
-  journal: ['ports', 'wire', 'paxos', 'machine', 'base'],
-  store: ['wire', 'machine', 'base'],
-  node: ['store', 'replica', 'ports', 'wire', 'paxos', 'machine', 'base'],
-  platform: ['grpc-server', 'node', 'journal', 'replica', 'ports', 'wire', 'paxos', 'machine', 'base'],
-  client: ['platform', 'node', 'ports', 'wire', 'paxos', 'machine', 'base'],
-  view: ['client', 'platform', 'node', 'store', 'ports', 'wire', 'paxos', 'machine', 'base'],
-};
+/** The folders of shared/, from the bottom up. Each may import those on the lines before its own. */
+const LAYERS = [
+  ['base'],
+  ['paxos', 'machine'],
+  ['membership'],
+  ['wire'],
+  ['journal', 'kv', 'trace', 'reconfiguration'],
+  ['process'],
+  ['replica', 'rpc'],
+  ['host'],
+  ['client'],
+  ['ops'],
+];
+const BELOW: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
+  LAYERS.flatMap((line, at) => line.map((room) => [room, LAYERS.slice(0, at).flat()])),
+);
 
 /** What a room may import from outside the repository. Rooms that are missing may import anything that is installed. */
 const OUTSIDE: Readonly<Record<string, RegExp>> = {
   base: /^$/,
   paxos: /^$/,
   machine: /^$/,
-  ports: /^$/,
-  replica: /^$/,
-  node: /^$/,
-  store: /^$/,
+  membership: /^$/,
+  kv: /^$/,
   journal: /^node:zlib$/,
   wire: /^@bufbuild\/protobuf(\/.*)?$|^@grpc\/grpc-js$/,
 };
 
-/** What an embedded cluster may import of other services: the roles, without their programs. */
-const EMBEDDED = /^services\/(acceptor|proposer|learner)\/(?!main\.ts)/;
+/** What a local cluster may import of other services: all but their programs. */
+const LAUNCHED = /^services\/\w+\/(?!main\.ts)/;
 
 const API = 'services/console/api/';
 const PAGE = 'services/console/page/';
@@ -69,8 +67,8 @@ function fault({ from, to, local }: Import): string | undefined {
   if (here.top === there.top && here.room === there.room) return undefined;
   if (here.top === 'services') {
     if (there.top === 'shared' && there.room in BELOW) return undefined;
-    if (here.room === 'embedded' && EMBEDDED.test(to)) return undefined;
-    return `${from} imports ${to}: services import shared rooms, never one another; only embedded imports the roles`;
+    if (here.room === 'local' && LAUNCHED.test(to)) return undefined;
+    return `${from} imports ${to}: services import shared rooms, never one another; only local imports the roles`;
   }
   const below = BELOW[here.room];
   if (below === undefined) return `${from} is in a room that this test does not know`;
@@ -137,29 +135,29 @@ describe('the rooms of the house', () => {
 describe('planted faults are found', () => {
   test.each([
     ['an arrow that points up', 'shared/base/a.ts', `import { b } from '../paxos/b.ts';`],
-    ['a type that points up', 'shared/paxos/a.ts', `import type { B } from '../ports/b.ts';`],
-    ['a type named in place', 'shared/paxos/a.ts', `export type B = import('../ports/b.ts').B;`],
-    ['an export of what is above', 'shared/wire/a.ts', `export * from '../platform/b.ts';`],
+    ['a type that points up', 'shared/paxos/a.ts', `import type { B } from '../wire/b.ts';`],
+    ['a type named in place', 'shared/paxos/a.ts', `export type B = import('../wire/b.ts').B;`],
+    ['an export of what is above', 'shared/wire/a.ts', `export * from '../process/b.ts';`],
     [
       'paxos and machine, which do not know each other',
       'shared/machine/a.ts',
       `import type { B } from '../paxos/b.ts';`,
     ],
     ['a role that imports another', 'services/acceptor/a.ts', `import { b } from '../proposer/b.ts';`],
-    ['a role that imports the embedded cluster', 'services/learner/a.ts', `import { b } from '../embedded/b.ts';`],
-    ['an embedded cluster that imports a program', 'services/embedded/a.ts', `import { b } from '../learner/main.ts';`],
+    ['a role that imports the embedded cluster', 'services/learner/a.ts', `import { b } from '../local/b.ts';`],
+    ['an embedded cluster that imports a program', 'services/local/a.ts', `import { b } from '../learner/main.ts';`],
     ['something shared that imports a service', 'shared/client/a.ts', `import { b } from '../../services/cli/b.ts';`],
     ['a package in the heart', 'shared/paxos/a.ts', `import Denque from 'denque';`],
     ['Node in the journal', 'shared/journal/a.ts', `import { open } from 'node:fs/promises';`],
     ['a test that is needed to run', 'services/acceptor/a.ts', `import { b } from '../../test/support/b.ts';`],
-    ['a client that imports a view', 'shared/client/a.ts', `import { b } from '../view/b.ts';`],
-    ['a view that imports synodctl', 'shared/view/a.ts', `import { b } from '../../services/cli/b.ts';`],
+    ['a client that imports a view', 'shared/client/a.ts', `import { b } from '../ops/b.ts';`],
+    ['a view that imports synodctl', 'shared/ops/a.ts', `import { b } from '../../services/cli/b.ts';`],
     ['a console that imports synodctl', 'services/console/server/a.ts', `import { b } from '../../cli/b.ts';`],
     ['an api that imports its server', `${API}a.ts`, `import type { B } from '../server/b.ts';`],
     ['an api that imports a shared room', `${API}a.ts`, `import type { B } from '../../../shared/base/b.ts';`],
     ['an api that imports a package', `${API}a.ts`, `import { z } from 'zod';`],
     ['a page that imports its server', `${PAGE}a.tsx`, `import type { B } from '../server/b.ts';`],
-    ['a page that imports a shared room', `${PAGE}a.tsx`, `import { b } from '../../../shared/view/b.ts';`],
+    ['a page that imports a shared room', `${PAGE}a.tsx`, `import { b } from '../../../shared/ops/b.ts';`],
     ['a page that imports another package', `${PAGE}a.tsx`, `import { z } from 'zod';`],
     ['a server that imports the page', 'services/console/server/a.ts', `import { b } from '../page/b.tsx';`],
     ['a server that imports a package of the page', 'services/console/server/a.ts', `import { b } from 'diff';`],
@@ -180,11 +178,11 @@ describe('planted faults are found', () => {
 
   test('and what is allowed is not called a fault', () => {
     const files = {
-      'shared/node/a.ts': `import type { B } from '../ports/b.ts';\nimport { c } from '../base/c.ts';`,
+      'shared/kv/a.ts': `import type { B } from '../wire/b.ts';\nimport { c } from '../base/c.ts';`,
       'shared/journal/a.ts': `import { crc32 } from 'node:zlib';`,
-      'services/embedded/a.ts': `import { b } from '../learner/b.ts';`,
+      'services/local/a.ts': `import { b } from '../learner/b.ts';`,
       [`${PAGE}a.tsx`]: `import { b } from 'preact/hooks';\nimport { c } from '../api/c.ts';\nimport { d } from './d.tsx';`,
-      'services/console/server/a.ts': `import { b } from '../api/b.ts';\nimport { c } from '../../../shared/view/c.ts';`,
+      'services/console/server/a.ts': `import { b } from '../api/b.ts';\nimport { c } from '../../../shared/ops/c.ts';`,
       'services/learner/a.ts': `import { open } from 'lmdb';\nimport { b } from '../../shared/wire/b.ts';`,
     };
     expect(withTree(files, faults)).toEqual([]);

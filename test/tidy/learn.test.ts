@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
-import { readOptions as startOptions } from '../../deploy/local/main.ts';
+import { readOptions as startOptions } from '../../services/local/main.ts';
 import { readOptions as monitorOptions } from '../../deploy/local/monitor.ts';
 import { run } from '../../services/cli/program.ts';
 import { PLANTED_IN_MODEL } from '../model/planted.ts';

@@ -1,8 +1,8 @@
 /** The files of `released`, unpacked and run by this build. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { startCluster } from '../../deploy/local/cluster.ts';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import { startCluster } from '../../services/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { ROOT, main, scratch } from '../e2e/cluster.ts';
 
 export const released = (name: string): string => join(ROOT, 'test/upgrade/released', name);

@@ -1,6 +1,6 @@
 /** A store through etcd's JSON gateway, which is the same in every release. Bytes are base64 there, and 64-bit numbers are text. */
-import type { Cluster } from '../../deploy/local/cluster.ts';
-import { portOf } from '../../deploy/local/layout.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
+import { portOf } from '../../services/local/layout.ts';
 import { PORT_STEP } from '../../shared/machine/stores.ts';
 import { eventually } from '../e2e/cluster.ts';
 

@@ -5,13 +5,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { toHex } from '../../shared/machine/bytes.ts';
-import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
+import { LmdbRows } from '../../shared/replica/lmdb/rows.ts';
 import { readLogs } from '../../shared/replica/head.ts';
 import { keys } from '../../shared/replica/rows.ts';
 import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
-import { storeLog } from '../../shared/store/log.ts';
+import { storeLog } from '../../shared/kv/log.ts';
 import { built } from '../e2e/cluster.ts';
 import { Folder } from './folder.ts';
 import { Gateway } from './gateway.ts';

@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import type * as Local from '../../deploy/local/cluster.ts';
+import type * as Local from '../../services/local/cluster.ts';
 import { eventually, scratch } from '../e2e/cluster.ts';
 import { Gateway } from './gateway.ts';
 import { contentsOf, lostWrites, statesAt } from './state.ts';
@@ -27,7 +27,7 @@ const [given] = process.argv.slice(2);
 assert(given !== undefined, 'give the path of a built checkout of the release');
 const checkout = resolve(given);
 const { startCluster } = (await import(
-  pathToFileURL(join(checkout, 'dist/deploy/local/cluster.js')).href
+  pathToFileURL(join(checkout, 'dist/services/local/cluster.js')).href
 )) as typeof Local;
 
 const out = resolve('test/upgrade/released/0.2.0');

@@ -1,5 +1,5 @@
 /** All that a store tells its root user, without what depends on the time or on the ports of the learners. */
-import type { Cluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
 import { ALL_KEYS, Gateway, plain } from './gateway.ts';
 import type { KeyValue, Range, StoreEvent } from './gateway.ts';
 

@@ -4,8 +4,8 @@
  */
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { Cluster } from '../../deploy/local/cluster.ts';
-import { layout, portOf } from '../../deploy/local/layout.ts';
+import type { Cluster } from '../../services/local/cluster.ts';
+import { layout, portOf } from '../../services/local/layout.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { Entry, SynodClient } from '../../shared/client/index.ts';

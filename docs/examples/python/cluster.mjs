@@ -33,7 +33,7 @@ if (flags.help) {
 }
 
 await prepare();
-const { startCluster } = await import('../../../dist/deploy/local/cluster.js');
+const { startCluster } = await import('../../../dist/services/local/cluster.js');
 const folder = mkdtempSync(join(tmpdir(), 'synod-python-'));
 const say = (line) => process.stdout.write(`${line}\n`);
 const ended = new Promise((resolve) => {

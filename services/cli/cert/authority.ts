@@ -4,7 +4,7 @@
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { domainOf, hostsOf, isMemberName } from './names.ts';
 import { clusterOf, dayText, factsOf } from './read.ts';
 import { makePair } from './x509.ts';

@@ -1,7 +1,7 @@
 /** What certificates are made for: a cluster, a member or a person of it, and the hosts of a member. */
-import { ID_MAX } from '../../../shared/platform/discovery/directory.ts';
+import { ID_MAX } from '../../../shared/process/config/values.ts';
 import { isIP } from 'node:net';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
 
 const PEOPLE = ['operator', 'client', 'reader'] as const;

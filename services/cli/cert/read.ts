@@ -1,5 +1,5 @@
 /** Reads certificates, those that Synod made and others. */
-import { namesIn } from '../../../shared/platform/tls/identity.ts';
+import { namesIn } from '../../../shared/rpc/tls/identity.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';

@@ -2,9 +2,9 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { isSignedBy } from '../../../shared/platform/tls/chain.ts';
-import { idLine, serialLine } from '../../../shared/platform/tls/revoked.ts';
-import { endpoints, parseHostPort } from '../../../shared/platform/config/values.ts';
+import { isSignedBy } from '../../../shared/rpc/tls/chain.ts';
+import { idLine, serialLine } from '../../../shared/rpc/tls/revoked.ts';
+import { endpoints, parseHostPort } from '../../../shared/process/config/values.ts';
 import {
   addRevoked,
   AUTHORITY,
@@ -25,11 +25,11 @@ import { certificatesIn, dayText, factsOf } from '../cert/read.ts';
 import type { Pair } from '../cert/x509.ts';
 import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
-import { table } from '../../../shared/view/table.ts';
-import { shellText, showLine } from '../../../shared/view/text.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { shellText, showLine } from '../../../shared/ops/text.ts';
 
 export interface CertOptions {
   readonly dir?: string;

@@ -1,14 +1,14 @@
 /** `synodctl acceptor replace|add|remove`, `quorum set` and `configuration history` (R17). */
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import type { Newcomer } from '../../../shared/node/configurations/plan.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
+import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/setting.ts';
-import { parseHostPort } from '../../../shared/platform/config/values.ts';
-import { localClusters } from '../../../shared/platform/local-clusters.ts';
-import { changeText } from '../../../shared/paxos/membership/differences.ts';
-import { acceptorsOf, withLocalAddresses } from '../../../shared/view/configuration/operator.ts';
-import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
-import { examined } from '../../../shared/view/configuration/examined.ts';
+import { parseHostPort } from '../../../shared/process/config/values.ts';
+import { localClusters } from '../../../shared/client/local-clusters.ts';
+import { changeText } from '../../../shared/membership/differences.ts';
+import { acceptorsOf, withLocalAddresses } from '../../../shared/ops/configuration/operator.ts';
+import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/ops/configuration/acceptors.ts';
+import { examined } from '../../../shared/ops/configuration/examined.ts';
 import {
   agreeingText,
   doneLines,
@@ -21,13 +21,13 @@ import {
   risksOf,
   warningsOf,
   whenOf,
-} from '../../../shared/view/configuration/words.ts';
+} from '../../../shared/ops/configuration/words.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { readLine } from '../io.ts';
-import { showLine } from '../../../shared/view/text.ts';
+import { showLine } from '../../../shared/ops/text.ts';
 
 export interface ChangeOptions {
   readonly data?: string;

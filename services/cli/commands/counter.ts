@@ -6,8 +6,8 @@ import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
-import { countText, showName } from '../../../shared/view/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { countText, showName } from '../../../shared/ops/text.ts';
 import { askBytes, executeBytes } from './machine.ts';
 
 export interface CounterOptions {

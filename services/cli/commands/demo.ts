@@ -1,13 +1,13 @@
 /** `synodctl demo …`: shows Paxos on a running cluster, and explains what its members do. */
 import { sleep } from '../../../shared/client/retry.ts';
 import { memberName } from '../../../shared/client/trace.ts';
-import { realClock } from '../../../shared/platform/clock.ts';
-import { checkCluster, DEMOS, playDemo } from '../../../shared/view/demo/demos.ts';
-import { DemoError } from '../../../shared/view/demo/stage.ts';
-import type { Kill, Stage } from '../../../shared/view/demo/stage.ts';
-import { withPresentAcceptors } from '../../../shared/view/gather.ts';
-import { showName } from '../../../shared/view/text.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { realClock } from '../../../shared/process/clock.ts';
+import { checkCluster, DEMOS, playDemo } from '../../../shared/ops/demo/demos.ts';
+import { DemoError } from '../../../shared/ops/demo/stage.ts';
+import type { Kill, Stage } from '../../../shared/ops/demo/stage.ts';
+import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
+import { showName } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { OK } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { TerminalTeller } from '../demo/teller.ts';

@@ -7,16 +7,16 @@ import type { FaultAction, FaultDirection, FaultPeer, FaultsInForce, NewFault } 
 import { actionText, FAULT_LIMITS, peersText } from '../../../shared/wire/codec/fault.ts';
 import { OK, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { Endpoints } from '../../../shared/view/endpoints.ts';
-import type { Place } from '../../../shared/view/endpoints.ts';
+import { Endpoints } from '../../../shared/ops/endpoints.ts';
+import type { Place } from '../../../shared/ops/endpoints.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { nameOf, readSides, withIds } from '../members.ts';
 import type { Named } from '../members.ts';
 import { Sheet } from '../sheet.ts';
-import { ageText, countText, showLine } from '../../../shared/view/text.ts';
-import { withPresentAcceptors } from '../../../shared/view/gather.ts';
-import { isDown } from '../../../shared/view/reach.ts';
+import { ageText, countText, showLine } from '../../../shared/ops/text.ts';
+import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
+import { isDown } from '../../../shared/ops/reach.ts';
 import { requireSomebody } from './status.ts';
 
 export interface FaultOptions extends CommonOptions {

@@ -10,17 +10,17 @@ import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { ReadResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK } from '../context.ts';
-import { ask } from '../../../shared/view/reach.ts';
+import { ask } from '../../../shared/ops/reach.ts';
 import type { Context } from '../context.ts';
-import type { Place } from '../../../shared/view/endpoints.ts';
-import { showLine, showName, timeText, countText } from '../../../shared/view/text.ts';
-import { gather } from '../../../shared/view/gather.ts';
-import { ballotText } from '../../../shared/view/log-rows.ts';
+import type { Place } from '../../../shared/ops/endpoints.ts';
+import { showLine, showName, timeText, countText } from '../../../shared/ops/text.ts';
+import { gather } from '../../../shared/ops/gather.ts';
+import { ballotText } from '../../../shared/ops/log-rows.ts';
 import { keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { historyJson } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
-import type { Sending } from '../../../shared/view/history.ts';
+import type { Sending } from '../../../shared/ops/history.ts';
 
 /** Limit for the slots that are searched at a learner, which has no index by id. */
 const SEARCHED_MAX = 100_000;

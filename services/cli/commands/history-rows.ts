@@ -5,9 +5,9 @@ import type { Protocol } from '../../../shared/wire/codec/client.ts';
 import type { ProposalEnd } from '../../../shared/wire/codec/history.ts';
 import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
-import { sendingOf } from '../../../shared/view/history.ts';
-import type { Sending } from '../../../shared/view/history.ts';
-import { showName, timeText } from '../../../shared/view/text.ts';
+import { sendingOf } from '../../../shared/ops/history.ts';
+import type { Sending } from '../../../shared/ops/history.ts';
+import { showName, timeText } from '../../../shared/ops/text.ts';
 
 /** How it was proposed; a log's leader may have taken it all the same. */
 export function protocolOf({ protocol }: Pick<ProposalRecord, 'protocol'>): Protocol {

@@ -9,12 +9,12 @@ import type { ProposalCount } from '../../../shared/wire/gen/synod/v1/history.ts
 import type { HistoryRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { Sheet } from '../sheet.ts';
-import { ROLES } from '../../../shared/view/endpoints.ts';
-import { withOwnIds } from '../../../shared/view/gather.ts';
-import { refusalOf } from '../../../shared/view/history.ts';
-import { showLine } from '../../../shared/view/text.ts';
+import { ROLES } from '../../../shared/ops/endpoints.ts';
+import { withOwnIds } from '../../../shared/ops/gather.ts';
+import { refusalOf } from '../../../shared/ops/history.ts';
+import { showLine } from '../../../shared/ops/text.ts';
 import { askAll, keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { explain } from './history-explain.ts';

@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { REPLACE_DISK } from '../../../shared/paxos/membership/refusals.ts';
+import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
 import {
   checkStamp,
   dumpJournal,
@@ -27,15 +27,15 @@ import type { DumpItem, JournalIdentity, JournalReport, Stamp, Verdict } from '.
 import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
-import { readFolder } from '../../../shared/platform/disk.ts';
-import type { ConfigurationState } from '../../../shared/paxos/membership/successor.ts';
-import type { Disk } from '../../../shared/ports/disk.ts';
+import { readFolder } from '../../../shared/process/disk.ts';
+import type { ConfigurationState } from '../../../shared/membership/successor.ts';
+import type { Disk } from '../../../shared/base/disk.ts';
 import { decodeRecord } from '../../../shared/wire/codec/record.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
-import { table } from '../../../shared/view/table.ts';
-import { bytesText, showLine, showName } from '../../../shared/view/text.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { bytesText, showLine, showName } from '../../../shared/ops/text.ts';
 
 const STILL_WRITING = 'the acceptor keeps writing; later records were not read';
 

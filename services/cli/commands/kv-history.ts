@@ -5,19 +5,19 @@ import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.
 import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';
-import { leaseText } from '../../../shared/view/store/lease.ts';
+import { leaseText } from '../../../shared/ops/store/lease.ts';
 import { formOf, jsonBytes, jsonKey, jsonKeyValue, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
-import { showLine } from '../../../shared/view/text.ts';
-import { textOf } from '../../../shared/view/values.ts';
+import { showLine } from '../../../shared/ops/text.ts';
+import { textOf } from '../../../shared/ops/values.ts';
 import { requireKey } from './kv.ts';
 
 /** A key after one change. */

@@ -16,12 +16,12 @@ import type { AlarmMember, RequestOp, ResponseOp } from '../../../shared/wire/ge
 import { OK, parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { changeBy } from '../one-change.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
-import { readLease } from '../../../shared/view/store/lease.ts';
+import { readLease } from '../../../shared/ops/store/lease.ts';
 import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { readCondition, readOperation } from '../store/transaction.ts';

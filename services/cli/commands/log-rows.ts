@@ -1,8 +1,8 @@
 /** Logs as a table. */
-import type { Member } from '../../../shared/view/gather.ts';
-import { STOPPED } from '../../../shared/view/log-rows.ts';
-import type { LogRow } from '../../../shared/view/log-rows.ts';
-import { countText, showName } from '../../../shared/view/text.ts';
+import type { Member } from '../../../shared/ops/gather.ts';
+import { STOPPED } from '../../../shared/ops/log-rows.ts';
+import type { LogRow } from '../../../shared/ops/log-rows.ts';
+import { countText, showName } from '../../../shared/ops/text.ts';
 import type { Row, Sheet } from '../sheet.ts';
 
 export function printLogs(sheet: Sheet, rows: readonly LogRow[]): void {

@@ -5,8 +5,8 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { Entry, Page, ReadOptions, SynodClient } from '../../../shared/client/index.ts';
 import { OK, parseNumber, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { showLine } from '../../../shared/view/text.ts';
-import { jsonValue, showValue } from '../../../shared/view/values.ts';
+import { showLine } from '../../../shared/ops/text.ts';
+import { jsonValue, showValue } from '../../../shared/ops/values.ts';
 
 export interface LogOptions extends CommonOptions {
   readonly log: string;

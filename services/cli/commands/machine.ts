@@ -4,7 +4,7 @@ import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { changeBy } from '../one-change.ts';
-import { jsonValue, parseValue, showValue } from '../../../shared/view/values.ts';
+import { jsonValue, parseValue, showValue } from '../../../shared/ops/values.ts';
 
 export interface MachineOptions {
   readonly base64?: boolean;

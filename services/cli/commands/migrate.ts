@@ -2,11 +2,11 @@
 import { ClientError } from '../../../shared/client/index.ts';
 import { OK } from '../context.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
-import { parseStore, parseUser } from '../../../shared/view/store/place.ts';
+import { parseStore, parseUser } from '../../../shared/ops/store/place.ts';
 import { copy } from '../store/copy.ts';
 import type { Copied, CopyOptions } from '../store/copy.ts';
 import { storeContextOf } from '../store/place.ts';
@@ -15,7 +15,7 @@ import { askPassword, givenPassword } from '../store/root-password.ts';
 import { showKey } from '../store/shown.ts';
 import { isRestorable, placeOf, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { originOf, positionOf, recordsOf } from '../store/source.ts';
-import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
+import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
 
 export interface ReplaceOptions {
   readonly replace?: boolean;

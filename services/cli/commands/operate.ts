@@ -1,16 +1,16 @@
 /** `synodctl leader move` and `synodctl learner forget`: what an operator has a cluster do. */
 import { clientHeader } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import { NoAnswer } from '../../../shared/platform/discovery/directory.ts';
+import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { readMovableLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK, parseNumber } from '../context.ts';
-import { askToLead } from '../../../shared/view/leader.ts';
-import { askAny, untilInterrupted } from '../../../shared/view/reach.ts';
+import { askToLead } from '../../../shared/ops/leader.ts';
+import { askAny, untilInterrupted } from '../../../shared/ops/reach.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
-import { showLine, showName } from '../../../shared/view/text.ts';
-import { ballotText } from '../../../shared/view/log-rows.ts';
+import { showLine, showName } from '../../../shared/ops/text.ts';
+import { ballotText } from '../../../shared/ops/log-rows.ts';
 
 export async function moveLeader(log: string, proposer: string, context: Context): Promise<number> {
   readMovableLog(log);

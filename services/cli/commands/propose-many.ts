@@ -5,9 +5,9 @@ import type { ProposeStream } from '../../../shared/client/index.ts';
 import { readPayload } from '../../../shared/wire/codec/client.ts';
 import { OK } from '../context.ts';
 import { EXIT, PartialError, exitCodeOf, worseCode } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
-import { shellName } from '../../../shared/view/text.ts';
-import { parseValue } from '../../../shared/view/values.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { shellName } from '../../../shared/ops/text.ts';
+import { parseValue } from '../../../shared/ops/values.ts';
 import type { Printer, Ranges } from './propose-printer.ts';
 
 export type Given = string | Uint8Array;

@@ -11,8 +11,8 @@ import type {
 } from '../../../shared/client/index.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { Context } from '../context.ts';
-import { showName, countText } from '../../../shared/view/text.ts';
-import { jsonValue, showValue } from '../../../shared/view/values.ts';
+import { showName, countText } from '../../../shared/ops/text.ts';
+import { jsonValue, showValue } from '../../../shared/ops/values.ts';
 
 /** Numbers of values, from the first to the last. */
 type Range = [number, number];

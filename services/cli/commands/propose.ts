@@ -2,9 +2,9 @@
 import type { ProposeStream, SynodClient } from '../../../shared/client/index.ts';
 import { OK, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
-import { showName } from '../../../shared/view/text.ts';
-import { linesOf, linesOfFile } from '../../../shared/view/values.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { showName } from '../../../shared/ops/text.ts';
+import { linesOf, linesOfFile } from '../../../shared/ops/values.ts';
 import { signalsHeard } from '../io.ts';
 import { changeBy } from '../one-change.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';

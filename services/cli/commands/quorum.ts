@@ -14,11 +14,11 @@ import {
 } from '../../../shared/paxos/quorum/quorum.ts';
 import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
-import { legalSystems } from '../../../shared/view/configuration/operator.ts';
-import { table } from '../../../shared/view/table.ts';
-import { shellText, showLine } from '../../../shared/view/text.ts';
+import { legalSystems } from '../../../shared/ops/configuration/operator.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { shellText, showLine } from '../../../shared/ops/text.ts';
 
 export interface QuorumOptions {
   readonly acceptors?: string;

@@ -1,17 +1,17 @@
 /** `synodctl log trim`, `log keep` and `log end`: how much of a log the learners keep. */
 import { ClientError } from '../../../shared/client/index.ts';
-import { sizeText } from '../../../shared/platform/config/values.ts';
+import { sizeText } from '../../../shared/process/config/values.ts';
 import type { Retention, RetentionCommand, RetentionList, RetentionResult } from '../../../shared/machine/retention.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
 import { OK, parseNumber, parseSize, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
-import { names } from '../../../shared/view/configuration/words.ts';
-import { askPlace } from '../../../shared/view/gather.ts';
-import { untilInterrupted } from '../../../shared/view/reach.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
-import { showName } from '../../../shared/view/text.ts';
+import { names } from '../../../shared/ops/configuration/words.ts';
+import { askPlace } from '../../../shared/ops/gather.ts';
+import { untilInterrupted } from '../../../shared/ops/reach.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { showName } from '../../../shared/ops/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface RetentionOptions {

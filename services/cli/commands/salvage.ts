@@ -2,13 +2,13 @@
 import { existsSync, rmSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { keepingOwner } from '../../../shared/platform/lmdb/lock-file.ts';
-import { requireScannable, ScannedRows } from '../../../shared/platform/lmdb/scanned.ts';
+import { keepingOwner } from '../../../shared/replica/lmdb/lock-file.ts';
+import { requireScannable, ScannedRows } from '../../../shared/replica/lmdb/scanned.ts';
 import { LOST_IDENTITY, readIdentity, readLogs } from '../../../shared/replica/head.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
-import { storeLog, storeNumber } from '../../../shared/store/log.ts';
-import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { storeLog, storeNumber } from '../../../shared/kv/log.ts';
+import { bytesText, countText, showLine } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { seeThrough } from '../restore/ended.ts';

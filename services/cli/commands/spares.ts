@@ -1,11 +1,11 @@
 /** What `synodctl status` tells a person to do about a spare (R17). */
 import type { Context } from '../context.ts';
-import { canChange } from '../../../shared/view/deciding.ts';
-import type { Deciding } from '../../../shared/view/deciding.ts';
-import type { EndpointOptions } from '../../../shared/view/endpoints.ts';
+import { canChange } from '../../../shared/ops/deciding.ts';
+import type { Deciding } from '../../../shared/ops/deciding.ts';
+import type { EndpointOptions } from '../../../shared/ops/endpoints.ts';
 import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
-import type { Member } from '../../../shared/view/member.ts';
-import { shellText } from '../../../shared/view/text.ts';
+import type { Member } from '../../../shared/ops/member.ts';
+import { shellText } from '../../../shared/ops/text.ts';
 
 /** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
 export function spareNote({ spare }: Member): string {

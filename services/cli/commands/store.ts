@@ -2,14 +2,14 @@
 import { ClientError } from '../../../shared/client/index.ts';
 import { DEFAULT_STORE, KEEP_MS_MAX, PORT_STEP } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../../../shared/machine/stores.ts';
-import { durationText, sizeText } from '../../../shared/platform/config/values.ts';
-import { storeLog } from '../../../shared/store/log.ts';
+import { durationText, sizeText } from '../../../shared/process/config/values.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
 import { OK, parseDuration, parseNumber, parseSize, withClient } from '../context.ts';
-import { askLearners, listedBy, placesOf } from '../../../shared/view/store/served.ts';
-import type { Learner } from '../../../shared/view/store/served.ts';
+import { askLearners, listedBy, placesOf } from '../../../shared/ops/store/served.ts';
+import type { Learner } from '../../../shared/ops/store/served.ts';
 import type { Context } from '../context.ts';
-import { table } from '../../../shared/view/table.ts';
-import { countText } from '../../../shared/view/text.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { countText } from '../../../shared/ops/text.ts';
 import { executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {

@@ -1,6 +1,6 @@
 /** The lines of `synodctl top`: everything in 80 columns, and in as many lines as there are. */
 import { painted } from '../sheet.ts';
-import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/view/text.ts';
+import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { leaderText, noLogsText } from './log-rows.ts';
 import { ENDS } from './top-view.ts';
 import type { Quantiles, Row, View } from './top-view.ts';

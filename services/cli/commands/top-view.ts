@@ -1,11 +1,11 @@
 /** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
 import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { Endpoints } from '../../../shared/view/endpoints.ts';
-import { decidingOf } from '../../../shared/view/deciding.ts';
-import type { Deciding } from '../../../shared/view/deciding.ts';
-import type { Member, Said } from '../../../shared/view/gather.ts';
-import { logRows } from '../../../shared/view/log-rows.ts';
-import type { LogRow } from '../../../shared/view/log-rows.ts';
+import type { Endpoints } from '../../../shared/ops/endpoints.ts';
+import { decidingOf } from '../../../shared/ops/deciding.ts';
+import type { Deciding } from '../../../shared/ops/deciding.ts';
+import type { Member, Said } from '../../../shared/ops/gather.ts';
+import { logRows } from '../../../shared/ops/log-rows.ts';
+import type { LogRow } from '../../../shared/ops/log-rows.ts';
 
 /** What all members said at one moment. */
 export interface Sample {

@@ -1,11 +1,11 @@
 /** `synodctl top`: the whole cluster at work, drawn again every second. */
 import { sleep } from '../../../shared/client/retry.ts';
-import { realClock } from '../../../shared/platform/clock.ts';
+import { realClock } from '../../../shared/process/clock.ts';
 import { OK, contextOf, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
-import { gather } from '../../../shared/view/gather.ts';
-import { onceEach } from '../../../shared/view/identities.ts';
+import { gather } from '../../../shared/ops/gather.ts';
+import { onceEach } from '../../../shared/ops/identities.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';

@@ -4,13 +4,13 @@
  */
 import type { Traced } from '../../../shared/client/trace.ts';
 import type { Io } from '../io.ts';
-import { ageText } from '../../../shared/view/text.ts';
+import { ageText } from '../../../shared/ops/text.ts';
 import { TextChart } from '../trace/chart.ts';
-import { jsonLine } from '../../../shared/view/trace/recording.ts';
-import type { Row } from '../../../shared/view/trace/rows.ts';
+import { jsonLine } from '../../../shared/ops/trace/recording.ts';
+import type { Row } from '../../../shared/ops/trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
-import type { Verdict } from '../../../shared/view/demo/claims.ts';
-import type { Teller, Words } from '../../../shared/view/demo/teller.ts';
+import type { Verdict } from '../../../shared/ops/demo/claims.ts';
+import type { Teller, Words } from '../../../shared/ops/demo/teller.ts';
 
 const COLUMNS = 80;
 const BOLD = 1;

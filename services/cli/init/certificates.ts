@@ -1,8 +1,8 @@
 /** The authority of a cluster and the certificates of its holders: made where they are missing, and renewed before they expire. */
 import { X509Certificate, createHash, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { isSignedBy } from '../../../shared/platform/tls/chain.ts';
-import type { InitRecord } from '../../../shared/view/init.ts';
+import { isSignedBy } from '../../../shared/rpc/tls/chain.ts';
+import type { InitRecord } from '../../../shared/ops/init.ts';
 import { issue, makeAuthority } from '../cert/authority.ts';
 import type { Pair } from '../cert/authority.ts';
 import { domainOf } from '../cert/names.ts';

@@ -1,9 +1,9 @@
 /** The members that init is told of. */
 import type { RoleName } from '../../../shared/client/local-ports.ts';
-import { endpoints, parseHostPort } from '../../../shared/platform/config/values.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { endpoints, parseHostPort } from '../../../shared/process/config/values.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { hostsOf } from '../cert/names.ts';
-import { isLoopback } from '../../../shared/platform/loopback.ts';
+import { isLoopback } from '../../../shared/rpc/loopback.ts';
 
 export interface Member {
   readonly role: RoleName;

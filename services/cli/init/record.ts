@@ -1,8 +1,8 @@
 /** Which cluster init works for: the one of its record, or a new one. */
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { initRecord } from '../../../shared/view/init.ts';
-import type { InitRecord } from '../../../shared/view/init.ts';
+import { initRecord } from '../../../shared/ops/init.ts';
+import type { InitRecord } from '../../../shared/ops/init.ts';
 import { domainOf } from '../cert/names.ts';
 import { RECORD } from './site.ts';
 import type { Site } from './site.ts';

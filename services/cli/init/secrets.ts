@@ -2,9 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { z } from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { CORE, bodyOf, find } from '../../../shared/platform/kubernetes.ts';
-import type { Api } from '../../../shared/platform/kubernetes.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { CORE, bodyOf, find } from '../../../shared/process/kubernetes.ts';
+import type { Api } from '../../../shared/process/kubernetes.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { addressesOf, membersOf } from './members.ts';
 import { AUTHORITY, OPERATOR, RECORD } from './site.ts';
 import type { Files, Holder, Settings, Site } from './site.ts';

@@ -1,6 +1,6 @@
 /** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { blamesMemory, heapLimit } from '../../../shared/platform/heap.ts';
+import { blamesMemory, heapLimit } from '../../../shared/process/heap.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';

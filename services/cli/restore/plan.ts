@@ -5,11 +5,11 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
 import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { newId } from '../../../shared/platform/clock.ts';
-import { configurationId } from '../../../shared/platform/configuration.ts';
-import { requireComplete } from '../../../shared/platform/incomplete.ts';
+import { newId } from '../../../shared/process/clock.ts';
+import { configurationId } from '../../../shared/host/configuration.ts';
+import { requireComplete } from '../../../shared/process/incomplete.ts';
 import { parseNumber } from '../context.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 
 export interface RestoreOptions {
   readonly into?: string;

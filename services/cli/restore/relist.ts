@@ -15,8 +15,8 @@ import {
 } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresCommand } from '../../../shared/machine/stores.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { revisionBeyond } from '../../../shared/store/first-revision.ts';
-import { storeNumber } from '../../../shared/store/log.ts';
+import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
+import { storeNumber } from '../../../shared/kv/log.ts';
 import { appendCommands } from './revisions.ts';
 
 export type Relisted = readonly Pick<StoreEntry, 'name' | 'number' | 'port'>[];

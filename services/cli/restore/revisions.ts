@@ -1,6 +1,6 @@
 /**
  * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store takes the last step of an
- * install (`shared/store/install.ts`), in two more entries of its log.
+ * install (`shared/kv/install.ts`), in two more entries of its log.
  */
 import { randomBytes } from 'node:crypto';
 import { Batch } from '../../../shared/base/batch.ts';
@@ -9,10 +9,10 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { isStoreLog } from '../../../shared/machine/stores.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import { newId } from '../../../shared/platform/clock.ts';
+import { newId } from '../../../shared/process/clock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { readHead } from '../../../shared/store/head.ts';
-import { STORE_VERSION } from '../../../shared/store/machine.ts';
+import { readHead } from '../../../shared/kv/head.ts';
+import { STORE_VERSION } from '../../../shared/kv/machine.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 
 /** One opens a session, the other holds the command. */

@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { TIMER_MS_MAX } from '../../../shared/platform/clock.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { TIMER_MS_MAX } from '../../../shared/process/clock.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
 

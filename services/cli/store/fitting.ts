@@ -2,10 +2,10 @@
 import { idKey } from '../../../shared/base/id-key.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { nameOf } from '../../../shared/client/store/keys.ts';
-import { ROOT } from '../../../shared/store/rights.ts';
-import { STORE_KEY_BYTES_MAX } from '../../../shared/store/rows.ts';
-import type { Recorded } from '../../../shared/store/snapshot.ts';
-import { GRANTS_MAX } from '../../../shared/store/users.ts';
+import { ROOT } from '../../../shared/kv/rights.ts';
+import { STORE_KEY_BYTES_MAX } from '../../../shared/kv/rows.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
+import { GRANTS_MAX } from '../../../shared/kv/users.ts';
 import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';

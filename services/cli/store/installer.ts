@@ -1,7 +1,7 @@
 /** Installs a state into a store of Synod (proto/synod/store/v1/install.proto). */
 import { ClientError } from '../../../shared/client/index.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
-import type { Recorded } from '../../../shared/store/snapshot.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { InstallRequest, InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { SnapshotOrigin, SnapshotRecord } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';

@@ -1,8 +1,8 @@
 /** What the flags and the environment say about a store. */
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
-import { givenSecret, operateStore } from '../../../shared/view/credential.ts';
-import { findStore, parseUser } from '../../../shared/view/store/place.ts';
+import { givenSecret, operateStore } from '../../../shared/ops/credential.ts';
+import { findStore, parseUser } from '../../../shared/ops/store/place.ts';
 import { timeoutOf, tlsOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
 import type { Io } from '../io.ts';

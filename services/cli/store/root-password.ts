@@ -3,8 +3,8 @@ import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { StorePlace } from '../../../shared/client/store/client.ts';
-import { ROOT } from '../../../shared/store/rights.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { ROOT } from '../../../shared/kv/rights.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 
 /** As for every password of a store. */

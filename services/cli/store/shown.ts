@@ -1,11 +1,11 @@
 /** Keys and values of a store: as they are given on a command line, and as they are printed. */
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { signalsHeard } from '../io.ts';
 import type { Io } from '../io.ts';
-import { bytesOfFile, jsonValue, parseValue, showValue, textOf } from '../../../shared/view/values.ts';
+import { bytesOfFile, jsonValue, parseValue, showValue, textOf } from '../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { leaseText } from '../../../shared/view/store/lease.ts';
-import { showLine, showName } from '../../../shared/view/text.ts';
+import { leaseText } from '../../../shared/ops/store/lease.ts';
+import { showLine, showName } from '../../../shared/ops/text.ts';
 
 export interface FormOptions {
   readonly hex?: boolean;

@@ -15,11 +15,11 @@ import {
   SNAPSHOT_START,
   SnapshotReader,
   writeRecord,
-} from '../../../shared/store/snapshot.ts';
-import type { Recorded } from '../../../shared/store/snapshot.ts';
+} from '../../../shared/kv/snapshot.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 

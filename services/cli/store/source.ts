@@ -1,7 +1,7 @@
 /** A running store as records, all of one revision, for `import`. */
 import { idKey } from '../../../shared/base/id-key.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import type { Recorded } from '../../../shared/store/snapshot.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import {
   AuthService,
   ClusterService,

@@ -1,4 +1,4 @@
-import type { Recorded } from '../../../shared/store/snapshot.ts';
+import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import type { InstallResponse } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { SnapshotOrigin } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 

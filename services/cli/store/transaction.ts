@@ -8,9 +8,9 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { parseNumber } from '../context.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
-import { readLease } from '../../../shared/view/store/lease.ts';
+import { readLease } from '../../../shared/ops/store/lease.ts';
 import { readBytes, readKey } from './shown.ts';
 import type { Form } from './shown.ts';
 

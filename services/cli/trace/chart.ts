@@ -1,6 +1,6 @@
 /** A message-sequence chart in a terminal: time runs down, one lane for each member. */
-import type { Row } from '../../../shared/view/trace/rows.ts';
-import type { Part } from '../../../shared/view/trace/words.ts';
+import type { Row } from '../../../shared/ops/trace/rows.ts';
+import type { Part } from '../../../shared/ops/trace/words.ts';
 import { wrapWords } from './wrap.ts';
 
 /** Cells of one lane, and of the time in front. */

@@ -1,8 +1,8 @@
 /** One line of the timeline, for people. */
 import { memberShort } from '../../../shared/client/trace.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
-import { showLine, timeText } from '../../../shared/view/text.ts';
-import { describe, logText } from '../../../shared/view/trace/words.ts';
+import { showLine, timeText } from '../../../shared/ops/text.ts';
+import { describe, logText } from '../../../shared/ops/trace/words.ts';
 
 /** `16:02:03.412  p1 ──▶ a*   prepare 4.p1` */
 export function timelineLine(event: Traced, showLog: boolean): string {

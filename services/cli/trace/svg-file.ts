@@ -1,9 +1,9 @@
 /** The file of `--svg`. */
 import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { isThere } from '../../../shared/platform/whole-file.ts';
-import { showName } from '../../../shared/view/text.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { isThere } from '../../../shared/process/whole-file.ts';
+import { showName } from '../../../shared/ops/text.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
 
 /** How long a full pipe is waited for in all, and between two tries. No signal is handled meanwhile. Milliseconds. */

@@ -2,9 +2,9 @@
  * A message-sequence chart as one self-contained SVG, as wide as the text of a repository page. Time runs down. Each member has a lane,
  * and the words of each row stand to the right of all lanes, where they hide nothing.
  */
-import { showLine } from '../../../shared/view/text.ts';
-import type { Row, Scene, Step } from '../../../shared/view/trace/rows.ts';
-import type { Part } from '../../../shared/view/trace/words.ts';
+import { showLine } from '../../../shared/ops/text.ts';
+import type { Row, Scene, Step } from '../../../shared/ops/trace/rows.ts';
+import type { Part } from '../../../shared/ops/trace/words.ts';
 import { wrapWords } from './wrap.ts';
 
 export interface SvgOptions {

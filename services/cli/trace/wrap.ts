@@ -1,4 +1,4 @@
-import { columnsOf, showLine } from '../../../shared/view/text.ts';
+import { columnsOf, showLine } from '../../../shared/ops/text.ts';
 
 /** Lines of at most `width` columns; those after the first leave room for `indent`. Only a word that is longer than a line is cut. */
 export function wrapWords(text: string, width: number, indent = 0): string[] {

@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import { HOST } from '../../../shared/client/local-ports.ts';
 import { readTls } from '../../../shared/client/places.ts';
-import { listens } from '../../../shared/platform/listens.ts';
+import { listens } from '../../../shared/rpc/listens.ts';
 import { securedBy } from '../../../shared/client/tls.ts';
-import { listen } from '../../../shared/platform/admin/http.ts';
-import { realClock, within } from '../../../shared/platform/clock.ts';
-import { VERSION } from '../../../shared/platform/version.ts';
-import type { Log } from '../../../shared/ports/telemetry.ts';
-import { findEndpoints } from '../../../shared/view/endpoints.ts';
-import { readRecording } from '../../../shared/view/trace/recording.ts';
+import { listen } from '../../../shared/rpc/admin.ts';
+import { realClock, within } from '../../../shared/process/clock.ts';
+import { VERSION } from '../../../shared/process/version.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { findEndpoints } from '../../../shared/ops/endpoints.ts';
+import { readRecording } from '../../../shared/ops/trace/recording.ts';
 import type { Right } from '../api/protocol.ts';
 import type { Session } from '../api/session.ts';
 import { Answers, LIMITS } from './answer.ts';
@@ -28,8 +28,8 @@ import { liveOverview } from './overview.ts';
 import { shared } from './polled.ts';
 import type { AnyRoute, Processes, Setting } from './route.ts';
 import { allRoutes, recordingRoutes } from './routes.ts';
-import { isLoopback } from '../../../shared/platform/loopback.ts';
-import { givenSecret, operate } from '../../../shared/view/credential.ts';
+import { isLoopback } from '../../../shared/rpc/loopback.ts';
+import { givenSecret, operate } from '../../../shared/ops/credential.ts';
 
 export interface ConsoleOptions {
   /** Default 127.0.0.1. */

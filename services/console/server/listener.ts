@@ -7,12 +7,12 @@ import { createServer as createTlsServer } from 'node:https';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { boundHandshakes, FULL_HANDSHAKES } from '../../../shared/grpc-server/handshakes.ts';
-import { boundCallers } from '../../../shared/platform/admin/http.ts';
-import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
-import { Certificates } from '../../../shared/platform/tls/certificates.ts';
-import { Identities } from '../../../shared/platform/tls/identity.ts';
-import type { Log } from '../../../shared/ports/telemetry.ts';
+import { boundHandshakes, FULL_HANDSHAKES } from '../../../shared/rpc/server/handshakes.ts';
+import { boundCallers } from '../../../shared/rpc/admin.ts';
+import { BOUNDED, inOrder } from '../../../shared/rpc/http-server.ts';
+import { Certificates } from '../../../shared/rpc/tls/certificates.ts';
+import { Identities } from '../../../shared/rpc/tls/identity.ts';
+import type { Log } from '../../../shared/base/log.ts';
 import type { CertifiedUsers } from './login.ts';
 import type { Setting } from './route.ts';
 

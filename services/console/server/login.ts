@@ -2,8 +2,8 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { Identities } from '../../../shared/platform/tls/identity.ts';
-import { knownAt } from '../../../shared/platform/tls/membership.ts';
+import type { Identities } from '../../../shared/rpc/tls/identity.ts';
+import { knownAt } from '../../../shared/rpc/tls/membership.ts';
 import type { Right } from '../api/protocol.ts';
 import { Refusal } from './guard.ts';
 

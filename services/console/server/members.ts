@@ -1,11 +1,11 @@
 /** The view "members": configurations, quorums, every member, and the acts of an operator. */
 import { z } from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { parseHostPort } from '../../../shared/platform/config/values.ts';
+import { parseHostPort } from '../../../shared/process/config/values.ts';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
-import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
-import { guessedAmong } from '../../../shared/view/endpoints.ts';
-import { gather } from '../../../shared/view/gather.ts';
+import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
+import { guessedAmong } from '../../../shared/ops/endpoints.ts';
+import { gather } from '../../../shared/ops/gather.ts';
 import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
 import type { MembersApi } from '../api/members.ts';

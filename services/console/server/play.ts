@@ -1,9 +1,9 @@
 /** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else disrupts. */
 import { z } from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { checkCluster, DEMOS } from '../../../shared/view/demo/demos.ts';
-import type { Demo } from '../../../shared/view/demo/demos.ts';
-import { withPresentAcceptors } from '../../../shared/view/gather.ts';
+import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';
+import type { Demo } from '../../../shared/ops/demo/demos.ts';
+import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
 import { keyOf } from '../api/overview.ts';
 import { LINK_HURTS, MEMBER_HURTS, TOURS } from '../api/play.ts';
 import type { PlayApi, TourOffer } from '../api/play.ts';

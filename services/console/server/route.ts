@@ -1,8 +1,8 @@
 /** What a view gives the server, and what it gets from it. */
 import type { ZodType } from 'zod';
-import type { Log } from '../../../shared/ports/telemetry.ts';
-import type { Reach } from '../../../shared/view/reach.ts';
-import type { Recording } from '../../../shared/view/trace/recording.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import type { Reach } from '../../../shared/ops/reach.ts';
+import type { Recording } from '../../../shared/ops/trace/recording.ts';
 import type { Overview } from '../api/overview.ts';
 import type { Act, Feed, Query, Right, Role, Text } from '../api/protocol.ts';
 

@@ -1,9 +1,9 @@
 /** etcd's Auth service. Passwords become hashes here, before they enter the log. */
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { readRights, ROOT, roleOf, userOf } from '../../../shared/store/rights.ts';
-import { namesOf } from '../../../shared/store/users.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { readRights, ROOT, roleOf, userOf } from '../../../shared/kv/rights.ts';
+import { namesOf } from '../../../shared/kv/users.ts';
 import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
@@ -12,7 +12,7 @@ import type {
   ResponseHeader,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { hashPassword, isPassword, makeToken, newTokenKey } from './tokens.ts';
 import { unsupported } from './served-store.ts';

@@ -2,11 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { membersOf } from '../../../shared/store/members.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { membersOf } from '../../../shared/kv/members.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';

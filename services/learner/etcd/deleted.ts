@@ -5,8 +5,8 @@
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import type { WaiterKind } from '../../../shared/node/learner/barrier.ts';
-import type { LearnerNode } from '../../../shared/node/learner/node.ts';
+import type { WaiterKind } from '../barrier.ts';
+import type { LearnerNode } from '../node.ts';
 import { listedStores } from './listed.ts';
 import type { StorePorts } from './server.ts';
 

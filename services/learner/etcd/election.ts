@@ -1,8 +1,8 @@
 /** etcd's Election service. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import type { LeaderKey } from '../../../shared/wire/gen-store/etcd/election.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';

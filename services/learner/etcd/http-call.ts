@@ -1,13 +1,13 @@
 /** A call that came as JSON by HTTP/1, as the handlers of gRPC see it. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { messageOf } from '../../../shared/base/errors.ts';
-import type { Unread } from '../../../shared/platform/grpc/http1.ts';
-import type { CallListener, ServedCall } from '../../../shared/grpc-server/call.ts';
-import { join } from '../../../shared/grpc-server/message-reader.ts';
-import { peerOf } from '../../../shared/grpc-server/peer.ts';
-import { Field, RequestHeaders } from '../../../shared/grpc-server/headers.ts';
-import { SERVER_LIMITS } from '../../../shared/grpc-server/limits.ts';
-import type { CallStatus } from '../../../shared/grpc-server/response-headers.ts';
+import type { Unread } from '../../../shared/rpc/http1.ts';
+import type { CallListener, ServedCall } from '../../../shared/rpc/server/call.ts';
+import { join } from '../../../shared/rpc/server/message-reader.ts';
+import { peerOf } from '../../../shared/rpc/server/peer.ts';
+import { Field, RequestHeaders } from '../../../shared/rpc/server/headers.ts';
+import { SERVER_LIMITS } from '../../../shared/rpc/server/limits.ts';
+import type { CallStatus } from '../../../shared/rpc/server/response-headers.ts';
 import { codeNumber } from '../../../shared/wire/status.ts';
 import type { JsonMethod } from './json-methods.ts';
 

@@ -1,10 +1,10 @@
 /** Synod's Install service. What must not differ between learners is settled here: the time, the key for tokens, the hash of a password. */
 import { LIMITS } from '../../../shared/base/limits.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { stagedBytes } from '../../../shared/store/install.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { stagedBytes } from '../../../shared/kv/install.ts';
 import { InstallRequest, InstallServiceService } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import type { InstallPart, InstallPublish } from '../../../shared/wire/gen-store/synod/store/v1/install.ts';
 import { Install } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';

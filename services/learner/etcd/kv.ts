@@ -1,16 +1,16 @@
 /** etcd's KV service. */
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { checkPut, checkRange, checkTxn, countOps, requireKey } from '../../../shared/store/checks.ts';
-import { isSwept } from '../../../shared/store/compaction.ts';
-import { isPlainGet, range } from '../../../shared/store/range.ts';
-import { find } from '../../../shared/store/reading.ts';
-import { isReadOnly, txn } from '../../../shared/store/txn.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { checkPut, checkRange, checkTxn, countOps, requireKey } from '../../../shared/kv/checks.ts';
+import { isSwept } from '../../../shared/kv/compaction.ts';
+import { isPlainGet, range } from '../../../shared/kv/range.ts';
+import { find } from '../../../shared/kv/reading.ts';
+import { isReadOnly, txn } from '../../../shared/kv/txn.ts';
 import { orEncoded, withSharedWriter } from '../../../shared/wire/encoded.ts';
 import { KVService, PutResponse, RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
 import { wholeDeletion, wholeTxn } from './previous.ts';
 import type { ServedStore } from './served-store.ts';
 import { streamRange } from './range-stream.ts';

@@ -1,11 +1,11 @@
 /** etcd's Lease service. */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { keysOf, leaseOf, leasesOf } from '../../../shared/store/leases.ts';
+import type { StreamContext } from '../../../shared/rpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { keysOf, leaseOf, leasesOf } from '../../../shared/kv/leases.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';

@@ -3,9 +3,9 @@
  * the client goes on at another member.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { StoreNode } from '../../../shared/node/store/node.ts';
-import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
+import type { StoreNode } from './node.ts';
+import type { StreamContext } from '../../../shared/rpc/context.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
 
 const EVERY_MS = 1_000;
 const LATE_MS = 3_000;

@@ -4,11 +4,11 @@
  */
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { requireKey } from '../../../shared/store/checks.ts';
-import { range } from '../../../shared/store/range.ts';
-import { boundsOf, find } from '../../../shared/store/reading.ts';
-import { STORE_KEY_BYTES_MAX } from '../../../shared/store/rows.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { requireKey } from '../../../shared/kv/checks.ts';
+import { range } from '../../../shared/kv/range.ts';
+import { boundsOf, find } from '../../../shared/kv/reading.ts';
+import { STORE_KEY_BYTES_MAX } from '../../../shared/kv/rows.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
   Compare_CompareTarget,

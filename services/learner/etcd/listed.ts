@@ -3,7 +3,7 @@ import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { storeLog } from '../../../shared/store/log.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
 
 const known = new WeakMap<LearnerStore, { readonly slots: number; readonly byLog: ReadonlyMap<string, StoreEntry> }>();
 

@@ -1,8 +1,8 @@
 /** etcd's Lock service. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { requireKey } from '../../../shared/store/checks.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { requireKey } from '../../../shared/kv/checks.ts';
 import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { takePlace, waitForTurn } from './line.ts';

@@ -1,13 +1,13 @@
 /** etcd's Maintenance service, as far as it means something here. */
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { hashAt } from '../../../shared/store/hash.ts';
-import { alarmsOf } from '../../../shared/store/machine.ts';
-import { membersOf } from '../../../shared/store/members.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { hashAt } from '../../../shared/kv/hash.ts';
+import { alarmsOf } from '../../../shared/kv/machine.ts';
+import { membersOf } from '../../../shared/kv/members.ts';
 import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import { unsupported } from './served-store.ts';

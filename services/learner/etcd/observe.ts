@@ -4,12 +4,12 @@
  */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Watcher } from '../../../shared/node/store/watches.ts';
-import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { boundsOf, keyValue } from '../../../shared/store/reading.ts';
-import type { Bounds } from '../../../shared/store/reading.ts';
-import type { Event } from '../../../shared/store/rows.ts';
+import type { Watcher } from './watches.ts';
+import type { StreamContext } from '../../../shared/rpc/context.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { boundsOf, keyValue } from '../../../shared/kv/reading.ts';
+import type { Bounds } from '../../../shared/kv/reading.ts';
+import type { Event } from '../../../shared/kv/rows.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { LeaderResponse } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { RangeRequest_SortOrder as Order } from '../../../shared/wire/gen-store/etcd/rpc.ts';

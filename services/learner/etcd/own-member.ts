@@ -1,7 +1,7 @@
 /** This learner among the members of a store. Clients find the other members by that list. */
-import { Slices } from '../../../shared/platform/shared-work.ts';
-import type { Log } from '../../../shared/ports/telemetry.ts';
-import { isStarted, membersOf } from '../../../shared/store/members.ts';
+import { Slices } from '../../../shared/process/shared-work.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { isStarted, membersOf } from '../../../shared/kv/members.ts';
 import type { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Change, ServedStore } from './served-store.ts';
 

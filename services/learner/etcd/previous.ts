@@ -5,12 +5,12 @@
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { eventsOfMark } from '../../../shared/store/marked-events.ts';
-import { marksOf } from '../../../shared/store/marks.ts';
-import { eventAt, keyValue, PAUSE_BYTES } from '../../../shared/store/reading.ts';
-import type { Mark } from '../../../shared/store/rows.ts';
-import type { Steps } from '../../../shared/store/steps.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
+import { marksOf } from '../../../shared/kv/marks.ts';
+import { eventAt, keyValue, PAUSE_BYTES } from '../../../shared/kv/reading.ts';
+import type { Mark } from '../../../shared/kv/rows.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { DeleteRangeResponse, ResponseOp, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { DeleteRangeRequest, RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';

@@ -1,9 +1,9 @@
 /** Who may have a whole store with its password hashes, and who may replace it. Unlike etcd's calls, these are not open while login is off. */
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { readRights, ROOT } from '../../../shared/store/rights.ts';
-import type { Permits } from '../../../shared/store/rights.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { readRights, ROOT } from '../../../shared/kv/rights.ts';
+import type { Permits } from '../../../shared/kv/rights.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';
 import type { ServedStore } from './served-store.ts';
 

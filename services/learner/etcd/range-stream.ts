@@ -1,17 +1,17 @@
 /** etcd's RangeStream: the answer of a Range in parts, all of one revision. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { after } from '../../../shared/base/bytes.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { checkRange } from '../../../shared/store/checks.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { hasFilters, isSorted, range } from '../../../shared/store/range.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { checkRange } from '../../../shared/kv/checks.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { hasFilters, isSorted, range } from '../../../shared/kv/range.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse, RangeStreamResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { writeTo } from '../streaming.ts';
+import { writeTo } from '../grpc/streaming.ts';
 import { unsupported } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 

@@ -1,5 +1,5 @@
 /** All that a store serves by gRPC. */
-import type { ServeOptions } from '../../../shared/platform/grpc/server.ts';
+import type { ServeOptions } from '../../../shared/rpc/serve.ts';
 import { authService } from './auth.ts';
 import { clusterService } from './cluster.ts';
 import type { Listing } from './cluster.ts';

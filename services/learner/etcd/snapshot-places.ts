@@ -1,4 +1,4 @@
-import { untakenOf } from '../streaming.ts';
+import { untakenOf } from '../grpc/streaming.ts';
 
 /** Of a store at one learner (R14). Each snapshot puts all leases, users and roles into its stream at once. */
 export const SNAPSHOTS_MAX = 8;

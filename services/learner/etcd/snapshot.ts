@@ -1,24 +1,24 @@
-/** etcd's Snapshot: the store at one revision, in the format of shared/store/snapshot.ts. */
+/** etcd's Snapshot: the store at one revision, in the format of shared/kv/snapshot.ts. */
 import { createHash } from 'node:crypto';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { after } from '../../../shared/base/bytes.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import type { Head } from '../../../shared/store/head.ts';
-import { leaseOf } from '../../../shared/store/leases.ts';
-import { eachKey, withValues } from '../../../shared/store/reading.ts';
-import type { Found } from '../../../shared/store/reading.ts';
-import { readRights, roleOf, userOf } from '../../../shared/store/rights.ts';
-import { idIn, KIND, rowKeys } from '../../../shared/store/rows.ts';
-import { CHECKSUM_BYTES, paddingAfter, SNAPSHOT_START, writeRecord } from '../../../shared/store/snapshot.ts';
-import { PAGE } from '../../../shared/store/steps.ts';
-import type { Steps } from '../../../shared/store/steps.ts';
-import { namesOf } from '../../../shared/store/users.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import type { Head } from '../../../shared/kv/head.ts';
+import { leaseOf } from '../../../shared/kv/leases.ts';
+import { eachKey, withValues } from '../../../shared/kv/reading.ts';
+import type { Found } from '../../../shared/kv/reading.ts';
+import { readRights, roleOf, userOf } from '../../../shared/kv/rights.ts';
+import { idIn, KIND, rowKeys } from '../../../shared/kv/rows.ts';
+import { CHECKSUM_BYTES, paddingAfter, SNAPSHOT_START, writeRecord } from '../../../shared/kv/snapshot.ts';
+import { PAGE } from '../../../shared/kv/steps.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
+import { namesOf } from '../../../shared/kv/users.ts';
 import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { writeTo } from '../streaming.ts';
+import { writeTo } from '../grpc/streaming.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';

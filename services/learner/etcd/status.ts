@@ -1,6 +1,6 @@
 /** Errors as etcd's clients know them: by exact texts. What ours said goes along in a trailer, for people. */
 import type { SynodError } from '../../../shared/base/errors.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
 import { codeNumber, OUTCOME_TRAILER, statusOf } from '../../../shared/wire/status.ts';
 import type { Status } from '../../../shared/wire/status.ts';
 

@@ -3,9 +3,9 @@ import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Shares, Turns } from '../../../shared/base/shares.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { userOf } from '../../../shared/store/rights.ts';
-import type { Asker, Rights } from '../../../shared/store/rights.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { userOf } from '../../../shared/kv/rights.ts';
+import type { Asker, Rights } from '../../../shared/kv/rights.ts';
 import type { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { StorePlaces } from './store-places.ts';
 

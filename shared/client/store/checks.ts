@@ -1,6 +1,6 @@
 /** Finding out which store answers at a connection. */
 import type { ServiceError } from '@grpc/grpc-js';
-import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
+import type { CallTuning, Connection } from '../../rpc/connection.ts';
 import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';

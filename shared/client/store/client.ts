@@ -1,13 +1,13 @@
 /** Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that say what is wrong. */
 import { setMaxListeners } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
-import { realClock, realRandom } from '../../platform/clock.ts';
-import { Backoff } from '../../platform/grpc/backoff.ts';
+import { realClock, realRandom } from '../../process/clock.ts';
+import { Backoff } from '../../base/backoff.ts';
 import { securedBy } from '../tls.ts';
-import { connect } from '../../platform/grpc/connection.ts';
-import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
-import { FOR_VALUES } from '../../platform/grpc/options.ts';
-import type { Method } from '../../platform/grpc/methods.ts';
+import { connect } from '../../rpc/connection.ts';
+import type { CallTuning, Connection } from '../../rpc/connection.ts';
+import { FOR_VALUES } from '../../rpc/options.ts';
+import type { Method } from '../../rpc/methods.ts';
 import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError, isOtherRole } from '../errors.ts';

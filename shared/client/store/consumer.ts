@@ -1,5 +1,5 @@
 /** A reader of a log whose position is a key of the store. A commit moves it by compare-and-set, together with the effects of the entries. */
-import { newId } from '../../platform/clock.ts';
+import { newId } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';

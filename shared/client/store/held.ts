@@ -1,6 +1,6 @@
 /** A lease that is renewed for as long as something is held: keys, a lock, or the lead of an election. */
 import { setMaxListeners } from 'node:events';
-import { realClock, TIMER_MS_MAX } from '../../platform/clock.ts';
+import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
 import { KVService, LeaseService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { sleep } from '../retry.ts';

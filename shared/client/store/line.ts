@@ -2,7 +2,7 @@
  * Locks and elections, as etcd has them: everybody writes the key `NAME/LEASE`, and it is the turn of the key that was made first. The client
  * waits by itself, without the Lock service, so that it keeps its place when a learner goes away.
  */
-import { realClock } from '../../platform/clock.ts';
+import { realClock } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import {
   KVService,

@@ -1,6 +1,6 @@
 /** What the errors of a store mean, in words for people, and whether another attempt may help. */
 import { LOCAL_READ_ADVICE } from '../../base/errors.ts';
-import type { Connection } from '../../platform/grpc/connection.ts';
+import type { Connection } from '../../rpc/connection.ts';
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { ClientError, errorReader, isStoppedThere, worthRetrying } from '../errors.ts';

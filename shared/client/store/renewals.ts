@@ -1,5 +1,5 @@
 /** Renewals of leases, over a stream that lasts for one round of them. */
-import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
+import type { CallTuning, Connection } from '../../rpc/connection.ts';
 import { LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, messagesOf } from '../errors.ts';

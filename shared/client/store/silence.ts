@@ -2,9 +2,9 @@
  * Finds a silent learner before pings do. They wait 10 s, because on a slow link their answers come behind large values. A small call has
  * the same trouble, so a client whose call was only late leaves the matter to the pings for a while: each move begins a revision anew.
  */
-import { realClock } from '../../platform/clock.ts';
-import type { Connection } from '../../platform/grpc/connection.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { realClock } from '../../process/clock.ts';
+import type { Connection } from '../../rpc/connection.ts';
+import type { Clock } from '../../base/clock.ts';
 import { ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, worthRetrying } from '../errors.ts';
 

@@ -1,7 +1,7 @@
 /** The changes of keys, as they come or as they are still stored. */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { realClock } from '../../platform/clock.ts';
-import type { Connection } from '../../platform/grpc/connection.ts';
+import { realClock } from '../../process/clock.ts';
+import type { Connection } from '../../rpc/connection.ts';
 import { ClientError, CompactedError, isStoppedThere, messagesOf } from '../errors.ts';
 import { sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';

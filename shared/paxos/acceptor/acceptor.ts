@@ -72,7 +72,8 @@ import type {
 } from '../messages.ts';
 import { dropDisk, whyNeeded } from './holders.ts';
 import type { Weight } from './vote-index.ts';
-import type { Machine, Moment, NoteEffect } from '../step.ts';
+import type { Machine, Moment } from '../../base/step.ts';
+import type { NoteEffect } from '../notes.ts';
 
 export { ACCEPTOR_DEFAULTS } from './types.ts';
 export type { AcceptorEffect, AcceptorEvent, AcceptorLogStatus, AcceptorOptions } from './types.ts';

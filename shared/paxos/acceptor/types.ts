@@ -14,7 +14,7 @@ import type {
   VoteRange,
   Votes,
 } from '../messages.ts';
-import type { NoteEffect } from '../step.ts';
+import type { NoteEffect } from '../notes.ts';
 import type { Piece } from './vote-index.ts';
 
 export interface AcceptorOptions {

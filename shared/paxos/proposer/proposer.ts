@@ -9,7 +9,7 @@ import { FastLogs } from '../fast/logs.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Finish, Forward, PeerMessage, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
-import type { Machine, Moment } from '../step.ts';
+import type { Machine, Moment } from '../../base/step.ts';
 import { Decrees } from './decrees.ts';
 import { Election } from './election.ts';
 import { Finishing } from './finishing.ts';

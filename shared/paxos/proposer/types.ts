@@ -8,7 +8,7 @@ import type { QuorumSystem } from '../quorum/quorum.ts';
 import { CallerShares, Expired } from './caller-shares.ts';
 import { PromiseRoom } from './promise-room.ts';
 import { Rounds, type HeardRound } from './rounds.ts';
-import type { NoteEffect } from '../step.ts';
+import type { NoteEffect } from '../notes.ts';
 
 export interface ProposerOptions {
   readonly heartbeatMs: number;

@@ -22,7 +22,7 @@ import type {
   VoteRange,
   WouldPromise,
 } from '../../paxos/messages.ts';
-import type { Configuration } from '../../paxos/membership/configuration.ts';
+import type { Configuration } from '../../membership/configuration.ts';
 import { Batch } from '../../base/batch.ts';
 import { copyOf } from '../../base/bytes.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';

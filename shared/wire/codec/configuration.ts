@@ -1,8 +1,8 @@
 /** Configurations (R17) in messages and on an acceptor's disk. */
 import { BALLOT_ZERO } from '../../paxos/ballot.ts';
-import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '../../paxos/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
-import type { ConfigurationState } from '../../paxos/membership/successor.ts';
+import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '../../membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../../membership/configuration.ts';
+import type { ConfigurationState } from '../../membership/successor.ts';
 import { ConfigurationRecord } from '../gen/journal/v1/record.ts';
 import type { ConfigurationMember as WireMember } from '../gen/synod/v1/configuration.ts';
 import { Configuration as WireConfiguration } from '../gen/synod/v1/configuration.ts';

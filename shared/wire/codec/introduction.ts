@@ -7,8 +7,8 @@ import type {
   Remembered,
   Roster,
   RosterState,
-} from '../../paxos/membership/introduction.ts';
-import { disksOf } from '../../paxos/membership/introduction.ts';
+} from '../../membership/introduction.ts';
+import { disksOf } from '../../membership/introduction.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import type { IntroduceResponse } from '../gen/synod/v1/acceptor_service.ts';
 import type { Remembered as WireRemembered } from '../gen/synod/v1/common.ts';

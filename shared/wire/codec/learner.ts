@@ -1,8 +1,8 @@
 /** Between learners and acceptors: converts domain messages to and from frames of AcceptorService.Follow. */
 import { assertNever } from '../../base/assert.ts';
 import type { Batch } from '../../base/batch.ts';
-import type { Configuration } from '../../paxos/membership/configuration.ts';
-import type { Disks, Remembered } from '../../paxos/membership/introduction.ts';
+import type { Configuration } from '../../membership/configuration.ts';
+import type { Disks, Remembered } from '../../membership/introduction.ts';
 import type {
   Ended,
   Fetch,

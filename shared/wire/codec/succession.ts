@@ -1,6 +1,6 @@
 /** The messages of ConfigurationService, with which acceptors go from one configuration to the next (R17). */
-import type { Configuration } from '../../paxos/membership/configuration.ts';
-import type { Register } from '../../paxos/membership/successor.ts';
+import type { Configuration } from '../../membership/configuration.ts';
+import type { Register } from '../../membership/successor.ts';
 import type { Promised, RecordedLearner } from '../../paxos/messages.ts';
 import { shortened } from '../../base/errors.ts';
 import type * as wire from '../gen/synod/v1/configuration_service.ts';

@@ -2,8 +2,8 @@
 import { errorReader, messagesOf } from '../../../shared/client/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { securedBy } from '../../../shared/client/tls.ts';
-import { connect } from '../../../shared/platform/grpc/connection.ts';
-import type { CallTuning, Connection } from '../../../shared/platform/grpc/connection.ts';
+import { connect } from '../../../shared/rpc/connection.ts';
+import type { CallTuning, Connection } from '../../../shared/rpc/connection.ts';
 import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';

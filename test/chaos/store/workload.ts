@@ -4,7 +4,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import type { Connection } from '../../../shared/platform/grpc/connection.ts';
+import type { Connection } from '../../../shared/rpc/connection.ts';
 import { LeaseService, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { drawCall, KEYS } from '../../linear/store/calls.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';

@@ -10,10 +10,10 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import type { Browser, Locator, Page } from 'playwright-core';
 import { acceptorSettings } from '../../../services/acceptor/config.ts';
 import type { RunningConsole } from '../../../services/console/server/console.ts';
-import { Members } from '../../../services/embedded/members.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
-import { FaultyCluster } from '../../../services/embedded/test-cluster.ts';
-import type { MemberName } from '../../../services/embedded/test-types.ts';
+import { Members } from '../../../services/local/embedded/members.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
+import { FaultyCluster } from '../../../services/local/embedded/test-cluster.ts';
+import type { MemberName } from '../../../services/local/embedded/test-types.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import type { Fault } from '../../../shared/wire/codec/fault.ts';
 import { eventually } from '../../e2e/cluster.ts';

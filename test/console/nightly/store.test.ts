@@ -10,14 +10,14 @@ import type { Browser, BrowserContextOptions, Locator, Page, Route } from 'playw
 import type { RunningConsole } from '../../../services/console/server/console.ts';
 import { SEARCH_KEYS, listKeys, seekOf } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
-import { startTestCluster } from '../../../services/embedded/testing.ts';
-import type { TestCluster } from '../../../services/embedded/testing.ts';
-import { Commands } from '../../../services/learner/commands.ts';
+import { startTestCluster } from '../../../services/local/embedded/testing.ts';
+import type { TestCluster } from '../../../services/local/embedded/testing.ts';
+import { Commands } from '../../../services/learner/grpc/commands.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
 import { storeOf } from '../../../shared/client/store/store.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
-import { Barrier } from '../../../shared/node/learner/barrier.ts';
+import { Barrier } from '../../../services/learner/barrier.ts';
 import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { scratch } from '../../e2e/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';

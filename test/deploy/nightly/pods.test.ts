@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { EXIT } from '../../../shared/platform/lifecycle.ts';
+import { EXIT } from '../../../shared/process/lifecycle.ts';
 import { built, eventually } from '../../e2e/cluster.ts';
 import { ROOT } from '../../tidy/source.ts';
 import { ROLES, dialled } from '../edges.ts';

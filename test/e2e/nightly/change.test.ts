@@ -6,9 +6,9 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { filesFor, tlsVariables } from '../../../deploy/local/certificates.ts';
-import { claimPortBase } from '../../../deploy/local/layout.ts';
-import { shellText } from '../../../shared/view/text.ts';
+import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
+import { claimPortBase } from '../../../services/local/layout.ts';
+import { shellText } from '../../../shared/ops/text.ts';
 import { Harness, ROOT, built, eventually, main, runToEnd, scratch, synodctl } from '../cluster.ts';
 import type { Ended } from '../cluster.ts';
 

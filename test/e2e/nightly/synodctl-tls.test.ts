@@ -6,11 +6,11 @@
 import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { filesFor, tlsVariables } from '../../../deploy/local/certificates.ts';
+import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { EXIT } from '../../../services/cli/exit.ts';
 import { run } from '../../../services/cli/program.ts';
 import { storeUrlAt } from '../../../shared/client/own-store.ts';
-import { listens } from '../../../shared/platform/listens.ts';
+import { listens } from '../../../shared/rpc/listens.ts';
 import { Harness, built } from '../cluster.ts';
 import type { Ended } from '../cluster.ts';
 

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { cpSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { storeLog } from '../../../shared/store/log.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
 import { WatchCreateRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { built, eventually, Harness, scratch } from '../../e2e/cluster.ts';
 import { describeWith, started } from '../../examples/support.ts';

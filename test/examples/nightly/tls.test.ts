@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { filesFor, tlsVariables } from '../../../deploy/local/certificates.ts';
+import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { Harness, ROOT, built, scratch } from '../../e2e/cluster.ts';
 import { parsePage } from '../../tidy/markdown.ts';
 import { Python, compileGo, describeWith, goTools, pythonTools, run } from '../support.ts';

@@ -1,6 +1,6 @@
 /**
  * Goal: our gRPC server keeps to HTTP/2 (RFC 9113) and to its header compression (RFC 7541), but for what it leaves out on purpose. Method:
- * h2spec tries what the standards ask of a server. It must find what shared/grpc-server/README.md says, and nothing else.
+ * h2spec tries what the standards ask of a server. It must find what shared/rpc/server/README.md says, and nothing else.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,7 +2,7 @@
  * What the store should be, worked out beside the shipped state machine: all versions of all keys, one after the other, without rows, sweeps
  * or a clock. When a lease ends by itself is not said here; `end` takes it as it came.
  */
-import { Refusal } from '../../../shared/store/errors.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Compare_CompareResult as Wanted } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {

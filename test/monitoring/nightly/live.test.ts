@@ -8,7 +8,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isFree } from '../../../deploy/local/layout.ts';
+import { isFree } from '../../../services/local/layout.ts';
 import { HOW_TO_GET, findProgram, startPrometheus } from '../../../deploy/local/prometheus.ts';
 import type { RunningPrometheus } from '../../../deploy/local/prometheus.ts';
 import { catalogue, readScrape } from '../../../deploy/monitoring/catalogue.ts';

@@ -4,9 +4,9 @@
  */
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { compareBallots, formatBallot, type Ballot } from '../../../shared/paxos/ballot.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
-import type { Disks } from '../../../shared/paxos/membership/introduction.ts';
-import type { ConfigurationState, Register } from '../../../shared/paxos/membership/successor.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { Disks } from '../../../shared/membership/introduction.ts';
+import type { ConfigurationState, Register } from '../../../shared/membership/successor.ts';
 import type { SimDisk } from '../disk.ts';
 import { seatOf, Violation, type Oracle } from '../oracle.ts';
 import { setsOfSetting, type QuorumSets } from '../quorums.ts';

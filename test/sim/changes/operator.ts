@@ -1,9 +1,9 @@
 /** Changes the configuration as a plan says, takes disks away, and says what is still to be done once the faults are over. */
 import { assertNever } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import type { Configurations } from '../../../shared/node/configurations/configurations.ts';
-import type { Wish } from '../../../shared/node/configurations/plan.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
+import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
+import type { Wish } from '../../../shared/reconfiguration/plan.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Prng } from '../../support/prng.ts';
 import { addressOf, type SimAcceptor } from '../acceptor.ts';
 import { SimDisk } from '../disk.ts';

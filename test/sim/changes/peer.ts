@@ -1,8 +1,8 @@
 /** What acceptors ask one another: over the simulated network, and watched where it is answered. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Configurations } from '../../../shared/node/configurations/configurations.ts';
-import { CALL_MS, type Peer } from '../../../shared/node/configurations/peer.ts';
-import type { Clock } from '../../../shared/ports/clock.ts';
+import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
+import { CALL_MS, type Peer } from '../../../shared/reconfiguration/peer.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
 import {
   readExchanged,
   readHandedOver,

@@ -1,5 +1,5 @@
 /**
- * Faults in changes of the configuration (R17). Most have the number of a history in test/unit/configurations/histories.test.ts. Two of
+ * Faults in changes of the configuration (R17). Most have the number of a history in test/unit/acceptor/reconfiguration/histories.test.ts. Two of
  * those have no line to edit. 10: the successor is no slot of a log, so nothing can fill its place. 16: what learners hold is not inherited.
  * The model checker finds 8, as "different inherited values count as a broken rule".
  */

@@ -1,6 +1,6 @@
 /** Clients of the store. Each asks until it is answered; one that does not know what became of a change asks for it anew. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { rangeOf, requestOf, revisionOf } from '../../linear/store/requests.ts';
 import { nextOf } from '../../linear/store/watched.ts';

@@ -4,16 +4,16 @@
  */
 import { createHash } from 'node:crypto';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import { Refusal } from '../../../shared/store/errors.ts';
-import { readHead } from '../../../shared/store/head.ts';
-import { leasesOf } from '../../../shared/store/leases.ts';
-import { eventsOfMark } from '../../../shared/store/marked-events.ts';
-import { isBefore, marksOf, placeAfter } from '../../../shared/store/marks.ts';
-import { range } from '../../../shared/store/range.ts';
-import { eventAt, keyValue } from '../../../shared/store/reading.ts';
-import { readEvent, rowKeys } from '../../../shared/store/rows.ts';
-import type { Event } from '../../../shared/store/rows.ts';
-import { atOnce } from '../../../shared/store/steps.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { readHead } from '../../../shared/kv/head.ts';
+import { leasesOf } from '../../../shared/kv/leases.ts';
+import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
+import { isBefore, marksOf, placeAfter } from '../../../shared/kv/marks.ts';
+import { range } from '../../../shared/kv/range.ts';
+import { eventAt, keyValue } from '../../../shared/kv/reading.ts';
+import { readEvent, rowKeys } from '../../../shared/kv/rows.ts';
+import type { Event } from '../../../shared/kv/rows.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
 import { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command, Outcome, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';

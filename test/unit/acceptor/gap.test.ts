@@ -4,22 +4,22 @@
  */
 import { EventEmitter } from 'node:events';
 import { describe, expect, test } from '@jest/globals';
-import { receiveFrames } from '../../../services/acceptor/frames.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { receiveFrames } from '../../../services/acceptor/grpc/frames.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { LoadQueue } from '../../../shared/node/acceptor/load-queue.ts';
-import { ClosedLoads, readLoads } from '../../../shared/node/acceptor/loads.ts';
-import type { Load } from '../../../shared/node/acceptor/loads.ts';
-import { Journals } from '../../../shared/node/configurations/journals.ts';
-import type { JournalsPorts } from '../../../shared/node/configurations/journals.ts';
-import type { Folder } from '../../../shared/node/configurations/parts.ts';
-import { HeldReports } from '../../../shared/node/learner/held.ts';
+import { LoadQueue } from '../../../services/acceptor/load-queue.ts';
+import { ClosedLoads, readLoads } from '../../../services/acceptor/loads.ts';
+import type { Load } from '../../../services/acceptor/loads.ts';
+import { Journals } from '../../../services/acceptor/reconfiguration/journals.ts';
+import type { JournalsPorts } from '../../../services/acceptor/reconfiguration/journals.ts';
+import type { Folder } from '../../../services/acceptor/reconfiguration/parts.ts';
+import { HeldReports } from '../../../services/learner/held.ts';
 import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
 import { BALLOT_ZERO, CLASSIC } from '../../../shared/paxos/ballot.ts';
-import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
-import type { ConfigurationState } from '../../../shared/paxos/membership/successor.ts';
-import type { Clock } from '../../../shared/ports/clock.ts';
+import { NO_CHANGE } from '../../../shared/membership/successor.ts';
+import type { ConfigurationState } from '../../../shared/membership/successor.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
 import { encodeRecord, logOfVote, voteReader } from '../../../shared/wire/codec/record.ts';
 import { open, settled } from '../journal/support.ts';
 

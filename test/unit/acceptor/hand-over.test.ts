@@ -1,7 +1,7 @@
 /** Goal: questions about configurations cost an acceptor little (R14). Method: the handlers alone. */
 import { expect, test } from '@jest/globals';
-import { configurationService } from '../../../services/acceptor/configuration-service.ts';
-import type { Configurations } from '../../../shared/node/configurations/configurations.ts';
+import { configurationService } from '../../../services/acceptor/grpc/configuration-service.ts';
+import type { Configurations } from '../../../services/acceptor/reconfiguration/configurations.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 

@@ -3,12 +3,12 @@
  * R4). Method: the shipped membership over a disk that the test holds, on a clock that it moves.
  */
 import { describe, expect, test } from '@jest/globals';
-import { Membership } from '../../../shared/node/acceptor/membership.ts';
-import type { MembershipPorts } from '../../../shared/node/acceptor/membership.ts';
-import { EMPTY_ROSTER_STATE } from '../../../shared/paxos/membership/introduction.ts';
-import type { Introduction, IntroductionAnswer, RosterState } from '../../../shared/paxos/membership/introduction.ts';
+import { Membership } from '../../../services/acceptor/membership.ts';
+import type { MembershipPorts } from '../../../services/acceptor/membership.ts';
+import { EMPTY_ROSTER_STATE } from '../../../shared/membership/introduction.ts';
+import type { Introduction, IntroductionAnswer, RosterState } from '../../../shared/membership/introduction.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { diskError } from '../../../services/embedded/memory-disk.ts';
+import { diskError } from '../../../services/local/embedded/memory-disk.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { settled } from '../journal/support.ts';
 

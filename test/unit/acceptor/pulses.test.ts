@@ -1,9 +1,9 @@
 /** Goal: pulses cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
 import { EventEmitter } from 'node:events';
 import { describe, expect, test } from '@jest/globals';
-import { Echo } from '../../../services/acceptor/echo.ts';
-import { MemberStream } from '../../../shared/platform/member.ts';
-import type { Member, MemberPorts } from '../../../shared/platform/member.ts';
+import { Echo } from '../../../services/acceptor/grpc/echo.ts';
+import { MemberStream } from '../../../shared/host/member.ts';
+import type { Member, MemberPorts } from '../../../shared/host/member.ts';
 import { encodePulse, pulseOf } from '../../../shared/wire/codec/pulse.ts';
 import {
   FollowRequest,

@@ -1,10 +1,10 @@
 /** Goal: an acceptor notices by itself that its disk has space again. Method: its core over a journal on a disk in memory; nobody calls it. */
 import { expect, test } from '@jest/globals';
-import { Core, TICK_MS } from '../../../shared/node/acceptor/core.ts';
+import { Core, TICK_MS } from '../../../services/acceptor/core.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { EMPTY_ROSTER_STATE } from '../../../shared/paxos/membership/introduction.ts';
+import { EMPTY_ROSTER_STATE } from '../../../shared/membership/introduction.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { appendSynced, open, settled } from '../journal/support.ts';
 

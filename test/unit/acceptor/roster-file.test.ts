@@ -5,8 +5,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { readRoster, writeRoster } from '../../../shared/journal/roster-file.ts';
 import { Prng } from '../../support/prng.ts';
-import type { RosterState } from '../../../shared/paxos/membership/introduction.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import type { RosterState } from '../../../shared/membership/introduction.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 
 const disks = new Map([
   [1, '01'.repeat(16)],

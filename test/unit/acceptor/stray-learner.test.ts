@@ -4,13 +4,13 @@
  */
 import { EventEmitter } from 'node:events';
 import { expect, test } from '@jest/globals';
-import { Followers } from '../../../services/acceptor/followers.ts';
-import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
-import type { StreamPorts } from '../../../services/acceptor/sessions.ts';
+import { Followers } from '../../../services/acceptor/grpc/followers.ts';
+import { ListedLearners } from '../../../services/acceptor/grpc/listed-learners.ts';
+import type { StreamPorts } from '../../../services/acceptor/grpc/sessions.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { Greeting } from '../../../shared/paxos/membership/roster.ts';
-import { configurationId } from '../../../shared/platform/configuration.ts';
-import type { Directory } from '../../../shared/platform/discovery/directory.ts';
+import type { Greeting } from '../../../shared/membership/roster.ts';
+import { configurationId } from '../../../shared/host/configuration.ts';
+import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { encodeFollowHello } from '../../../shared/wire/codec/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 

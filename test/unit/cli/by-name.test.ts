@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { spareAdvice } from '../../../services/cli/commands/spares.ts';
 import type { Context } from '../../../services/cli/context.ts';
-import { findEndpoints } from '../../../shared/view/endpoints.ts';
+import { findEndpoints } from '../../../shared/ops/endpoints.ts';
 
 test.each([
   ['synod-acceptor-4.synod-acceptors.synod.svc.cluster.local', 'synod-acceptor-4.synod-acceptors:7101'],

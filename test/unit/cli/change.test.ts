@@ -3,11 +3,11 @@ import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
-import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
-import { checkNewcomers } from '../../../shared/view/configuration/newcomers.ts';
-import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
-import type { View } from '../../../shared/view/configuration/progress.ts';
-import { showSecrets } from '../../../shared/platform/grpc/keyring.ts';
+import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
+import { checkNewcomers } from '../../../shared/ops/configuration/newcomers.ts';
+import { isLastChange, isSettling, progressOf } from '../../../shared/ops/configuration/progress.ts';
+import type { View } from '../../../shared/ops/configuration/progress.ts';
+import { showSecrets } from '../../../shared/rpc/keyring.ts';
 import {
   agreeingText,
   doneLines,
@@ -15,16 +15,16 @@ import {
   lossesOf,
   planLines,
   progressLines,
-} from '../../../shared/view/configuration/words.ts';
-import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
-import { askPlace } from '../../../shared/view/gather.ts';
-import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
-import { differencesOf } from '../../../shared/paxos/membership/differences.ts';
-import { emptyDisk, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
-import { laterOf } from '../../../shared/view/later.ts';
-import type { Member, Said } from '../../../shared/view/member.ts';
-import { endsLearning } from '../../../shared/view/paths.ts';
+} from '../../../shared/ops/configuration/words.ts';
+import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
+import { askPlace } from '../../../shared/ops/gather.ts';
+import { successorOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { differencesOf } from '../../../shared/membership/differences.ts';
+import { emptyDisk, spareKind, whySpare } from '../../../shared/membership/refusals.ts';
+import { laterOf } from '../../../shared/ops/later.ts';
+import type { Member, Said } from '../../../shared/ops/member.ts';
+import { endsLearning } from '../../../shared/ops/paths.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
@@ -34,7 +34,7 @@ import {
   LearnerServiceService,
   LearnerServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { firstOf, memberOf } from '../configurations/support.ts';
+import { firstOf, memberOf } from '../acceptor/reconfiguration/support.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */
 function membersOn(disks: string): Configuration['members'] {

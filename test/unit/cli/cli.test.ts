@@ -14,16 +14,16 @@ import { proposeMany } from '../../../services/cli/commands/propose-many.ts';
 import { Printer } from '../../../services/cli/commands/propose-printer.ts';
 import { keptText } from '../../../services/cli/commands/retention.ts';
 import type { Context } from '../../../services/cli/context.ts';
-import { findEndpoints, parseEndpoints } from '../../../shared/view/endpoints.ts';
+import { findEndpoints, parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Io } from '../../../services/cli/io.ts';
 import { noLogsText } from '../../../services/cli/commands/log-rows.ts';
 import { run } from '../../../services/cli/program.ts';
 import { errorLine, EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { table } from '../../../shared/view/table.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
-import { ageText, bytesText, showName } from '../../../shared/view/text.ts';
-import { linesOf, parseValue, showValue } from '../../../shared/view/values.ts';
+import { table } from '../../../shared/ops/table.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
+import { ageText, bytesText, showName } from '../../../shared/ops/text.ts';
+import { linesOf, parseValue, showValue } from '../../../shared/ops/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
@@ -34,11 +34,11 @@ import {
   readConfigurations,
   writeConfigurations,
 } from '../../../shared/journal/index.ts';
-import { realClock } from '../../../shared/platform/clock.ts';
-import { openFolder } from '../../../shared/platform/disk.ts';
-import { service } from '../../../shared/platform/grpc/methods.ts';
-import { serve } from '../../../shared/platform/grpc/server.ts';
-import { VERSION } from '../../../shared/platform/version.ts';
+import { realClock } from '../../../shared/process/clock.ts';
+import { openFolder } from '../../../shared/process/disk.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import { serve } from '../../../shared/rpc/serve.ts';
+import { VERSION } from '../../../shared/process/version.ts';
 import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
 import {
   LearnerServiceService,
@@ -49,7 +49,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
 import type { FakeLearner, FakeProposer } from '../client/fakes.ts';
-import { firstOf, nextOf } from '../configurations/support.ts';
+import { firstOf, nextOf } from '../acceptor/reconfiguration/support.ts';
 import { IDENTITY as JOURNAL, open as openJournalOn } from '../journal/support.ts';
 
 let log: FakeLog;

@@ -15,7 +15,7 @@ import { quantile, viewOf } from '../../../services/cli/commands/top-view.ts';
 import type { Sample } from '../../../services/cli/commands/top-view.ts';
 import type { Io, Screen } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { columnsOf, cutTo } from '../../../shared/view/text.ts';
+import { columnsOf, cutTo } from '../../../shared/ops/text.ts';
 import { formatProposalId, parseProposalId } from '../../../shared/client/proposal-id.ts';
 import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';

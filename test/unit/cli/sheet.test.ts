@@ -2,11 +2,11 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { logsSummary, stoppedUnseen } from '../../../services/cli/commands/log-rows.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import { storeLog } from '../../../shared/store/log.ts';
-import { placesOf } from '../../../shared/view/store/served.ts';
-import type { Member } from '../../../shared/view/gather.ts';
-import { logRows } from '../../../shared/view/log-rows.ts';
-import type { LogRow } from '../../../shared/view/log-rows.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { placesOf } from '../../../shared/ops/store/served.ts';
+import type { Member } from '../../../shared/ops/gather.ts';
+import { logRows } from '../../../shared/ops/log-rows.ts';
+import type { LogRow } from '../../../shared/ops/log-rows.ts';
 import { processIo } from '../../../services/cli/io.ts';
 import { Sheet, painted } from '../../../services/cli/sheet.ts';
 

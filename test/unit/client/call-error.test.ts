@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { credentials, status } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
-import { connect } from '../../../shared/platform/grpc/connection.ts';
+import { connect } from '../../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { errorReader } from '../../../shared/client/errors.ts';
 

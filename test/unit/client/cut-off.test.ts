@@ -8,7 +8,7 @@ import { StoreClient } from '../../../shared/client/store/client.ts';
 import { OtherStore } from '../../../shared/client/store/refusals.ts';
 import { HeldLease } from '../../../shared/client/store/held.ts';
 import { withHint } from '../../../shared/client/store/refusals.ts';
-import { Connection } from '../../../shared/platform/grpc/connection.ts';
+import { Connection } from '../../../shared/rpc/connection.ts';
 import {
   ClusterService,
   KVService,

@@ -1,6 +1,6 @@
 /** Goal: a program without addresses finds the cluster where synodctl does, and a program with addresses is left alone. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { parseEndpoints } from '../../../shared/view/endpoints.ts';
+import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import { connect } from '../../../shared/client/index.ts';
 import { defaultPlaces, localStores } from '../../../shared/client/places.ts';
 

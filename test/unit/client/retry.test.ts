@@ -5,7 +5,7 @@ import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { OtherStore, Strangers } from '../../../shared/client/store/refusals.ts';
-import type { Connection } from '../../../shared/platform/grpc/connection.ts';
+import type { Connection } from '../../../shared/rpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';

@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { Silence, SILENT_MS, SLOW_FOR_MS } from '../../../shared/client/store/silence.ts';
-import type { Connection } from '../../../shared/platform/grpc/connection.ts';
+import type { Connection } from '../../../shared/rpc/connection.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 function rig() {

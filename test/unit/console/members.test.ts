@@ -9,9 +9,9 @@ import type { Look } from '../../../services/console/server/members/picture.ts';
 import { lossesNow, quorumsOf } from '../../../services/console/server/members/quorums.ts';
 import type { Standing } from '../../../services/console/server/members/quorums.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
-import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
+import { successorOf } from '../../../shared/membership/configuration.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import type { Member } from '../../../shared/view/member.ts';
+import type { Member } from '../../../shared/ops/member.ts';
 import { JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
@@ -19,8 +19,8 @@ import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { readName, shellName, shellText, showName } from '../../../shared/view/text.ts';
-import { firstOf, nextOf } from '../configurations/support.ts';
+import { readName, shellName, shellText, showName } from '../../../shared/ops/text.ts';
+import { firstOf, nextOf } from '../acceptor/reconfiguration/support.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {
   const ids = Array.from({ length: size }, (_, at) => at + 1);

@@ -2,7 +2,7 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
-import { keptFor } from '../../../services/acceptor/status.ts';
+import { keptFor } from '../../../services/acceptor/grpc/status.ts';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { rowOf } from '../../../services/console/server/members/rows.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
@@ -11,16 +11,16 @@ import { recordedOverview } from '../../../services/console/server/overview/reco
 import { verdictOf } from '../../../services/console/server/overview/verdict.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { withConfigured } from '../../../shared/view/configured.ts';
-import { cutOffAmong } from '../../../shared/view/configuration/examined.ts';
-import { areLearnersApart } from '../../../shared/view/hearing.ts';
-import { decidingOf } from '../../../shared/view/deciding.ts';
-import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
-import type { RoleName } from '../../../shared/view/endpoints.ts';
-import { askPlace } from '../../../shared/view/gather.ts';
-import { ON_WIRE } from '../../../shared/view/hearing.ts';
-import type { Member, Said } from '../../../shared/view/member.ts';
-import { readLine } from '../../../shared/view/trace/recording.ts';
+import { withConfigured } from '../../../shared/ops/configured.ts';
+import { cutOffAmong } from '../../../shared/ops/configuration/examined.ts';
+import { areLearnersApart } from '../../../shared/ops/hearing.ts';
+import { decidingOf } from '../../../shared/ops/deciding.ts';
+import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
+import type { RoleName } from '../../../shared/ops/endpoints.ts';
+import { askPlace } from '../../../shared/ops/gather.ts';
+import { ON_WIRE } from '../../../shared/ops/hearing.ts';
+import type { Member, Said } from '../../../shared/ops/member.ts';
+import { readLine } from '../../../shared/ops/trace/recording.ts';
 import {
   AcceptorServiceService,
   AcceptorServiceStatusResponse,

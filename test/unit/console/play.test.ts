@@ -16,10 +16,10 @@ import type { Processes, Setting } from '../../../services/console/server/route.
 import { faults } from '../../../shared/client/faults.ts';
 import type { Fault } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import { Stage } from '../../../shared/view/demo/stage.ts';
-import type { Teller } from '../../../shared/view/demo/teller.ts';
-import { parseEndpoints } from '../../../shared/view/endpoints.ts';
-import type { Member, Said } from '../../../shared/view/member.ts';
+import { Stage } from '../../../shared/ops/demo/stage.ts';
+import type { Teller } from '../../../shared/ops/demo/teller.ts';
+import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
+import type { Member, Said } from '../../../shared/ops/member.ts';
 
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
 

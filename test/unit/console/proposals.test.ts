@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { answerDraft } from '../../../shared/node/trace/messages.ts';
+import { answerDraft } from '../../../shared/trace/messages.ts';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
 import { Joiner } from '../../../services/console/server/proposals/joiner.ts';
 import { listingOf, pageOf } from '../../../services/console/server/proposals/listing.ts';
@@ -11,8 +11,8 @@ import { Roster, clockLead } from '../../../services/console/server/proposals/ro
 import type { Source } from '../../../services/console/server/proposals/source.ts';
 import type { Recorded } from '../../../services/console/server/proposals/story.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
-import type { Place } from '../../../shared/view/endpoints.ts';
-import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/view/trace/recording.ts';
+import type { Place } from '../../../shared/ops/endpoints.ts';
+import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/ops/trace/recording.ts';
 
 const ballot = '1.p1.9f86d081';
 const [P1, P2, A1, A2, L1] = ['proposer 1', 'proposer 2', 'acceptor 1', 'acceptor 2', 'learner 1'];

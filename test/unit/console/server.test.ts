@@ -16,9 +16,9 @@ import type { ConsoleOptions, RunningConsole } from '../../../services/console/s
 import type { AnyRoute, Call, Setting } from '../../../services/console/server/route.ts';
 import { allRoutes, recordingRoutes } from '../../../services/console/server/routes.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { loadConfig } from '../../../shared/platform/config/load.ts';
-import { createLogger } from '../../../shared/platform/telemetry/logger.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { loadConfig } from '../../../shared/process/config/load.ts';
+import { createLogger } from '../../../shared/process/telemetry/logger.ts';
+import { UsageError } from '../../../shared/ops/usage.ts';
 import { open, send } from '../../console/http.ts';
 
 const TOKEN = 'a-token-of-the-test';

@@ -5,9 +5,9 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../../support/prng.ts';
-import type { Disk, DiskFile } from '../../../shared/ports/disk.ts';
-import type { Journal } from '../../../shared/ports/journal.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import type { Disk, DiskFile } from '../../../shared/base/disk.ts';
+import type { Journal } from '../../../shared/journal/port.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { entry, open, positions, range, settled } from './support.ts';
 
 /** What the world outside was told. */

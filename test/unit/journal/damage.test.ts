@@ -8,7 +8,7 @@ import type { JournalReport } from '../../../shared/journal/index.ts';
 import { patternBytes, patternWord, SECTOR, seedOf } from '../../../shared/journal/record.ts';
 import type { TailEvidence, TailVerdict } from '../../../shared/journal/verdict.ts';
 import { judgeTail } from '../../../shared/journal/verdict.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, entry, open, options, positions, range, settled } from './support.ts';
 
 const FIRST = '0000000000.seg';

@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Journal } from '../../../shared/ports/journal.ts';
-import { openFolder, readFolder } from '../../../shared/platform/disk.ts';
+import type { Journal } from '../../../shared/journal/port.ts';
+import { openFolder, readFolder } from '../../../shared/process/disk.ts';
 import { until } from '../../support/until.ts';
-import { lockFolder } from '../../../shared/platform/journal-lock.ts';
+import { lockFolder } from '../../../shared/process/journal-lock.ts';
 import { verifyJournal } from '../../../shared/journal/index.ts';
 import { entry, open, positions, range } from './support.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../../support/prng.ts';
 import { dumpJournal, verifyJournal } from '../../../shared/journal/index.ts';
-import { diskError, MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { diskError, MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, entry, open, positions, range, readAll, SEGMENT, settled } from './support.ts';
 
 /** Holds operations of one kind back until they are let go, one at a time. */

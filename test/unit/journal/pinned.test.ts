@@ -2,7 +2,7 @@
 // step the owner needs nothing any more below where it is told that something pins the journal.
 import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../../support/prng.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, open, positions, range, SEGMENT, settled } from './support.ts';
 
 describe('a journal that fills', () => {

@@ -10,12 +10,12 @@ import { openJournal, openStamp, readRoster, verifyJournal, writeRestored } from
 import type { RestoredAcceptor } from '../../../shared/journal/index.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
-import { contradiction } from '../../../shared/paxos/membership/introduction.ts';
+import { contradiction } from '../../../shared/membership/introduction.ts';
 import type { FromAcceptor, Prepare } from '../../../shared/paxos/messages.ts';
-import type { Disk } from '../../../shared/ports/disk.ts';
-import { replay } from '../../../shared/node/acceptor/node.ts';
+import type { Disk } from '../../../shared/base/disk.ts';
+import { replay } from '../../../services/acceptor/node.ts';
 import { decodeRecord } from '../../../shared/wire/codec/record.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 
 const OWNER = { cluster: 'new', configuration: '0123456789abcdef', role: 'acceptor', id: 2 } as const;
 const DISKS = new Map([1, 2, 3].map((id) => [id, String(id).repeat(32)] as const));

@@ -15,7 +15,7 @@ import {
   writeRecord,
 } from '../../../shared/journal/record.ts';
 import { refusalError, type Verdict } from '../../../shared/journal/verdict.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { appendSynced, entry, open, options, settled } from './support.ts';
 
 const FIRST = '0000000000.seg';

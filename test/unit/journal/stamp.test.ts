@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { describe, expect, test } from '@jest/globals';
 import { markBegun, openStamp, readStamp } from '../../../shared/journal/index.ts';
 import { Prng } from '../../support/prng.ts';
-import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
+import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { settled } from './support.ts';
 
 const owner = { cluster: 'test', configuration: 'c1', role: 'acceptor', id: 1 };

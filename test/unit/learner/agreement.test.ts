@@ -1,9 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
-import { Agreement } from '../../../shared/node/learner/agreement.ts';
-import { Comparison } from '../../../shared/node/learner/comparison.ts';
-import type { ComparisonPorts, Comparisons } from '../../../shared/node/learner/comparison.ts';
-import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
-import { Waiting } from '../../../shared/node/learner/waiting.ts';
+import { Agreement } from '../../../services/learner/agreement.ts';
+import { Comparison } from '../../../services/learner/comparison.ts';
+import type { ComparisonPorts, Comparisons } from '../../../services/learner/comparison.ts';
+import { StoppedLogs } from '../../../services/learner/stopped.ts';
+import { Waiting } from '../../../services/learner/waiting.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

@@ -1,6 +1,6 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
 import { describe, expect, jest, test } from '@jest/globals';
-import { Machines } from '../../../services/learner/machines.ts';
+import { Machines } from '../../../services/learner/grpc/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -9,22 +9,22 @@ import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog, MACHINES, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { Applier } from '../../../shared/node/learner/applier.ts';
-import { Barrier } from '../../../shared/node/learner/barrier.ts';
-import type { BarrierPorts } from '../../../shared/node/learner/barrier.ts';
-import type { LearnerNode } from '../../../shared/node/learner/node.ts';
-import { RESULT_BYTES_MAX, Results } from '../../../shared/node/learner/results.ts';
-import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
-import { Waiting } from '../../../shared/node/learner/waiting.ts';
+import { Applier } from '../../../services/learner/applier.ts';
+import { Barrier } from '../../../services/learner/barrier.ts';
+import type { BarrierPorts } from '../../../services/learner/barrier.ts';
+import type { LearnerNode } from '../../../services/learner/node.ts';
+import { RESULT_BYTES_MAX, Results } from '../../../services/learner/results.ts';
+import { StoppedLogs } from '../../../services/learner/stopped.ts';
+import { Waiting } from '../../../services/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { BALLOT, IDENTITY, clientOf, open } from '../learner-store/support.ts';
+import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
 import { votes } from '../paxos/support.ts';
 
 interface Rig {

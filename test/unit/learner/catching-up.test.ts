@@ -4,22 +4,22 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
-import { SessionTables } from '../../../services/learner/session-tables.ts';
+import { SessionTables } from '../../../services/learner/grpc/session-tables.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import type { Copy, CopyQuestion } from '../../../shared/node/learner/copy-parts.ts';
-import { LearnerNode } from '../../../shared/node/learner/node.ts';
+import type { Copy, CopyQuestion } from '../../../services/learner/copy-parts.ts';
+import { LearnerNode } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
+import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { BALLOT, EVERYTHING, IDENTITY, clientOf, command, digests, open } from '../learner-store/support.ts';
+import { BALLOT, EVERYTHING, IDENTITY, clientOf, command, digests, open } from '../replica/support.ts';
 
 const LOG = machineLog('rows');
 

@@ -2,7 +2,7 @@
 import { Writable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
-import { inTime, serveCopy } from '../../../services/learner/copies.ts';
+import { inTime, serveCopy } from '../../../services/learner/grpc/copies.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { SynodError } from '../../../shared/base/errors.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

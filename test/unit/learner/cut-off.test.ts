@@ -2,14 +2,14 @@
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { Commands, forCaller } from '../../../services/learner/commands.ts';
-import { Finishing } from '../../../services/learner/finishing.ts';
+import { Commands, forCaller } from '../../../services/learner/grpc/commands.ts';
+import { Finishing } from '../../../services/learner/grpc/finishing.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import type { Said } from '../../../shared/platform/discovery/arrival.ts';
-import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
-import { Member } from '../../../shared/platform/member.ts';
-import type { MemberPorts } from '../../../shared/platform/member.ts';
+import type { Said } from '../../../shared/host/discovery/arrival.ts';
+import type { Directory, Watcher } from '../../../shared/host/discovery/directory.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts } from '../../../shared/host/member.ts';
 import {
   ProposerServiceService,
   ProposerServiceStatusResponse,

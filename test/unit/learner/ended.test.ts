@@ -7,18 +7,18 @@ import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
 import { listedStores } from '../../../services/learner/etcd/listed.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
-import type { LearnerNode } from '../../../shared/node/learner/node.ts';
-import { storeLog } from '../../../shared/store/log.ts';
-import { EndedLogs } from '../../../shared/node/learner/ended.ts';
-import type { Acceptors } from '../../../shared/node/learner/acceptors.ts';
+import type { LearnerNode } from '../../../services/learner/node.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { EndedLogs } from '../../../services/learner/ended.ts';
+import type { Acceptors } from '../../../services/learner/acceptors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
-import { BALLOT, clientOf, IDENTITY, open } from '../learner-store/support.ts';
+import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 
 /** A learner that has applied the end of a log, and to which acceptors spoke of these logs. */
 async function learner(heard: readonly string[]) {

@@ -1,6 +1,6 @@
 /** Goal: a read waits for as long as its caller allows, but not long after the caller has left. Method: reads that use up their time at once. */
 import { expect, test } from '@jest/globals';
-import { whileCallerWaits } from '../../../services/learner/patience.ts';
+import { whileCallerWaits } from '../../../services/learner/grpc/patience.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 
 test.each([

@@ -1,6 +1,6 @@
 /** Goal: a command that never ends does not hold up the long commands of other logs for ever. */
 import { expect, test } from '@jest/globals';
-import { PausedCommands } from '../../../shared/node/learner/paused.ts';
+import { PausedCommands } from '../../../services/learner/paused.ts';
 
 const MIB = 1024 * 1024;
 

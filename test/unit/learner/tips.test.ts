@@ -5,8 +5,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { ENDED_TIP } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { Tips } from '../../../shared/node/learner/tips.ts';
-import type { Clock } from '../../../shared/ports/clock.ts';
+import { Tips } from '../../../services/learner/tips.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
 
 class ManualClock implements Clock {
   #now = 0;

@@ -1,14 +1,14 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
 import { expect, test } from '@jest/globals';
-import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
-import { Forgetting } from '../../../services/learner/forgetting.ts';
-import { sparing } from '../../../services/learner/sparing.ts';
-import { Agreement } from '../../../shared/node/learner/agreement.ts';
-import type { Dispute } from '../../../shared/node/learner/agreement.ts';
-import type { LearnerNode } from '../../../shared/node/learner/node.ts';
-import type { MemberList } from '../../../shared/platform/config/values.ts';
-import { DISPUTED } from '../../../shared/platform/disputed.ts';
-import { KeptList } from '../../../shared/platform/kept-list.ts';
+import { keepDisputes, restoreDisputes } from '../../../services/learner/grpc/disputes.ts';
+import { Forgetting } from '../../../services/learner/grpc/forgetting.ts';
+import { sparing } from '../../../services/learner/grpc/sparing.ts';
+import { Agreement } from '../../../services/learner/agreement.ts';
+import type { Dispute } from '../../../services/learner/agreement.ts';
+import type { LearnerNode } from '../../../services/learner/node.ts';
+import type { MemberList } from '../../../shared/process/config/values.ts';
+import { DISPUTED } from '../../../shared/process/disputed.ts';
+import { KeptList } from '../../../shared/process/kept-list.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 

@@ -4,13 +4,13 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import { LearnerNode } from '../../../shared/node/learner/node.ts';
+import { LearnerNode } from '../../../services/learner/node.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { KINDS, logInKey } from '../../../shared/replica/rows.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { batchesOf, IDENTITY, someLog } from '../learner-store/support.ts';
+import { batchesOf, IDENTITY, someLog } from '../replica/support.ts';
 
 const ACCEPTORS = [1, 2, 3];
 const nothing = (): void => undefined;

@@ -1,7 +1,7 @@
 /** Goal: reads of a log that does not advance keep no other log from being read (R14), and that log is noticed. Method: a clock by hand. */
 import { expect, test } from '@jest/globals';
-import { StuckLogs } from '../../../services/learner/stuck.ts';
-import { Waiting } from '../../../shared/node/learner/waiting.ts';
+import { StuckLogs } from '../../../services/learner/grpc/stuck.ts';
+import { Waiting } from '../../../services/learner/waiting.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 /** All three places are taken by reads of the log `stuck`. Each read ends as `applied`, or with the code of its error. */

@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { certify } from '../../../deploy/local/certificates.ts';
-import { claimFolder, hasRun, learnersIn, noteRun } from '../../../deploy/local/folder.ts';
-import type { ClaimedFolder } from '../../../deploy/local/folder.ts';
+import { certify } from '../../../services/local/certificates.ts';
+import { claimFolder, hasRun, learnersIn, noteRun } from '../../../services/local/folder.ts';
+import type { ClaimedFolder } from '../../../services/local/folder.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
-import { openFolder } from '../../../shared/platform/disk.ts';
+import { openFolder } from '../../../shared/process/disk.ts';
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
 const OWNER = { cluster: 'test', configuration: '0', role: 'acceptor', id: 1 };

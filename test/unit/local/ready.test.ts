@@ -1,7 +1,7 @@
 /** Goal: a start that takes long says so in one short line. Method: members that are not ready, on a fake clock. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { decidersOf, goesOn, waitReady } from '../../../deploy/local/ready.ts';
-import type { RoleProcess } from '../../../deploy/local/role-process.ts';
+import { decidersOf, goesOn, waitReady } from '../../../services/local/ready.ts';
+import type { RoleProcess } from '../../../services/local/role-process.ts';
 
 const ofThree = (all: readonly RoleProcess[]) => () => ({ quorum: decidersOf([1, 2, 3], 'majority'), all });
 

@@ -4,17 +4,17 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { acceptorsIn, addressLines, checkPortBase, isLeaving } from '../../../deploy/local/acceptors.ts';
-import { isGone } from '../../../deploy/local/folder.ts';
-import { memberOf } from '../../../deploy/local/layout.ts';
-import { decidersOf, suffices } from '../../../deploy/local/ready.ts';
-import { RoleProcess } from '../../../deploy/local/role-process.ts';
-import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
-import { inodeOf } from '../../../shared/platform/whole-file.ts';
+import { acceptorsIn, addressLines, checkPortBase, isLeaving } from '../../../services/local/acceptors.ts';
+import { isGone } from '../../../services/local/folder.ts';
+import { memberOf } from '../../../services/local/layout.ts';
+import { decidersOf, suffices } from '../../../services/local/ready.ts';
+import { RoleProcess } from '../../../services/local/role-process.ts';
+import { outliveErrors, stopRequest } from '../../../services/local/signals.ts';
+import { inodeOf } from '../../../shared/process/whole-file.ts';
 import { openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
-import { openFolder } from '../../../shared/platform/disk.ts';
-import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
-import { diskOf, firstOf } from '../configurations/support.ts';
+import { openFolder } from '../../../shared/process/disk.ts';
+import { successorOf } from '../../../shared/membership/configuration.ts';
+import { diskOf, firstOf } from '../acceptor/reconfiguration/support.ts';
 
 test.each([
   ['SIGHUP', false, false],

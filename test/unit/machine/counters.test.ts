@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { counters } from '../../../shared/machine/counters.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { atOnce } from '../../../shared/store/steps.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
 import { MemoryRows, utf8 } from '../../support/store.ts';
 
 const CLEAR = encodeJson({ clear: 'c' });

@@ -10,8 +10,8 @@ import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { stores } from '../../../shared/machine/stores.ts';
-import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
-import { BALLOT, clientOf, IDENTITY, open } from '../learner-store/support.ts';
+import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
 
 const LATE = { refused: expect.stringContaining('since this command was sent') as unknown, late: true };
 

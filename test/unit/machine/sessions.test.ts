@@ -7,7 +7,7 @@ import type { Entry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { Applied } from '../../../shared/machine/sessions.ts';
 import { sumOf } from '../../../shared/machine/sum.ts';
-import { atOnce } from '../../../shared/store/steps.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
 const fromRows = (...given: Parameters<typeof Sessions.fromRowsInSteps>): Sessions =>

@@ -6,7 +6,7 @@ import type { AcceptorEffect, AcceptorEvent } from '../../../shared/paxos/accept
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
-import { oldestKept } from '../../../services/acceptor/status.ts';
+import { oldestKept } from '../../../services/acceptor/grpc/status.ts';
 import { Prng } from '../../support/prng.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
 import { collectGarbage } from '../../support/garbage.ts';

@@ -11,7 +11,7 @@ import type { Accept, FromAcceptor, Prepare, Promised, ToAcceptor, VoteRange } f
 import { createContext, type Context, type ProposerEffect } from '../../../shared/paxos/proposer/types.ts';
 import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { createAdmission } from '../../../shared/node/proposer/admission.ts';
+import { createAdmission } from '../../../services/proposer/admission.ts';
 import { ProposerRig, table } from './hearts.ts';
 import { accept, AcceptorRig, classic } from './support.ts';
 

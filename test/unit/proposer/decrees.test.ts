@@ -4,12 +4,12 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
-import { NewLogs } from '../../../services/proposer/new-logs.ts';
-import type { NewLogsPorts } from '../../../services/proposer/new-logs.ts';
-import { Propose } from '../../../services/proposer/propose.ts';
-import type { ProposePorts } from '../../../services/proposer/propose.ts';
+import { NewLogs } from '../../../services/proposer/grpc/new-logs.ts';
+import type { NewLogsPorts } from '../../../services/proposer/grpc/new-logs.ts';
+import { Propose } from '../../../services/proposer/grpc/propose.ts';
+import type { ProposePorts } from '../../../services/proposer/grpc/propose.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 

@@ -1,7 +1,7 @@
 /** Goal: a proposer remembers what became of proposals, newest first, in bounded memory. Method: the ring by itself. */
 import { describe, expect, test } from '@jest/globals';
 import { status as codes } from '@grpc/grpc-js';
-import { History } from '../../../shared/node/proposer/history.ts';
+import { History } from '../../../services/proposer/history.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
 import type { Proposal } from '../../../shared/paxos/proposer/types.ts';

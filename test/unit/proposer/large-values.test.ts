@@ -1,15 +1,15 @@
 /** Large values that are on their way are not sent twice, and never fill a stream. They and late answers give every round more time. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, jest, test } from '@jest/globals';
-import { LargeAccepts } from '../../../services/proposer/large-accepts.ts';
+import { LargeAccepts } from '../../../services/proposer/grpc/large-accepts.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
-import { createAdmission } from '../../../shared/node/proposer/admission.ts';
-import { Lateness } from '../../../shared/node/proposer/lateness.ts';
-import { Load } from '../../../shared/node/proposer/load.ts';
-import { ProposerNode } from '../../../shared/node/proposer/node.ts';
+import { createAdmission } from '../../../services/proposer/admission.ts';
+import { Lateness } from '../../../services/proposer/lateness.ts';
+import { Load } from '../../../services/proposer/load.ts';
+import { ProposerNode } from '../../../services/proposer/node.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Accepted, FromAcceptor, Prepare } from '../../../shared/paxos/messages.ts';
 import { leadPrepare } from '../../../shared/paxos/proposer/campaign.ts';

@@ -1,16 +1,16 @@
 /** Goal: opening a session counts for its caller, like any proposal (R14). Method: the handlers, before a machine that the test plays. */
 import { EventEmitter } from 'node:events';
 import { describe, expect, jest, test } from '@jest/globals';
-import { ProposeStreams } from '../../../services/proposer/propose-stream.ts';
-import { Propose } from '../../../services/proposer/propose.ts';
-import type { ProposePorts } from '../../../services/proposer/propose.ts';
+import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
+import { Propose } from '../../../services/proposer/grpc/propose.ts';
+import type { ProposePorts } from '../../../services/proposer/grpc/propose.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { BusyLogs } from '../../../shared/node/proposer/busy-logs.ts';
-import type { Origin } from '../../../shared/node/proposer/busy-logs.ts';
-import { Intake, proposalRooms } from '../../../shared/node/proposer/intake.ts';
-import { OwnSessions } from '../../../shared/node/proposer/own-sessions.ts';
-import { Pacing } from '../../../shared/node/proposer/pacing.ts';
+import { BusyLogs } from '../../../services/proposer/busy-logs.ts';
+import type { Origin } from '../../../services/proposer/busy-logs.ts';
+import { Intake, proposalRooms } from '../../../services/proposer/intake.ts';
+import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
+import { Pacing } from '../../../services/proposer/pacing.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';

@@ -1,8 +1,8 @@
 /** Large proposals enter the machine a few at a time, whatever their logs (R14). */
 import { describe, expect, test } from '@jest/globals';
 import { STORE_LOG_PREFIX } from '../../../shared/machine/stores.ts';
-import { Intake } from '../../../shared/node/proposer/intake.ts';
-import { Pacing } from '../../../shared/node/proposer/pacing.ts';
+import { Intake } from '../../../services/proposer/intake.ts';
+import { Pacing } from '../../../services/proposer/pacing.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
 
 const MIB = 1024 * 1024;

@@ -6,7 +6,7 @@ import {
   SMALL_TABLE_BYTES,
   TableReader,
   tableMemory,
-} from '../../../services/proposer/table-reader.ts';
+} from '../../../services/proposer/grpc/table-reader.ts';
 import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 
 const SUM = createHash('sha256').update('abcd').digest();

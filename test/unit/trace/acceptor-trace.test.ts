@@ -4,8 +4,8 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { BALLOT_ZERO, CLASSIC, FAST, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { AcceptorTrace } from '../../../shared/node/trace/acceptor-trace.ts';
-import { Tracer } from '../../../shared/node/trace/tracer.ts';
+import { AcceptorTrace } from '../../../services/acceptor/trace.ts';
+import { Tracer } from '../../../shared/trace/tracer.ts';
 import type { AnyTraceEvent } from '../../../shared/wire/codec/trace.ts';
 
 const INCARNATION = 'ab'.repeat(8);

@@ -1,21 +1,21 @@
 /** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../../../shared/paxos/membership/configuration.ts';
-import { changeText, differencesOf } from '../../../../shared/paxos/membership/differences.ts';
-import type { Difference } from '../../../../shared/paxos/membership/differences.ts';
-import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
-import { examined } from '../../../../shared/view/configuration/examined.ts';
-import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
-import { cutOffThen, lossesOf, outNow, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
-import type { Remark, Risk } from '../../../../shared/view/configuration/words.ts';
-import type { Reach } from '../../../../shared/view/reach.ts';
+import { idsOf } from '../../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../../shared/membership/configuration.ts';
+import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
+import type { Difference } from '../../../../shared/membership/differences.ts';
+import type { Acceptors, Plan, Wish } from '../../../../shared/ops/configuration/acceptors.ts';
+import { examined } from '../../../../shared/ops/configuration/examined.ts';
+import { acceptorsOf, withLocalAddresses } from '../../../../shared/ops/configuration/operator.ts';
+import { cutOffThen, lossesOf, outNow, outThen, risksOf } from '../../../../shared/ops/configuration/words.ts';
+import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts';
+import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
-import { shellText } from '../../../../shared/view/text.ts';
+import { shellText } from '../../../../shared/ops/text.ts';
 
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;

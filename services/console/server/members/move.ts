@@ -1,11 +1,11 @@
 /** Previews and makes the move of a leader, with the code of `synodctl leader move`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { votersOf } from '../../../../shared/view/deciding.ts';
-import { gather } from '../../../../shared/view/gather.ts';
-import { laterOf } from '../../../../shared/view/later.ts';
-import { askToLead } from '../../../../shared/view/leader.ts';
-import type { Member } from '../../../../shared/view/member.ts';
-import type { Reach } from '../../../../shared/view/reach.ts';
+import { votersOf } from '../../../../shared/ops/deciding.ts';
+import { gather } from '../../../../shared/ops/gather.ts';
+import { laterOf } from '../../../../shared/ops/later.ts';
+import { askToLead } from '../../../../shared/ops/leader.ts';
+import type { Member } from '../../../../shared/ops/member.ts';
+import type { Reach } from '../../../../shared/ops/reach.ts';
 import { readClientLog } from '../../../../shared/wire/codec/client.ts';
 import type { MovePreview, MoveWish } from '../../api/members.ts';
 import type { Text, Told } from '../../api/protocol.ts';
@@ -15,7 +15,7 @@ import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { answersOf, leadersOf, rowOf } from './rows.ts';
 import type { Heard } from './rows.ts';
-import { shellName } from '../../../../shared/view/text.ts';
+import { shellName } from '../../../../shared/ops/text.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {

@@ -1,13 +1,13 @@
 /** One look at the cluster, and the whole view that follows from it. */
 import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
-import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
-import { changeText } from '../../../../shared/paxos/membership/differences.ts';
-import { legalSystems } from '../../../../shared/view/configuration/operator.ts';
-import { progressOf } from '../../../../shared/view/configuration/progress.ts';
-import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
-import { mayLackFirst } from '../../../../shared/view/configuration/words.ts';
-import { votersOf } from '../../../../shared/view/deciding.ts';
+import { idsOf } from '../../../../shared/membership/configuration.ts';
+import { changeText } from '../../../../shared/membership/differences.ts';
+import { legalSystems } from '../../../../shared/ops/configuration/operator.ts';
+import { progressOf } from '../../../../shared/ops/configuration/progress.ts';
+import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
+import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
+import { votersOf } from '../../../../shared/ops/deciding.ts';
 import type {
   Certificate,
   ChangeProgress,

@@ -1,6 +1,6 @@
 /** What is shown of each member. */
 import { shortened } from '../../../../shared/base/errors.ts';
-import type { Member, Said } from '../../../../shared/view/member.ts';
+import type { Member, Said } from '../../../../shared/ops/member.ts';
 import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { Role as OnWire } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';

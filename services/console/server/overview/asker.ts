@@ -1,8 +1,8 @@
 /** Asks all members, and does not wait for one that hangs: its last answer stands in until its request has ended. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { askPlace, gather } from '../../../../shared/view/gather.ts';
-import type { Member } from '../../../../shared/view/gather.ts';
-import type { Reach } from '../../../../shared/view/reach.ts';
+import { askPlace, gather } from '../../../../shared/ops/gather.ts';
+import type { Member } from '../../../../shared/ops/gather.ts';
+import type { Reach } from '../../../../shared/ops/reach.ts';
 
 /** Logs that are looked at: the first by name. */
 export const LOGS_MAX = 100;

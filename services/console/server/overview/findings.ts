@@ -1,8 +1,8 @@
 /** What is wrong with single members, by their own word or by their silence. */
-import { storeLog } from '../../../../shared/store/log.ts';
-import { refusedLogs } from '../../../../shared/view/deciding.ts';
-import type { Member, Said } from '../../../../shared/view/member.ts';
-import { bytesText } from '../../../../shared/view/text.ts';
+import { storeLog } from '../../../../shared/kv/log.ts';
+import { refusedLogs } from '../../../../shared/ops/deciding.ts';
+import type { Member, Said } from '../../../../shared/ops/member.ts';
+import { bytesText } from '../../../../shared/ops/text.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, MemberState, Trouble, TroubleKind, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';

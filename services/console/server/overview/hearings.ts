@@ -1,6 +1,6 @@
 /** Who hears whom, and whom a silence or a delay is to be blamed on. */
-import { isHeard, linkOf } from '../../../../shared/view/hearing.ts';
-import type { Member } from '../../../../shared/view/member.ts';
+import { isHeard, linkOf } from '../../../../shared/ops/hearing.ts';
+import type { Member } from '../../../../shared/ops/member.ts';
 import type { Link } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, Who } from '../../api/overview.ts';

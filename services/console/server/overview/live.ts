@@ -1,9 +1,9 @@
 /** The overview of a running cluster, from what its members say now and said a moment ago. */
-import { decidingOf, votersOf } from '../../../../shared/view/deciding.ts';
-import { failsCheck } from '../../../../shared/view/paths.ts';
-import type { RoleName } from '../../../../shared/view/endpoints.ts';
-import type { Member } from '../../../../shared/view/member.ts';
-import { countText } from '../../../../shared/view/text.ts';
+import { decidingOf, votersOf } from '../../../../shared/ops/deciding.ts';
+import { failsCheck } from '../../../../shared/ops/paths.ts';
+import type { RoleName } from '../../../../shared/ops/endpoints.ts';
+import type { Member } from '../../../../shared/ops/member.ts';
+import { countText } from '../../../../shared/ops/text.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { MemberState, Overview, Trouble, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';

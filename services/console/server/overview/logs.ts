@@ -1,11 +1,11 @@
 /** Who leads what, what waits, and which learners lag. It compares a look with those before, and keeps nothing of logs that are gone. */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
-import { lacksRoom } from '../../../../shared/view/deciding.ts';
-import type { Voters } from '../../../../shared/view/deciding.ts';
-import { logRows } from '../../../../shared/view/log-rows.ts';
-import type { LogRow } from '../../../../shared/view/log-rows.ts';
-import type { Member, Said } from '../../../../shared/view/member.ts';
-import { countText } from '../../../../shared/view/text.ts';
+import { lacksRoom } from '../../../../shared/ops/deciding.ts';
+import type { Voters } from '../../../../shared/ops/deciding.ts';
+import { logRows } from '../../../../shared/ops/log-rows.ts';
+import type { LogRow } from '../../../../shared/ops/log-rows.ts';
+import type { Member, Said } from '../../../../shared/ops/member.ts';
+import { countText } from '../../../../shared/ops/text.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import type { ProposerLog } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import { keyOf } from '../../api/overview.ts';

@@ -1,7 +1,7 @@
 /** The overview of a recording at one moment, as far as its events tell. */
 import type { Traced } from '../../../../shared/client/trace-merge.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
-import type { Recording } from '../../../../shared/view/trace/recording.ts';
+import type { Recording } from '../../../../shared/ops/trace/recording.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';

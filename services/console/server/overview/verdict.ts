@@ -1,7 +1,7 @@
 /** The verdict of `synodctl status` as a headline, and the quorum in words. */
-import { CAVEATS } from '../../../../shared/view/deciding.ts';
-import type { Deciding, DecidingCode, Voters } from '../../../../shared/view/deciding.ts';
-import { countText } from '../../../../shared/view/text.ts';
+import { CAVEATS } from '../../../../shared/ops/deciding.ts';
+import type { Deciding, DecidingCode, Voters } from '../../../../shared/ops/deciding.ts';
+import { countText } from '../../../../shared/ops/text.ts';
 import { bitCount } from '../../../../shared/paxos/quorum/quorum.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Quorum, Trouble, Verdict, Who } from '../../api/overview.ts';

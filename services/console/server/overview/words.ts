@@ -1,5 +1,5 @@
 /** Parts of sentences, in both languages. */
-import { cutTo, showLine, showName } from '../../../../shared/view/text.ts';
+import { cutTo, showLine, showName } from '../../../../shared/ops/text.ts';
 import type { Some, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';

@@ -1,6 +1,6 @@
 /** The one playground that all pages share: the probe, the task, and the story of what was done and what came of it. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { withPresentAcceptors } from '../../../../shared/view/gather.ts';
+import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
 import { BEATS_MAX } from '../../api/play.ts';
 import type { Beat, Hurt, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';

@@ -6,8 +6,8 @@ import { sleep } from '../../../../shared/client/retry.ts';
 import { mergeTraces } from '../../../../shared/client/trace.ts';
 import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
 import type { RetentionCommand, RetentionResult } from '../../../../shared/machine/retention.ts';
-import { realClock } from '../../../../shared/platform/clock.ts';
-import type { Reach } from '../../../../shared/view/reach.ts';
+import { realClock } from '../../../../shared/process/clock.ts';
+import type { Reach } from '../../../../shared/ops/reach.ts';
 import { FAULT_MINUTES, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
 import type { Beat } from '../../api/play.ts';
 

@@ -1,10 +1,10 @@
 /** One demonstration of `synodctl demo`, played scene by scene for a page. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { playDemo } from '../../../../shared/view/demo/demos.ts';
-import type { Demo } from '../../../../shared/view/demo/demos.ts';
-import type { Stage } from '../../../../shared/view/demo/stage.ts';
-import type { Teller } from '../../../../shared/view/demo/teller.ts';
-import type { Reach } from '../../../../shared/view/reach.ts';
+import { playDemo } from '../../../../shared/ops/demo/demos.ts';
+import type { Demo } from '../../../../shared/ops/demo/demos.ts';
+import type { Stage } from '../../../../shared/ops/demo/stage.ts';
+import type { Teller } from '../../../../shared/ops/demo/teller.ts';
+import type { Reach } from '../../../../shared/ops/reach.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';

@@ -1,7 +1,7 @@
 /** Which members the console follows, and how far their clocks are ahead. */
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { TraceMember } from '../../../../shared/client/trace.ts';
-import type { Place } from '../../../../shared/view/endpoints.ts';
+import type { Place } from '../../../../shared/ops/endpoints.ts';
 import type { Joiner } from './joiner.ts';
 import { memberNameOf, sentence } from './words.ts';
 

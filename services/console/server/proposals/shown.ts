@@ -5,7 +5,7 @@ import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { sameBallot } from '../../../../shared/paxos/ballot.ts';
-import { countText, showText } from '../../../../shared/view/text.ts';
+import { countText, showText } from '../../../../shared/ops/text.ts';
 import type { Lane, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Role, Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';

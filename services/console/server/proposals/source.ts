@@ -1,5 +1,5 @@
 /** Where stories come from: a running cluster, or a recording. */
-import type { Recording } from '../../../../shared/view/trace/recording.ts';
+import type { Recording } from '../../../../shared/ops/trace/recording.ts';
 import type { Listing } from '../../api/proposals.ts';
 import { text } from '../route.ts';
 import { Joiner } from './joiner.ts';

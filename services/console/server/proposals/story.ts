@@ -3,7 +3,7 @@ import { memberShort } from '../../../../shared/client/trace.ts';
 import type { ProposalId, Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../../shared/paxos/ballot.ts';
-import type { Sending } from '../../../../shared/view/history.ts';
+import type { Sending } from '../../../../shared/ops/history.ts';
 import type { Outcome } from '../../api/proposals.ts';
 import type { Role } from '../../api/protocol.ts';
 

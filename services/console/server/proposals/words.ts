@@ -2,7 +2,7 @@
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
-import { showName } from '../../../../shared/view/text.ts';
+import { showName } from '../../../../shared/ops/text.ts';
 import type { Health, Text } from '../../api/protocol.ts';
 import { ROLES_ZH } from '../overview/words.ts';
 import { text } from '../route.ts';

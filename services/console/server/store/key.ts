@@ -6,7 +6,7 @@ import { spanOf } from '../../../../shared/client/store/keys.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { watch } from '../../../../shared/client/store/watching.ts';
 import type { CallOptions } from '../../../../shared/client/types.ts';
-import { Slices } from '../../../../shared/platform/shared-work.ts';
+import { Slices } from '../../../../shared/process/shared-work.ts';
 import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Form, History, KeyFacts, KeyWish, Version } from '../../api/store.ts';

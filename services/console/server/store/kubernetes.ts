@@ -3,7 +3,7 @@
  * metadata have names; other fields go by their numbers, and what they hold is a guess.
  */
 import { isUtf8 } from 'node:buffer';
-import { showLine } from '../../../../shared/view/text.ts';
+import { showLine } from '../../../../shared/ops/text.ts';
 import type { Field } from '../../api/store.ts';
 
 const MAGIC = Buffer.from('k8s\0');

@@ -4,7 +4,7 @@ import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { isTooLarge } from '../../../../shared/client/store/keys.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/line.ts';
 import { read } from '../../../../shared/client/store/store.ts';
-import { leaseText, readLease } from '../../../../shared/view/store/lease.ts';
+import { leaseText, readLease } from '../../../../shared/ops/store/lease.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseTimeToLiveResponse, RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';

@@ -1,6 +1,6 @@
 /** Requests that come together share their connections. With TLS, a handshake for each would keep the console from all else. */
-import { realClock } from '../../../../shared/platform/clock.ts';
-import type { Clock } from '../../../../shared/ports/clock.ts';
+import { realClock } from '../../../../shared/process/clock.ts';
+import type { Clock } from '../../../../shared/base/clock.ts';
 
 /** Short, because the port of a deleted store can be given to a new one. Milliseconds. */
 export const OFFERED_MS = 1_000;

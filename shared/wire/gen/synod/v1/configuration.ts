@@ -20,7 +20,7 @@ export interface Configuration {
   number: number;
   /**
    * 8 bytes. For the first configuration, see Header.configuration. For a later one, a hash of all other fields
-   * (`idOf` in shared/paxos/membership/configuration.ts).
+   * (`idOf` in shared/membership/configuration.ts).
    */
   id: Uint8Array;
   /** The id of the configuration before. Empty in the first. */

@@ -13,7 +13,7 @@ export const protobufPackage = "synod.store.v1";
 
 export const protobufFileName = "synod/store/v1/snapshot.proto";
 
-/** What a snapshot of a store consists of. The file around it: shared/store/snapshot.ts. */
+/** What a snapshot of a store consists of. The file around it: shared/kv/snapshot.ts. */
 
 /** The origin comes first, then leases, roles and users, and then the keys in their order. All are of one revision. */
 export interface SnapshotRecord {

@@ -58,12 +58,12 @@ export interface Command {
   budget:
     | Budget
     | undefined;
-  /** A deletion of more keys leaves a mark (shared/store/marks.ts). Counts from version 9 on. Default 1,000. */
+  /** A deletion of more keys leaves a mark (shared/kv/marks.ts). Counts from version 9 on. Default 1,000. */
   markAbove?: number | undefined;
 }
 
 /**
- * Limits the work of a command, in the units of shared/store/work.ts. A request that needs more changes nothing, and fails with
+ * Limits the work of a command, in the units of shared/kv/work.ts. A request that needs more changes nothing, and fails with
  * `too many requests`.
  */
 export interface Budget {
@@ -155,7 +155,7 @@ export interface Outcome {
 }
 
 export interface Result {
-  /** The name of an error in shared/store/errors.ts; empty if it succeeded. */
+  /** The name of an error in shared/kv/errors.ts; empty if it succeeded. */
   error: string;
   /** The revision of the store after the request. */
   revision: bigint;

@@ -1,0 +1,142 @@
+/** The methods of ConfigurationService over an acceptor (R17). */
+import { shortened, SynodError } from '../../../shared/base/errors.ts';
+import type { Configurations } from '../reconfiguration/configurations.ts';
+import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
+import { isFast } from '../../../shared/paxos/ballot.ts';
+import { idsOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import {
+  QUORUM_MAX,
+  readAddress,
+  readText,
+  readConfiguration,
+  readHistory,
+  TEXT_MAX,
+  writeConfiguration,
+} from '../../../shared/wire/codec/configuration.ts';
+import { hexOf, INCARNATION_BYTES, member, readBallot } from '../../../shared/wire/codec/fields.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
+import {
+  readWanted,
+  writeExchanged,
+  writeHandedOver,
+  writeListed,
+  writeRegister,
+  writeStanding,
+} from '../../../shared/wire/codec/succession.ts';
+import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
+import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import type * as wire from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { served } from '../../../shared/wire/raw.ts';
+
+const METHODS = served({ ...ConfigurationServiceService, get: withSharedAnswers(ConfigurationServiceService.get) });
+
+export function configurationService(own: Configurations, cluster: string, hasLearner: () => boolean): ServedService {
+  const expected = { cluster, configuration: '', hasChanged: true };
+  const anybody = (header: WireHeader | undefined, call: CallContext): void => {
+    checkHeader(readClientHeader(header), expected, ANY_ROLE, call);
+  };
+  const acceptor = (header: WireHeader | undefined, call: CallContext): number =>
+    checkHeader(readHeader(header), expected, ['acceptor'], call).id;
+  let getting: Promise<wire.GetResponse> | undefined;
+  return service(METHODS, {
+    get: ({ header }, call) => {
+      anybody(header, call);
+      // Anybody may ask, and each answer costs a call to every acceptor, with a member's rights.
+      return (getting ??= onGet(own).finally(() => (getting = undefined)));
+    },
+    plan: (request, call) => {
+      anybody(request.header, call);
+      return onPlan(own, request, hasLearner);
+    },
+    change: async ({ header, successor, ifReached }, call) => {
+      anybody(header, call);
+      // The caller's port is a matter of chance.
+      const by = shortened(call.hasCertificate ? call.source : call.peer.replace(/:\d+$/, ''), TEXT_MAX);
+      const chosen = await own.changes.change(readConfiguration(successor, 'successor'), by, ifReached);
+      return { chosen: writeConfiguration(chosen) };
+    },
+    exchange: async ({ header, number, history, reserve }, call) => {
+      acceptor(header, call);
+      return writeExchanged(await own.exchange({ number, history: readHistory(history), reserve }));
+    },
+    ballot: (request, call) => onBallot(own, request, acceptor(request.header, call)),
+    list: async ({ header, ...listing }, call) => {
+      acceptor(header, call);
+      return writeListed(await own.list(listing));
+    },
+    handOver: async ({ header, number, logs }, call) => {
+      acceptor(header, call);
+      return writeHandedOver(await own.handOver(number, readWanted(logs)));
+    },
+  });
+}
+
+async function onGet(own: Configurations): Promise<wire.GetResponse> {
+  const others = (await own.contacts.askAll()).filter(({ disk }) => disk !== own.disk);
+  const { history, standing, proposed } = own;
+  return {
+    history: history.map(writeConfiguration),
+    standing: writeStanding(standing),
+    others: others.map(writeStanding),
+    proposed: proposed === undefined ? undefined : writeConfiguration(proposed),
+  };
+}
+
+async function onPlan(
+  own: Configurations,
+  request: wire.PlanRequest,
+  hasLearner: () => boolean,
+): Promise<wire.PlanResponse> {
+  const { present, successor } = await own.changes.plan({
+    replace: request.replace.map(readNewcomer),
+    add: request.add.map(readNewcomer),
+    remove: request.remove,
+    quorum: request.quorum === '' ? undefined : readText(request.quorum, 'quorum', QUORUM_MAX),
+  });
+  const heard = await own.contacts.ask([...present.members, ...successor.members]);
+  // A newcomer speaks only once it is a member.
+  const there = heard.filter(({ speaks, isMember }) => speaks || !isMember).map(({ disk }) => disk);
+  const silent = ({ members }: Configuration): number[] =>
+    idsOf({ members: members.filter(({ disk }) => !there.includes(disk)) });
+  const full = heard.filter(({ lacksSpace }) => lacksSpace).map(({ disk }) => disk);
+  return {
+    present: writeConfiguration(present),
+    successor: writeConfiguration(successor),
+    silentNow: silent(present),
+    silentThen: silent(successor),
+    fullThen: idsOf({ members: successor.members.filter(({ disk }) => full.includes(disk)) }),
+    noLearner: !hasLearner(),
+  };
+}
+
+function readNewcomer({ acceptor, address }: wire.Newcomer): Newcomer {
+  return {
+    acceptor: member(acceptor, 'acceptor'),
+    address: address === '' ? undefined : readAddress(address, 'address'),
+  };
+}
+
+/** R2: only its owner may use a ballot, and only members propose. */
+async function onBallot(
+  own: Configurations,
+  request: wire.BallotRequest,
+  caller: number,
+): Promise<wire.BallotResponse> {
+  const id = hexOf(request.configuration, INCARNATION_BYTES, 'configuration');
+  const ballot = readBallot(request.ballot, 'ballot');
+  const members = own.history.find((each) => each.id === id)?.members;
+  if (isFast(ballot) || ballot.proposer !== caller)
+    throw new SynodError('INVALID_ARGUMENT', `ballot is no classic ballot of acceptor ${String(caller)}`);
+  if (members?.some(({ acceptor }) => acceptor === caller) === false)
+    throw new SynodError(
+      'PERMISSION_DENIED',
+      `acceptor ${String(caller)} is no member of configuration ${id}: ask a member`,
+    );
+  const successor = request.successor === undefined ? undefined : readConfiguration(request.successor, 'successor');
+  return writeRegister(await own.ballot(id, ballot, successor));
+}

@@ -1,0 +1,123 @@
+/** The other acceptors, of whatever configuration, over gRPC. */
+import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
+import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
+import type { Method } from '../../../shared/rpc/methods.ts';
+import { FOR_VALUES } from '../../../shared/rpc/options.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts } from '../../../shared/host/member.ts';
+import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
+import { bytesOf, INCARNATION_BYTES, writeBallot } from '../../../shared/wire/codec/fields.ts';
+import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
+import { readIntroduceResponse, writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
+import { readExchanged, readHandedOver, readListed, readRegister } from '../../../shared/wire/codec/succession.ts';
+import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+
+/** A connection that nobody has asked for in this time is closed. Milliseconds. */
+const UNUSED_MS = 120_000;
+/** The same if it does not stand. Former members are asked every 5 s, and a slow connection to one must last until then. Milliseconds. */
+const IN_VAIN_MS = 7_000;
+/** A failure is forgotten after so long without a call. Milliseconds. */
+const FAILED_MS = 2_000;
+
+export class Peers {
+  readonly #host: MemberPorts;
+  /** By id and address. */
+  readonly #members = new Map<string, { readonly member: Member; usedAt: number }>();
+  #isClosed = false;
+
+  constructor(host: MemberPorts) {
+    this.#host = host;
+  }
+
+  member(acceptor: number, address: string): Member {
+    const key = `${String(acceptor)}@${address}`;
+    const known = this.#members.get(key) ?? {
+      member: new Member('acceptor', acceptor, address, this.#host, FOR_VALUES),
+      usedAt: 0,
+    };
+    const now = this.#host.clock.now();
+    // grpc-js would fail the next call with the old error before it looks the name up again.
+    if (now - known.usedAt >= FAILED_MS && known.member.connection.hasFailed) known.member.connection.renew();
+    known.usedAt = now;
+    this.#members.set(key, known);
+    if (this.#isClosed) known.member.close();
+    return known.member;
+  }
+
+  peer(acceptor: number, address: string): Peer {
+    const member = this.member(acceptor, address);
+    const header = writeHeader(this.#host.header);
+    return {
+      introduce: (configuration: Named, introduction) => {
+        const request = {
+          header: writeHeader(headerIn(this.#host.header, configuration)),
+          introduction: writeIntroduction(introduction),
+        };
+        return call(member, AcceptorServiceService.introduce, request, CALL_MS.introduce, (response) => {
+          const answer = readIntroduceResponse(response);
+          requireId(member, answer.introduction.acceptor);
+          return answer;
+        });
+      },
+      exchange: ({ number, history, reserve }) => {
+        const request = { header, number, history: history.map(writeConfiguration), reserve };
+        return call(member, Service.exchange, request, reserve ? CALL_MS.reserve : CALL_MS.exchange, (response) => {
+          const answer = readExchanged(response);
+          requireId(member, answer.standing.acceptor);
+          return answer;
+        });
+      },
+      ballot: (id, ballot, successor) => {
+        const request = {
+          header,
+          configuration: bytesOf(id, INCARNATION_BYTES, 'configuration'),
+          ballot: writeBallot(ballot),
+          successor: successor === undefined ? undefined : writeConfiguration(successor),
+        };
+        return call(member, Service.ballot, request, CALL_MS.ballot, readRegister);
+      },
+      list: (asked) => call(member, Service.list, { header, ...asked }, CALL_MS.handOver, (r) => readListed(r, asked)),
+      handOver: (number, logs) =>
+        call(member, Service.handOver, { header, number, logs: [...logs] }, CALL_MS.handOver, readHandedOver),
+    };
+  }
+
+  /** Call it now and then. */
+  closeUnused(): void {
+    const now = this.#host.clock.now();
+    for (const [key, { member, usedAt }] of this.#members) {
+      // One that does not stand is dialled again every second.
+      const isInVain = !member.connection.isUp && member.connection.unaryCalls === 0;
+      if (now - usedAt < (isInVain ? IN_VAIN_MS : UNUSED_MS)) continue;
+      member.close();
+      this.#members.delete(key);
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { member } of this.#members.values()) member.close();
+  }
+}
+
+async function call<Req, Res, T>(
+  member: Member,
+  method: Method<Req, Res>,
+  request: Req,
+  timeoutMs: number,
+  read: (response: Res) => T,
+): Promise<T> {
+  try {
+    const answer = read(await member.connection.unary(method, request, { timeoutMs }));
+    member.heard();
+    return answer;
+  } catch (error) {
+    member.lookAgain(error);
+    throw error;
+  }
+}
+
+function requireId(member: Member, id: number): void {
+  if (id !== member.id) throw member.wrongAddress({ role: 'acceptor', id });
+}

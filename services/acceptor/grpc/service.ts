@@ -1,0 +1,238 @@
+/** The methods of AcceptorService over an acceptor. */
+import { assert } from '../../../shared/base/assert.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { CallAnswer } from '../calls.ts';
+import type { Core } from '../core.ts';
+import type { Configurations } from '../reconfiguration/configurations.ts';
+import type { Named } from '../../../shared/reconfiguration/peer.ts';
+import type { Owner } from '../../../shared/paxos/ballot.ts';
+import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { Handlers, ServedService } from '../../../shared/rpc/methods.ts';
+import { oncePerTurn, SortedNames } from '../../../shared/process/shared-work.ts';
+import {
+  readAccept,
+  readPrepare,
+  writeAcceptResponse,
+  writePrepareResponse,
+} from '../../../shared/wire/codec/acceptor.ts';
+import { bytesOf, hexOf, ID_BYTES, logName, need, writeOrNone } from '../../../shared/wire/codec/fields.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
+import type { Expected, Header } from '../../../shared/wire/codec/header.ts';
+import {
+  readDisks,
+  readIntroduction,
+  writeIntroduceResponse,
+  writeIntroduction,
+} from '../../../shared/wire/codec/introduction.ts';
+import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
+import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import type {
+  AcceptorServiceStatusResponse,
+  AcceptRequest,
+  AcceptResponse,
+  ForgetRequest,
+  ForgetResponse,
+  IntroduceRequest,
+  IntroduceResponse,
+  PrepareRequest,
+  PrepareResponse,
+  TipRequest,
+  TipResponse,
+} from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { raw, served } from '../../../shared/wire/raw.ts';
+import type { Followers } from './followers.ts';
+import type { ListedAcceptors } from './listed-acceptors.ts';
+import type { Peers } from './peers.ts';
+import { busy, checkOwner, ownerOf } from './sessions.ts';
+import type { Sessions, StreamPorts } from './sessions.ts';
+import { logsResponse, lostWith } from './status.ts';
+
+const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
+const DEFINITION = {
+  ...served({ ...AcceptorServiceService, status: withSharedAnswers(AcceptorServiceService.status) }),
+  session: { ...raw(AcceptorServiceService.session), ...BOTH_WAYS },
+  follow: { ...raw(AcceptorServiceService.follow), ...BOTH_WAYS },
+};
+
+export interface ServiceParts {
+  readonly own: Configurations;
+  /** For what belongs to one configuration (R17). */
+  readonly present: Pick<StreamPorts, 'expected' | 'core'>;
+  /** For all else. */
+  readonly self: Expected;
+  readonly listed: ListedAcceptors;
+  readonly peers: Peers;
+  readonly sessions: Sessions;
+  readonly followers: Followers;
+  /** `trim.holders` */
+  readonly holders: number;
+  readonly status: () => Promise<AcceptorServiceStatusResponse>;
+}
+
+export function acceptorService(parts: ServiceParts): ServedService {
+  const { own, present, self, sessions, followers } = parts;
+  const anybody = (header: WireHeader | undefined, call: CallContext): void => {
+    checkHeader(readClientHeader(header), self, ANY_ROLE, call);
+  };
+  const names = new SortedNames();
+  const status = oncePerTurn(parts.status);
+  const handlers: Handlers<typeof DEFINITION> = {
+    prepare: (request, call) => onPrepare(parts, request, call),
+    accept: (request, call) => onAccept(parts, request, call),
+    session: (stream, context) => {
+      sessions.open(stream, context);
+    },
+    follow: (stream, context) => {
+      followers.open(stream, context);
+    },
+    tip: (request, call) => {
+      checkHeader(readClientHeader(request.header), present.expected, ANY_ROLE, call);
+      return onTip(present.core(), request, call);
+    },
+    initialise: (request, call) => {
+      anybody(request.header, call);
+      const { disk, acceptors, ...answer } = own.initialise(readDisks(request.roster, 'roster'));
+      return { ...answer, disk: bytesOf(disk, ID_BYTES, 'disk'), acceptors: [...acceptors] };
+    },
+    introduce: (request, call) => onIntroduce(parts, request, call),
+    forget: (request, call) => {
+      anybody(request.header, call);
+      return onForget(parts, request, call);
+    },
+    excuse: ({ header, learner, learnerDisk }, call) => {
+      anybody(header, call);
+      const who = learnerDisk.length > 0 ? hexOf(learnerDisk, ID_BYTES, 'learner_disk') : learner;
+      const disk = present.core().membership.excuse(who);
+      return { learnerDisk: disk === undefined ? new Uint8Array(0) : bytesOf(disk, ID_BYTES, 'learner_disk') };
+    },
+    status: async (request, call) => {
+      const header = readClientHeader(request.header);
+      // An acceptor that confirms an introduction may be ahead of this one, or ask about a configuration that is closed.
+      const part = header.role === 'acceptor' ? own.partIn(namedBy(header)) : undefined;
+      checkHeader(header, part === undefined ? self : { ...self, hasChanged: true }, ANY_ROLE, call);
+      const answer = await status();
+      return part === undefined ? answer : { ...answer, introduction: writeIntroduction(part.core.membership.present) };
+    },
+    logs: async (request, call) => {
+      anybody(request.header, call);
+      const core = present.core();
+      // The answer must not say that a log does not exist, only because it is not inherited yet.
+      if (core.gate !== undefined && request.log !== '') await onTip(core, request, call);
+      return logsResponse(core.machine, request, parts.holders, [...followers.status()], names);
+    },
+  };
+  return service(DEFINITION, handlers);
+}
+
+async function onPrepare(parts: ServiceParts, request: PrepareRequest, call: CallContext): Promise<PrepareResponse> {
+  const message: Prepare = readPrepare(need(request.prepare, 'prepare'));
+  const answer = await propose(parts, request.header, message, call);
+  assert(isPhase1(answer), 'R10', () => `a Prepare was answered by ${answer.kind}`);
+  return writePrepareResponse(answer);
+}
+
+async function onAccept(parts: ServiceParts, request: AcceptRequest, call: CallContext): Promise<AcceptResponse> {
+  const message: Accept = readAccept(need(request.accept, 'accept'));
+  const core = parts.present.core();
+  if (core.isBusy) {
+    core.noteBusy();
+    return writeAcceptResponse(busy(message));
+  }
+  const answer = await propose(parts, request.header, message, call);
+  assert(isPhase2(answer), 'R9', () => `an Accept was answered by ${answer.kind}`);
+  return writeAcceptResponse(answer);
+}
+
+/** Passes a proposer's message to the machine. The answer comes when everything that it depends on is durable (R3). */
+function propose(
+  { present }: ServiceParts,
+  header: WireHeader | undefined,
+  message: Prepare | Accept,
+  call: CallContext,
+): Promise<CallAnswer> {
+  const owner: Owner = ownerOf(readHeader(header), present.expected, call);
+  checkOwner(message, owner);
+  const core = present.core();
+  core.membership.admit();
+  core.heardCaller(owner);
+  return core.calls.ask(call.timeoutMs, (from) => ({ kind: 'proposer', from, owner, message }));
+}
+
+function isPhase1(
+  answer: CallAnswer,
+): answer is Extract<CallAnswer, { kind: 'promised' | 'would-promise' | 'rejected' }> {
+  return answer.kind === 'promised' || answer.kind === 'would-promise' || answer.kind === 'rejected';
+}
+
+function isPhase2(answer: CallAnswer): answer is Extract<CallAnswer, { kind: 'accepted' | 'rejected' }> {
+  return answer.kind === 'accepted' || answer.kind === 'rejected';
+}
+
+/** A fetch of no slots returns the ends of a log. */
+async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: CallContext): Promise<TipResponse> {
+  const log = logName(request.log);
+  core.membership.admit();
+  const message = { kind: 'fetch', log, from: 0, to: 0, values: false } as const;
+  const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'learner', from, disk: '', message }));
+  assert(answer.kind === 'fetched', 'R13', () => `a question for the end of a log was answered by ${answer.kind}`);
+  const { highest, watermark, floor } = answer;
+  return { tip: writeOrNone(highest), watermark, floor };
+}
+
+/** R5: answered whatever its standing, or acceptors that start together would wait for one another. */
+async function onIntroduce(
+  { own, self, listed, peers }: ServiceParts,
+  request: IntroduceRequest,
+  call: CallContext,
+): Promise<IntroduceResponse> {
+  const header = readHeader(request.header);
+  const named = namedBy(header);
+  const { id } = checkHeader(header, named.number > 1 ? { ...self, hasChanged: true } : self, ['acceptor'], call);
+  const introduction = readIntroduction(request.introduction);
+  const { places } = await own.awaitPart(named);
+  const place = places.find(({ acceptor }) => acceptor === id);
+  // Each acceptor speaks for itself alone, and others count for nothing.
+  if (introduction.acceptor !== id || place === undefined)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `acceptor ${String(id)} introduces acceptor ${String(introduction.acceptor)}, and the acceptors are ${places.map(({ acceptor }) => acceptor).join(', ')}`,
+    );
+  const isConfirmed =
+    // A certificate with a number proves who speaks.
+    call.caller?.id !== undefined ||
+    (id !== own.acceptor && (await listed.confirm(introduction, peers.member(id, own.addressOf(place)), named)));
+  return writeIntroduceResponse(await own.introduce(named, introduction, !isConfirmed));
+}
+
+function namedBy({ configuration: id, configurationNumber: number = 1 }: Header): Named {
+  return { id, number };
+}
+
+async function onForget(
+  { present, followers }: ServiceParts,
+  request: ForgetRequest,
+  call: CallContext,
+): Promise<ForgetResponse> {
+  const disk = hexOf(request.learnerDisk, ID_BYTES, 'learner_disk');
+  const core = present.core();
+  core.membership.admit();
+  if (core.gate !== undefined)
+    throw new SynodError('UNAVAILABLE', 'it is still inheriting logs, so it does not know yet what the disk holds');
+  const before = lostWith(core.machine, disk);
+  // R14: each forgotten disk takes a record in the journal, so only a disk that it counted on can be forgotten.
+  if (!before.known) return before;
+  // It would be shut out, and report its disk again.
+  if ([...followers.status()].some((learner) => learner.disk === disk))
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the learner with disk ${disk} is still connected (perhaps it is just paused): end its process first`,
+    );
+  const { force } = request;
+  const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'forget', from, disk, force }));
+  assert(answer.kind === 'forgotten', 'R15', () => `a Forget was answered by ${answer.kind}`);
+  if (answer.refused !== undefined) throw new SynodError('FAILED_PRECONDITION', answer.refused);
+  return before;
+}

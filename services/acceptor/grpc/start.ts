@@ -1,0 +1,523 @@
+/** An acceptor as a process runs it: its data folder, its core, its gRPC service, and when it is ready. */
+import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { markRefused, requireUnrefused } from '../../../shared/journal/index.ts';
+import { TICK_MS } from '../core.ts';
+import type { Core } from '../core.ts';
+import { Configurations } from '../reconfiguration/configurations.ts';
+import type { ConfigurationsPorts } from '../reconfiguration/configurations.ts';
+import { AcceptorTrace } from '../trace.ts';
+import { ACCEPTORS_MIN, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { newId, newIncarnation, realRandom, within } from '../../../shared/process/clock.ts';
+import { configurationId } from '../../../shared/host/configuration.ts';
+import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { openFolder } from '../../../shared/process/disk.ts';
+import { Host } from '../../../shared/host/host.ts';
+import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
+import { requireComplete } from '../../../shared/process/incomplete.ts';
+import { lockFolder } from '../../../shared/process/journal-lock.ts';
+import { watchDisk } from '../../../shared/process/watched.ts';
+import type { Member } from '../../../shared/host/member.ts';
+import type { Disk } from '../../../shared/base/disk.ts';
+import type { Header } from '../../../shared/wire/codec/header.ts';
+import type { AcceptorServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
+import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { logsMaxOf, type AcceptorConfig } from '../config.ts';
+import { configurationService } from './configuration-service.ts';
+import { Followers } from './followers.ts';
+import { ListedAcceptors } from './listed-acceptors.ts';
+import { ListedLearners } from './listed-learners.ts';
+import { ListedProposers } from './listed-proposers.ts';
+import { acceptorActivity, acceptorMetrics, callMetrics } from '../metrics.ts';
+import type { AcceptorMetrics } from '../metrics.ts';
+import { Peers } from './peers.ts';
+import { openFolderOf } from './restore.ts';
+import { acceptorService } from './service.ts';
+import { Sessions } from './sessions.ts';
+import type { StreamPorts } from './sessions.ts';
+import { refusedAmong, statusResponse } from './status.ts';
+import { timedDisk } from './timed-disk.ts';
+import type { TimedDisk } from './timed-disk.ts';
+import { objectionsTo } from './unreached.ts';
+
+/** How often connections that nobody needs any more are looked for. Milliseconds. */
+const UNUSED_MS = 2_000;
+/** Other acceptors answer a call every second. One that has not for so long is shown as not connected. Milliseconds. */
+const UNHEARD_MS = 15_000;
+/** How often the free space of the disk is looked at. Milliseconds. */
+const SPACE_MS = 1_000;
+/** Milliseconds of a stop for messages already received, and for reporting the journal's end to the other acceptors. */
+const DRAIN_MS = 500;
+const ANNOUNCE_MS = 300;
+/** An acceptor whose disk has not completed a sync for this long takes no part: its promises and votes wait for it. Milliseconds. */
+const SYNC_MS_MAX = 5_000;
+/** An acceptor whose event loop is this late is not ready. Milliseconds. */
+const LAG_MS_MAX = 1_000;
+
+export interface RunningAcceptor extends RunningRole {
+  readonly host: Host;
+  readonly configurations: Configurations;
+  /** Its part in the newest configuration. Throws UNAVAILABLE if it has none. */
+  readonly core: Core;
+  /** The streams of proposers and of learners. */
+  readonly sessions: Sessions;
+  readonly followers: Followers;
+  /** Ends at once, without a word to the other acceptors. */
+  abandon(): Promise<void>;
+}
+
+/** An opened data folder, locked by this process. */
+export interface Data {
+  readonly disk: Disk;
+  readonly release: () => Promise<void>;
+}
+
+/**
+ * Opens the folder and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: the lock or
+ * a segment was removed or replaced, and this process must end.
+ */
+export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
+  requireComplete(path);
+  const folder = await openFolder(path);
+  const lock = await lockFolder(path, onLost);
+  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost);
+  return {
+    disk,
+    release: () =>
+      lock
+        .release()
+        .finally(unwatch)
+        .finally(() => folder.close()),
+  };
+}
+
+/** Starts an acceptor on a disk. Resolves when it serves; it takes part once it is a member (`/readyz`). */
+export async function startAcceptor(config: AcceptorConfig, disk: Disk, ports: RolePorts): Promise<RunningAcceptor> {
+  const acceptor = new AcceptorProcess(config, ports);
+  try {
+    await acceptor.start(disk);
+    return acceptor;
+  } catch (error) {
+    await acceptor.abandon();
+    throw error;
+  }
+}
+
+class AcceptorProcess implements RunningAcceptor {
+  readonly #config: AcceptorConfig;
+  readonly #ports: RolePorts;
+  readonly #self: Header;
+  readonly #host: Host;
+  readonly #metrics: AcceptorMetrics;
+  readonly #peers: Peers;
+  readonly #streams: StreamPorts;
+  readonly #learners: ListedLearners;
+  readonly #proposers: ListedProposers;
+  readonly sessions: Sessions;
+  readonly followers: Followers;
+  #disk: TimedDisk | undefined;
+  /** It is there before its journals are read. */
+  #own: Configurations | undefined;
+  #isRead = false;
+  #lacksSpace = false;
+
+  constructor(config: AcceptorConfig, ports: RolePorts) {
+    const { cluster, id, acceptors } = config;
+    const quorum = quorumOf(config);
+    const configuration = configurationId(cluster, [...acceptors.keys()], quorum.setting);
+    this.#config = config;
+    this.#ports = ports;
+    this.#self = { cluster, configuration, role: 'acceptor', id, incarnation: undefined };
+    this.#host = new Host({ header: this.#self, quorum, config, ports });
+    this.#metrics = acceptorMetrics(this.#host.metrics);
+    this.#peers = new Peers(this.#host);
+    const later = (): Configurations['later'] => this.#own?.later;
+    const streams: StreamPorts = {
+      get expected() {
+        return { cluster, configuration: later()?.id ?? configuration };
+      },
+      later,
+      onOvertaken: (hello) => this.#own?.heardLearner(hello),
+      isAtAddress: (owner) => this.#proposers.isAtAddress(owner),
+      core: () => this.core,
+      metrics: this.#metrics,
+      queueBytesMax: config['stream.queue.bytes'],
+      log: ports.log,
+      clock: this.#host.clock,
+    };
+    this.#streams = streams;
+    const proposers = config.proposers && directoryOf(config.proposers, 'proposer', config, ports.log);
+    this.#proposers = new ListedProposers(proposers, this.#host);
+    this.sessions = new Sessions(streams);
+    const directory = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
+    this.#learners = new ListedLearners(directory);
+    this.followers = new Followers(streams, this.#learners);
+  }
+
+  get host(): Host {
+    return this.#host;
+  }
+
+  get address(): string {
+    return this.#host.address;
+  }
+
+  get http(): string {
+    return this.#host.http;
+  }
+
+  get configurations(): Configurations {
+    if (this.#own === undefined || !this.#isRead) throw new SynodError('UNAVAILABLE', 'the journal is being read');
+    return this.#own;
+  }
+
+  get core(): Core {
+    const { core, silentBecause = '' } = this.configurations;
+    if (core !== undefined) return core;
+    const who = `acceptor ${String(this.#config.id)} does not take part`;
+    throw new SynodError('UNAVAILABLE', silentBecause.startsWith(who) ? silentBecause : `${who}: ${silentBecause}`);
+  }
+
+  async start(disk: Disk): Promise<void> {
+    const host = this.#host;
+    await host.servePages({
+      ...this.#readiness(),
+      status: () => (this.#isRead ? toJson(this.#status()) : { notReady: host.notReady() }),
+    });
+    const own = await this.#restore(disk);
+    this.#watchSpace(disk);
+    if (own.later !== undefined) host.adopt(own.later);
+    this.#learners.start();
+    await host.serve({
+      services: [
+        acceptorService({
+          own,
+          present: this.#streams,
+          self: host.header,
+          listed: new ListedAcceptors(host),
+          peers: this.#peers,
+          sessions: this.sessions,
+          followers: this.followers,
+          holders: this.#config['trim.holders'],
+          status: async () => ({ ...this.#status(), activity: await acceptorActivity(host.metrics) }),
+        }),
+        configurationService(own, this.#config.cluster, () => this.followers.size > 0),
+      ],
+      facing: 'roles',
+      onInvariant: (error) => {
+        own.silenceForEver();
+        this.#ports.onFatal('an invariant broke', error);
+      },
+      onAnswered: callMetrics(host.metrics),
+    });
+    this.#exposeGauges(own);
+    host.every(TICK_MS, () => {
+      own.tick();
+    });
+    host.every(UNUSED_MS, () => {
+      this.#peers.closeUnused();
+    });
+    own.start();
+    host.started();
+  }
+
+  async stop(graceMs: number): Promise<void> {
+    const own = this.configurations;
+    const ms = Math.min(graceMs, DRAIN_MS);
+    await this.#host.stop({
+      drain: async () => {
+        await own.drain(ms);
+        if (own.core !== undefined) await this.#announce(own.core);
+      },
+      callsMs: ms,
+      close: () => this.#close(),
+    });
+  }
+
+  /** Also ends what a failed start had begun. */
+  async abandon(): Promise<void> {
+    await this.#host.stop({ callsMs: 0, close: () => this.#close() });
+  }
+
+  async #close(): Promise<void> {
+    this.#learners.close();
+    this.#proposers.close();
+    await this.#own?.close();
+    this.#peers.close();
+  }
+
+  /** Reports to the other acceptors how far the journal came, so that an older copy of this disk is detected (R5). */
+  async #announce(core: Core): Promise<void> {
+    try {
+      await within(this.#host.clock, ANNOUNCE_MS, core.membership.announce());
+    } catch (error) {
+      this.#ports.log.warn(
+        { error: messageOf(error) },
+        'could not report the end of the journal to the other acceptors',
+      );
+    }
+  }
+
+  async #restore(disk: Disk): Promise<Configurations> {
+    const { log, onFatal } = this.#ports;
+    const config = this.#config;
+    const { cluster, configuration, id } = this.#self;
+    const segmentBytes = config['journal.segment.bytes'];
+    const isSegment = (name: string): boolean => name.endsWith('.seg');
+    const timed = timedDisk(disk, this.#host.clock, isSegment, this.#metrics.synced);
+    this.#disk = timed;
+    await requireUnrefused(disk);
+    const folder = await openFolderOf(
+      timed,
+      {
+        cluster,
+        configuration,
+        id,
+        segmentBytes,
+        bytesMax: config['journal.bytes.max'],
+        // What waits for a slow disk may still have to be written above the limit, before a trim can free anything.
+        reserveBytes: segmentBytes + Math.max(segmentBytes, config['journal.queue.bytes']),
+        machine: {
+          graceMs: config['leader.grace'],
+          holders: config['trim.holders'],
+          logsMax: logsMaxOf(config),
+          relief: RETENTION_LOG,
+        },
+      },
+      {
+        newId,
+        onOpened: ({ journal: { newest, first }, verdict }) => {
+          log[verdict.kind === 'torn' ? 'warn' : 'info'](
+            { verdict, newest, first },
+            `the journal is open: ${verdict.kind}`,
+          );
+        },
+        onUnmended: () => {
+          log.warn(
+            {},
+            'identity.json or its copy was damaged or missing, and there is no space to replace it. Free some before the acceptors are changed; the next start mends what is left',
+          );
+        },
+        onSpoiledReserve: (configuration) => {
+          log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
+        },
+        onJournalFailed: (error) => {
+          this.#own?.silenceForEver();
+          onFatal('the journal could not be written (R4)', error);
+        },
+      },
+    );
+    const own = new Configurations(
+      folder,
+      {
+        id,
+        first: { id: configuration, quorum: quorumOf(config).setting, addresses: config.acceptors },
+        incarnation: newIncarnation(),
+        replaceAfterMs: config['replace.after'],
+        queueBytesMax: config['journal.queue.bytes'],
+        isListed: (learner) => this.#learners.doubt(learner) === undefined,
+      },
+      this.#ownPorts(),
+    );
+    this.#own = own;
+    await own.open();
+    this.#isRead = true;
+    log.info({ logs: own.core?.machine.logs ?? 0 }, 'the journal is replayed');
+    return own;
+  }
+
+  /** For the plan of a change. One question at a time: each takes a thread while the disk hangs. */
+  #watchSpace({ freeBytes }: Disk): void {
+    let asking: Promise<void> | undefined;
+    const look = (): void => {
+      asking ??= freeBytes?.()
+        .catch(() => undefined)
+        .then((free = Infinity) => {
+          this.#lacksSpace = free < this.#config['journal.segment.bytes'];
+          asking = undefined;
+        });
+    };
+    look();
+    this.#host.every(SPACE_MS, look);
+  }
+
+  #ownPorts(): ConfigurationsPorts {
+    const { log, onFatal, random = realRandom } = this.#ports;
+    return {
+      clock: this.#host.clock,
+      wallNow: Date.now,
+      lacksSpace: () => this.#lacksSpace,
+      random,
+      log,
+      proposers: this.sessions,
+      learners: this.followers,
+      trace: new AcceptorTrace(this.#host.tracer, (token) => this.followers.learnerOf(token)),
+      soon: setImmediate,
+      peer: (acceptor, address) => this.#peers.peer(acceptor, address),
+      unreached: (change) =>
+        objectionsTo(change, { proposer: this.#proposers.watched(), learner: this.#learners.directory }, this.#host),
+      note: this.#metrics.note,
+      recorded: this.#metrics.recorded,
+      busy: this.#metrics.busy,
+      onSpeak: () => undefined, // the readiness checks notice it
+      onChanged: (newest) => {
+        this.#host.adopt(newest);
+        this.sessions.endAll(newest);
+        this.followers.endAll(newest);
+      },
+      // The other acceptors must still receive the answers that say why they disagree.
+      onRefused: (reason, finding) => void this.#refuse(reason, finding === 'behind'),
+      onFatal: (reason, error) => {
+        this.#own?.silenceForEver();
+        onFatal(reason, error);
+      },
+    };
+  }
+
+  /** The acceptor is silent already. */
+  async #refuse(reason: string, isLasting: boolean): Promise<void> {
+    if (isLasting && this.#disk !== undefined)
+      await markRefused(this.#disk, reason).catch((error: unknown) => {
+        this.#ports.log.error(
+          { error: messageOf(error) },
+          'the refusal may not be stored: do not start on this disk again',
+        );
+      });
+    this.#host.refuse(reason);
+  }
+
+  /** The other acceptors of the newest configuration. */
+  #others(): Member[] {
+    const own = this.#own;
+    const places = (own?.later?.members ?? own?.listed ?? []).filter(({ acceptor }) => acceptor !== own?.acceptor);
+    return places.map((place) => this.#peers.member(place.acceptor, own?.addressOf(place) ?? place.address));
+  }
+
+  /** Proposers and learners that are connected to another acceptor must have found this start, too. */
+  #readiness(): Omit<RolePages, 'status'> {
+    const { eventLoop } = this.#host;
+    return {
+      checks: {
+        journal: () => (this.#isRead ? true : 'is being read'),
+        member: () => (this.#isRead ? (this.configurations.silentBecause ?? true) : 'not yet known'),
+        complete: () => this.#stillToCopy ?? true,
+        disk: () => this.#diskTrouble ?? true,
+        'event-loop': () => (eventLoop.lagMs < LAG_MS_MAX ? true : `${eventLoop.lagMs.toFixed(0)} ms late`),
+      },
+      others: () => this.#others().map((peer) => peer.asked()),
+      reaches: (role, id) => {
+        if (role === Role.ROLE_ACCEPTOR) return undefined;
+        return this.#links().some((link) => link.role === role && link.id === id);
+      },
+      isPatient: true,
+    };
+  }
+
+  /** A member that copies logs votes, but depends on other disks. While it is not ready, no drain or update takes one of those away. */
+  get #stillToCopy(): string | undefined {
+    if (!this.#isRead) return undefined;
+    const { isMember, isComplete, number, copied, logs, speaks, trouble } = this.configurations.standing;
+    if (!isMember || isComplete) return undefined;
+    const stuck = speaks && trouble !== '' ? `; ${trouble}` : '';
+    const done =
+      logs === 0 ? 'it has listed no logs to copy so far' : `it has copied ${String(copied)} of ${String(logs)} logs`;
+    return `not yet; ${done} for configuration ${String(number)}${stuck}`;
+  }
+
+  /** Why nothing becomes durable at the moment; undefined if nothing is wrong. */
+  get #diskTrouble(): string | undefined {
+    const { syncingMs = 0 } = this.#disk ?? {};
+    if (syncingMs < SYNC_MS_MAX) return undefined;
+    return `its disk has not completed a sync for ${(syncingMs / 1_000).toFixed(0)} s`;
+  }
+
+  #status(): AcceptorServiceStatusResponse {
+    const own = this.configurations;
+    return statusResponse(this.#host, own, {
+      journalBytesMax: this.#config['journal.bytes.max'],
+      holders: this.#config['trim.holders'],
+      queues: this.#queues(own.core),
+      links: this.#links(),
+      syncMs: this.#disk?.syncMs,
+      silentBecause: own.silentBecause ?? this.#diskTrouble,
+    });
+  }
+
+  #queues(core: Core | undefined): Queue[] {
+    const streams = [...this.sessions.status(), ...this.followers.status()].map(({ queuedBytes }) => queuedBytes);
+    return [
+      {
+        name: 'journal.queue.bytes',
+        length: core?.journal.queuedBytes ?? 0,
+        limit: this.#config['journal.queue.bytes'],
+        refused: core?.busy ?? 0,
+      },
+      // Each stream has such a queue; this is the longest.
+      {
+        name: 'stream.queue.bytes',
+        length: Math.max(0, ...streams),
+        limit: this.#config['stream.queue.bytes'],
+        refused: 0,
+      },
+    ];
+  }
+
+  #links(): Link[] {
+    const links = this.#others().map((peer) => peer.link((peer.heardMsAgo ?? Infinity) < UNHEARD_MS));
+    const now = this.#host.clock.now();
+    const heard = (at: number) => ({ connected: true, heardMsAgo: Math.max(0, Math.round(now - at)) });
+    for (const { proposer, peer, queuedBytes, heardAt } of this.sessions.status())
+      links.push({ role: Role.ROLE_PROPOSER, id: proposer, address: peer, ...heard(heardAt), queuedBytes });
+    for (const { learner, peer, queuedBytes, doubt, heardAt } of this.followers.status())
+      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, ...heard(heardAt), queuedBytes, doubt });
+    return links;
+  }
+
+  #exposeGauges(own: Configurations): void {
+    const bytes = (): number => own.core?.journal.bytes ?? 0;
+    this.#metrics.gauges({
+      journal_bytes: bytes,
+      journal_bytes_max: () => this.#config['journal.bytes.max'],
+      journal_segments: () => Math.ceil(bytes() / this.#config['journal.segment.bytes']),
+      journal_queued_bytes: () => own.core?.journal.queuedBytes ?? 0,
+      journal_has_room: () => Number(own.core?.journal.hasRoom ?? true),
+      // A full journal refuses all logs, and has a gauge of its own.
+      refused_logs: () => (own.core?.journal.hasRoom === true ? refusedAmong(own.core.machine.keepers()).length : 0),
+      held_messages: () => own.core?.node.held ?? 0,
+      logs: () => own.core?.machine.logs ?? 0,
+      logs_max: () => logsMaxOf(this.#config),
+      speaks: () => Number(own.silentBecause === undefined),
+      spare: () => Number(own.core === undefined && !own.standing.isMember),
+      complete: () => Number(own.standing.isComplete),
+      logs_to_copy: () => {
+        const { isComplete, logs, copied } = own.standing;
+        return isComplete ? 0 : Math.max(0, logs - copied);
+      },
+      sessions: () => this.sessions.size,
+      followers: () => this.followers.size,
+      holders_missing: () => {
+        const counted = [...this.followers.status()].flatMap(({ learner, doubt }) =>
+          doubt === undefined ? learner : [],
+        );
+        return Math.max(0, this.#config['trim.holders'] - new Set(counted).size);
+      },
+      followers_behind: () => this.followers.behind,
+    });
+  }
+}
+
+/** An acceptor counts no quorums. It shows the quorum system, and refuses callers that have another. */
+function quorumOf({ quorum, acceptors }: AcceptorConfig): Pick<QuorumSystem, 'name' | 'setting'> {
+  if (acceptors.size < ACCEPTORS_MIN) return { name: quorum, setting: quorum };
+  return quorumSystem(quorum, [...acceptors.keys()]);
+}
+
+/** Plain data for a page: bytes as hex. */
+function toJson(value: unknown): unknown {
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
+  if (Array.isArray(value)) return value.map(toJson);
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, toJson(inner)]));
+}

@@ -1,0 +1,314 @@
+/**
+ * Runs the roster machine (R5): reads and writes its state, carries its questions to the other acceptors, and opens the gate
+ * that everything but introductions waits at.
+ */
+import { assertNever } from '../../shared/base/assert.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import type {
+  Disks,
+  Introduction,
+  IntroductionAnswer,
+  Remembered,
+  RosterState,
+} from '../../shared/membership/introduction.ts';
+import { disksOf, formatDisks, sameDisks } from '../../shared/membership/introduction.ts';
+import { foreignLearner, isEmptyDisk, withoutEmptyAdvice } from '../../shared/membership/refusals.ts';
+import { RosterKeeper } from '../../shared/membership/roster.ts';
+import type {
+  Finding,
+  Greeting,
+  RosterEffect,
+  RosterEvent,
+  RosterNote,
+  RosterSettings,
+  Standing,
+} from '../../shared/membership/roster.ts';
+import type { RecordedLearner } from '../../shared/paxos/messages.ts';
+import type { Clock, Random } from '../../shared/base/clock.ts';
+import { isShortage } from '../../shared/base/disk.ts';
+import type { Log } from '../../shared/base/log.ts';
+
+export interface MembershipPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  /** The newest journal position that is synced. */
+  readonly position: () => number;
+  /** Makes the state durable. */
+  readonly save: (state: RosterState) => Promise<void>;
+  /** Introduces this acceptor to another one. */
+  readonly ask: (to: number, introduction: Introduction) => Promise<IntroductionAnswer>;
+  /** From now on this acceptor may promise, vote and answer reads. */
+  readonly onSpeak: () => void;
+  /** The process must end with this text, once what was answered before has left. */
+  readonly onRefused: (reason: string, finding?: Finding) => void;
+  /** The state cannot be made durable, or an invariant broke: the process must end at once (R4). */
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** A roster that found no space is written again after this. Milliseconds. */
+const SAVE_AGAIN_MS = 250;
+/** An empty disk is worth a warning after this; in a new cluster, init usually comes sooner. Milliseconds. */
+const EMPTY_WARN_MS = 10_000;
+
+interface Waiter {
+  readonly done: (answer: IntroductionAnswer) => void;
+  readonly failed: (error: SynodError) => void;
+}
+
+export class Membership {
+  readonly #settings: RosterSettings;
+  readonly #ports: MembershipPorts;
+  readonly #keeper: RosterKeeper;
+  readonly #asked = new Map<number, Waiter>();
+  readonly #asking = new Set<Promise<void>>();
+  /** Why the last question to an acceptor failed. */
+  readonly #failures = new Map<number, string>();
+  /** The learners that were refused for another roster. */
+  readonly #foreign = new Set<number>();
+  #learners: readonly RecordedLearner[] = [];
+  #token = 0;
+  /** When to warn if the disk is still empty; never before the start, or a second time. */
+  #warnAt = Infinity;
+  #stopping = false;
+  #isClosed = false;
+  /** The write that is under way, or the last one. */
+  #saving: Promise<void> = Promise.resolve();
+
+  constructor(settings: RosterSettings, ports: MembershipPorts) {
+    this.#settings = settings;
+    this.#ports = ports;
+    this.#keeper = new RosterKeeper(settings);
+  }
+
+  get standing(): Standing {
+    return this.#keeper.standing;
+  }
+
+  /** This start of the acceptor. */
+  get present(): Introduction {
+    return this.#keeper.present;
+  }
+
+  /** What others should remember if this start reports `position`. */
+  recordAt(position: number): Remembered {
+    return this.#keeper.recordAt(position);
+  }
+
+  /** Why this acceptor must be silent, undefined when it may speak. */
+  get silentBecause(): string | undefined {
+    if (this.#stopping) return 'it is stopping';
+    const { standing } = this;
+    switch (standing.kind) {
+      case 'speaking':
+        return undefined;
+      case 'refused':
+        return standing.reason;
+      case 'waiting': {
+        const failures = [...this.#failures].map(([id, why]) => `acceptor ${String(id)}: ${why}`);
+        return [standing.why, ...failures].join('; ');
+      }
+      default:
+        return assertNever(standing);
+    }
+  }
+
+  /** R5: promises, votes and reads pass here. Throws UNAVAILABLE, outcome none, with what is waited for. */
+  admit(): void {
+    const why = this.silentBecause;
+    if (why !== undefined)
+      throw new SynodError(
+        'UNAVAILABLE',
+        `acceptor ${String(this.#settings.acceptor)} does not take part: ${withoutEmptyAdvice(why)}`,
+      );
+  }
+
+  /** First, once. `position` is the newest one found on the disk. A majority of `learners` must answer before it speaks. */
+  start(state: RosterState, position: number, learners: readonly RecordedLearner[] = []): void {
+    this.#learners = learners;
+    this.#warnAt = this.#ports.clock.now() + EMPTY_WARN_MS;
+    this.#step({ kind: 'started', state, position, learners: learners.map(({ learner }) => learner) });
+  }
+
+  tick(): void {
+    this.#step({ kind: 'tick', position: this.#ports.position() });
+    if (this.#ports.clock.now() < this.#warnAt) return;
+    this.#warnAt = Infinity;
+    const reason = this.silentBecause ?? '';
+    if (isEmptyDisk(reason)) this.#ports.log.warn({ reason }, 'this acceptor waits with an empty disk');
+  }
+
+  /** Init hands over the first roster. */
+  initialise(disks: Disks): void {
+    this.#step({ kind: 'initialise', disks });
+  }
+
+  /** Another acceptor introduces itself; answered whatever this one's own standing. */
+  introduce(introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
+    return new Promise((done, failed) => {
+      const token = this.#token++;
+      this.#asked.set(token, { done, failed });
+      this.#step({ kind: isDoubted ? 'asked-in-doubt' : 'asked', introduction, token });
+      // A machine that was closed, or that refused, answers nothing more.
+      if (this.#isClosed || this.standing.kind === 'refused') this.#failAsked();
+    });
+  }
+
+  /**
+   * R5: lets a learner in. What it remembers may prove that this disk is older than it once was, which ends the process. Throws
+   * FAILED_PRECONDITION for a learner of another roster, and UNAVAILABLE as `admit` does.
+   */
+  admitLearner(greeting: Greeting): void {
+    const { learner, roster } = greeting;
+    const mine = disksOf(this.present.roster);
+    // The record of such a learner is about another disk, and says nothing against this one.
+    if (roster !== undefined && mine !== undefined && !sameDisks(roster, mine)) {
+      const reason = foreignLearner(roster, mine);
+      if (!this.#foreign.has(learner)) this.#ports.log.error({ learner, reason }, 'a learner is refused');
+      this.#foreign.add(learner);
+      throw new SynodError('FAILED_PRECONDITION', reason);
+    }
+    this.#foreign.delete(learner);
+    this.#step({ kind: 'learner', ...greeting });
+    this.admit();
+  }
+
+  /** No longer waits for a learner, given by its id or its disk. Returns that disk; undefined if it did not wait for it. */
+  excuse(who: number | string): string | undefined {
+    const { missingLearners } = this.#keeper;
+    const found = this.#learners.find(
+      ({ learner, disk }) => missingLearners.includes(learner) && [learner, disk].includes(who),
+    );
+    if (found === undefined) return undefined;
+    this.#ports.log.warn({ ...found }, 'an operator has this start go on without a learner');
+    this.#step({ kind: 'excuse', learner: found.learner });
+    return found.disk;
+  }
+
+  /** R17: its configuration is closed. */
+  onClosed(): void {
+    this.#step({ kind: 'closed' });
+  }
+
+  /** From now on nothing but introductions is answered. */
+  silence(): void {
+    this.#stopping = true;
+  }
+
+  /** Tells the others how far the journal came. Resolves when they answered or cannot be reached. */
+  async announce(): Promise<void> {
+    this.#step({ kind: 'announce', position: this.#ports.position() });
+    await Promise.all(this.#asking);
+  }
+
+  /** Waits for the write that is under way, and begins no other: the files of the roster may be deleted next. */
+  async close(): Promise<void> {
+    this.silence();
+    this.#isClosed = true;
+    this.#failAsked();
+    await this.#saving;
+  }
+
+  #step(event: RosterEvent): void {
+    if (this.#isClosed) return;
+    const { clock, random } = this.#ports;
+    try {
+      for (const effect of this.#keeper.step(event, { now: clock.now(), random: random.next() })) this.#perform(effect);
+    } catch (error) {
+      this.#ports.onFatal(error);
+    }
+  }
+
+  #perform(effect: RosterEffect): void {
+    switch (effect.kind) {
+      case 'ask':
+        return this.#ask(effect.to, effect.introduction);
+      case 'reply':
+        this.#asked.get(effect.token)?.done(effect.answer);
+        this.#asked.delete(effect.token);
+        return;
+      case 'persist':
+        return this.#save(effect);
+      case 'speak':
+        this.#ports.log.info({ ...this.present, roster: undefined }, 'this acceptor speaks from now on');
+        return this.#ports.onSpeak();
+      case 'refuse':
+        this.#failAsked();
+        return this.#ports.onRefused(effect.reason, effect.finding);
+      case 'note':
+        return this.#note(effect.note);
+      default:
+        assertNever(effect);
+    }
+  }
+
+  /** Without space nothing is lost but time: the old state stands, nothing that depends on the new one was said, and the next waits. */
+  #save(effect: RosterEffect & { kind: 'persist' }, tries = 1): void {
+    const { save, clock, log, onFatal } = this.#ports;
+    this.#saving = save(effect.state).then(
+      () => {
+        this.#step({ kind: 'persisted', token: effect.token });
+      },
+      (error: unknown) => {
+        if (!isShortage(error)) return onFatal(error);
+        if (tries === 1)
+          log.warn(
+            { error: messageOf(error) },
+            'the roster cannot be written now; it is tried again, and acceptors that introduce themselves wait',
+          );
+        clock.after(SAVE_AGAIN_MS, () => {
+          if (!this.#isClosed) this.#save(effect, tries + 1);
+        });
+      },
+    );
+  }
+
+  #ask(to: number, introduction: Introduction): void {
+    const asking = this.#ports.ask(to, introduction).then(
+      (answer) => {
+        this.#failures.delete(to);
+        this.#step({ kind: 'answered', from: to, answer });
+      },
+      (error: unknown) => {
+        // It runs, and has no part in this configuration (R17): it is a spare, which says so itself, or has deleted a closed journal.
+        const level = error instanceof SynodError && error.code === 'NOT_FOUND' ? 'info' : 'warn';
+        // grpc-js ends its text with the heading of a note that is empty.
+        this.#noteFailure(to, messageOf(error).replace(/\. Resolution note: $/, ''), level);
+      },
+    );
+    this.#asking.add(asking);
+    void asking.finally(() => this.#asking.delete(asking));
+  }
+
+  #noteFailure(to: number, why: string, level: 'info' | 'warn'): void {
+    // The same again, four times a second, helps nobody.
+    if (this.#failures.get(to) === why) return;
+    this.#failures.set(to, why);
+    this.#ports.log[level]({ acceptor: to, error: why }, `acceptor ${String(to)} does not answer an introduction`);
+  }
+
+  #failAsked(): void {
+    for (const waiter of this.#asked.values())
+      waiter.failed(new SynodError('UNAVAILABLE', `acceptor ${String(this.#settings.acceptor)} is ending`));
+    this.#asked.clear();
+  }
+
+  #note(note: RosterNote): void {
+    const { log } = this.#ports;
+    switch (note.kind) {
+      case 'roster-pending':
+        return log.info({ roster: formatDisks(note.disks) }, 'the roster is stored, pending');
+      case 'roster-complete':
+        return log.info({ roster: formatDisks(note.disks) }, 'the roster is complete');
+      case 'start-remembered':
+        return log.info({ by: note.by, start: note.start }, 'another acceptor remembers this start');
+      case 'stranger':
+        return log.warn(
+          { acceptor: note.acceptor, disk: note.disk },
+          `acceptor ${String(note.acceptor)} introduced itself with a disk or roster that does not belong to this cluster; it does not count`,
+        );
+      default:
+        assertNever(note);
+    }
+  }
+}

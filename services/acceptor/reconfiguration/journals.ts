@@ -1,0 +1,173 @@
+/** What an acceptor stores about configurations, and the journals that follow from it (R17). One change of the folder at a time. */
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import type { ConfigurationState } from '../../../shared/membership/successor.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
+import { isShortage } from '../../../shared/base/disk.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import type { Folder, Opened } from './parts.ts';
+import { pause } from '../../../shared/reconfiguration/peer.ts';
+
+export interface JournalsPorts {
+  readonly clock: Clock;
+  readonly log: Log;
+  /** The process must end at once (R4). */
+  readonly onFatal: (reason: string, error: unknown) => void;
+}
+
+/** What found no space is tried again after this. Milliseconds. */
+const AGAIN_MS = 250;
+
+export class Journals {
+  /** What is durable. */
+  state: ConfigurationState;
+  /** Why the folder cannot be changed now; undefined if it can. */
+  trouble: string | undefined;
+  readonly #folder: Folder;
+  readonly #ports: JournalsPorts;
+  /** A journal that was made before its configuration was chosen. */
+  #reserved: { readonly number: number; readonly opened: Promise<Opened>; isOpen?: true } | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  /** The write that is under way, or the last one. */
+  #running: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(folder: Folder, ports: JournalsPorts) {
+    this.state = folder.state;
+    this.#folder = folder;
+    this.#ports = ports;
+  }
+
+  /** Runs `work` after all that was given before. Only there may `save` be called. */
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(() => (this.#isClosed ? new Promise<never>(() => undefined) : work()));
+    this.#last = result.catch(() => undefined);
+    return result;
+  }
+
+  /** The same for a caller that waits at most `ms`: an acceptor's calls to itself have no deadline. The work may still be done later. */
+  inTime<T>(ms: number, work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.#ports.clock.after(ms, () => {
+        reject(new SynodError('DEADLINE_EXCEEDED', this.trouble ?? 'its disk is too slow', 'unknown'));
+      });
+      this.inTurn(work).finally(cancel).then(resolve, reject);
+    });
+  }
+
+  /** Replaces the state. Without space it waits; any other failure ends the process. */
+  async save(state: ConfigurationState): Promise<void> {
+    await this.#untilDone(() => this.#folder.save(state));
+    this.state = state;
+  }
+
+  /** Deletes the journals that the state does not list. A process that can open no more files waits, as for `save`. */
+  async sweep(): Promise<void> {
+    // A reserved journal is not listed either. If it stayed open, `begin` would go on with its deleted files.
+    await this.release((this.state.history.at(-1)?.number ?? 0) - 1);
+    await this.#untilDone(() => this.#folder.sweep(this.state));
+  }
+
+  isComplete(number: number): boolean {
+    return this.state.journals.some((journal) => journal.number === number && journal.isComplete);
+  }
+
+  /**
+   * Makes the journal of a configuration that may be chosen next. Rejects if there is no space for it. Any other
+   * failure ends the process.
+   */
+  async reserve(number: number): Promise<void> {
+    await this.#open(number).catch((error: unknown) => {
+      if (!lacksSpace(error))
+        this.#ports.onFatal('the journal for the next configuration could not be made (R4)', error);
+      throw error;
+    });
+  }
+
+  async #open(number: number): Promise<void> {
+    const before = this.#reserved;
+    if (before?.number !== number)
+      this.#reserved = { number, opened: closeReserved(before).then(() => this.#folder.open(number, true)) };
+    const reserved = this.#reserved;
+    try {
+      await reserved?.opened;
+      if (reserved !== undefined) reserved.isOpen = true;
+    } catch (error) {
+      if (this.#reserved === reserved) this.#reserved = undefined;
+      throw error;
+    }
+  }
+
+  /** The state with the journal of this configuration, if that is ready: `begin` then has nothing to write, and clients wait for it. */
+  withReserved(state: ConfigurationState, number: number): ConfigurationState {
+    return this.#reserved?.number === number && this.#reserved.isOpen === true ? withJournal(state, number) : state;
+  }
+
+  /**
+   * Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space.
+   * Undefined if the journal has become obsolete during that wait.
+   */
+  async begin(number: number, isObsolete: () => boolean): Promise<Opened | undefined> {
+    const opened = await this.#untilDone(async () => {
+      if (this.trouble !== undefined && isObsolete()) return undefined;
+      await this.#open(number);
+      return this.#reserved?.opened;
+    });
+    if (opened === undefined) return undefined;
+    if (!this.state.journals.some((journal) => journal.number === number))
+      await this.save(withJournal(this.state, number));
+    this.#reserved = undefined;
+    return opened;
+  }
+
+  /** Closes the journal that was reserved, unless it is for a configuration after this one. */
+  async release(number: number): Promise<void> {
+    const reserved = this.#reserved;
+    if (reserved === undefined || reserved.number > number) return;
+    this.#reserved = undefined;
+    await closeReserved(reserved);
+  }
+
+  /** Waits for the change that is under way, and begins no other. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#running;
+    await this.release(Infinity);
+  }
+
+  async #untilDone<T>(work: () => Promise<T>): Promise<T> {
+    const { clock, log, onFatal } = this.#ports;
+    while (!this.#isClosed) {
+      try {
+        const running = work();
+        this.#running = running.catch(() => undefined);
+        const result = await running;
+        this.trouble = undefined;
+        return result;
+      } catch (error) {
+        if (!lacksSpace(error)) {
+          onFatal('the configuration could not be stored (R4)', error);
+          break;
+        }
+        if (this.trouble === undefined)
+          log.warn({ error: messageOf(error) }, 'the configuration cannot be stored now; it is tried again');
+        this.trouble = `the configuration cannot be stored: ${messageOf(error)}`;
+      }
+      await pause(clock, AGAIN_MS);
+    }
+    // The process ends, and nothing that depends on this may happen.
+    return new Promise(() => undefined);
+  }
+}
+
+function lacksSpace(error: unknown): boolean {
+  return isShortage(error) || isShortage((error as Error).cause);
+}
+
+function withJournal(state: ConfigurationState, number: number): ConfigurationState {
+  return { ...state, journals: [...state.journals, { number, isComplete: false }] };
+}
+
+async function closeReserved(reserved: { readonly opened: Promise<Opened> } | undefined): Promise<void> {
+  const opened = await reserved?.opened.catch(() => undefined);
+  await opened?.journal.close();
+}

@@ -1,0 +1,47 @@
+/**
+ * An acceptor pauses when others know a configuration that it cannot reach (R17). Disks that went back to before a change could
+ * otherwise choose values beside the present members.
+ */
+import { overtakenByLearner } from '../../../shared/membership/refusals.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
+import type { Log } from '../../../shared/base/log.ts';
+
+/** What a learner said holds for this long. It says it again with each try to connect. Milliseconds. */
+const SAID_MS = 10_000;
+/** In every change, some learner hears of it a moment before some acceptor. Only a longer pause is logged. Milliseconds. */
+const USUAL_MS = 2_000;
+
+interface Claim {
+  readonly learner: number;
+  readonly number: number;
+  readonly since: number;
+  readonly at: number;
+  isLogged: boolean;
+}
+
+export class Overtaken {
+  readonly #ports: { readonly clock: Clock; readonly log: Log };
+  #claim: Claim | undefined;
+
+  constructor(ports: { readonly clock: Clock; readonly log: Log }) {
+    this.#ports = ports;
+  }
+
+  /** Why an acceptor that is in the configuration with this number pauses; undefined if it does not. */
+  because(number: number): string | undefined {
+    const claim = this.#claim;
+    const holds = claim !== undefined && claim.number > number && this.#ports.clock.now() - claim.at < SAID_MS;
+    return holds ? overtakenByLearner(claim.learner, claim.number, number) : undefined;
+  }
+
+  /** A learner of this cluster is in configuration `number`, and this acceptor in the earlier one `own`. */
+  byLearner(learner: number, number: number, own: number): void {
+    const at = this.#ports.clock.now();
+    const before = this.because(own) === undefined ? undefined : this.#claim;
+    const { since = at, isLogged = false } = before ?? {};
+    this.#claim = { learner, number, since, at, isLogged };
+    if (isLogged || at - since < USUAL_MS) return;
+    this.#claim.isLogged = true;
+    this.#ports.log.error({ learner, number }, overtakenByLearner(learner, number, own));
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * An acceptor has a part in each configuration that names it: a journal, a machine and a roster of their own, which is how configurations
+ * are kept apart (R17). It has two parts at most: in the newest configuration, and in the one before, which is closed.
+ */
+import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
+import { rosterOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { RosterState } from '../../../shared/membership/introduction.ts';
+import type { ConfigurationState } from '../../../shared/membership/successor.ts';
+import type { Journal } from '../../../shared/journal/port.ts';
+import type { Core, CorePorts } from '../core.ts';
+import type { Place } from '../../../shared/reconfiguration/contacts.ts';
+import type { HandOver } from './hand-over.ts';
+import type { Heir } from './heir.ts';
+
+/** What a journal contained. */
+export interface Opened {
+  readonly journal: Journal;
+  readonly machine: Acceptor;
+  readonly roster: RosterState;
+}
+
+/** An acceptor's data folder. */
+export interface Folder {
+  /** The id of the disk. */
+  readonly disk: string;
+  /** As it was at the start. */
+  readonly state: ConfigurationState;
+  /** Opens the journal of the configuration with this number. `mayBeNew`: makes it if there is none. */
+  open(number: number, mayBeNew: boolean): Promise<Opened>;
+  /** Deletes the journals below `newest` that the state does not list. They must not be open. */
+  sweep(state: ConfigurationState): Promise<void>;
+  save(state: ConfigurationState): Promise<void>;
+  saveRoster(number: number, state: RosterState): Promise<void>;
+}
+
+export interface Part {
+  readonly number: number;
+  /** The id of its configuration. */
+  readonly id: string;
+  /** All acceptors of that configuration. */
+  readonly places: readonly Place[];
+  readonly core: Core;
+  readonly handOver: HandOver;
+  /** Undefined if it was complete when it started. */
+  heir: Heir | undefined;
+  /** What it says reaches proposers and learners. */
+  isHeard: boolean;
+}
+
+/** From the second configuration on, the configuration is the roster (R5). */
+export function withRoster(stored: RosterState, configuration: Configuration): RosterState {
+  return { ...stored, roster: { kind: 'complete', disks: rosterOf(configuration) } };
+}
+
+/** The streams of proposers and learners, for as long as `isHeard` holds. After that, they are of another configuration. */
+export function streamsWhile(
+  isHeard: () => boolean,
+  { proposers, learners }: Pick<CorePorts, 'proposers' | 'learners'>,
+): Pick<CorePorts, 'proposers' | 'learners'> {
+  return {
+    proposers: {
+      reply: (token, message) => {
+        if (isHeard()) proposers.reply(token, message);
+      },
+      has: (owner) => proposers.has(owner),
+    },
+    learners: {
+      reply: (token, message, position) => {
+        if (isHeard()) learners.reply(token, message, position);
+      },
+      publish: (votes, position) => {
+        if (isHeard()) learners.publish(votes, position);
+      },
+      flush: () => {
+        if (isHeard()) learners.flush();
+      },
+    },
+  };
+}
+
+export function startPart({ core, heir, isHeard }: Part): void {
+  core.start();
+  if (!isHeard) core.membership.onClosed();
+  heir?.start();
+}
+
+export function closePart({ core, heir }: Part): Promise<void> {
+  heir?.stop();
+  return core.close();
+}

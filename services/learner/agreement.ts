@@ -1,0 +1,326 @@
+/**
+ * Decides whether this learner's state is the same as that of the others (R11), by comparing digests at fixed slots and at the end of
+ * idle logs.
+ *
+ * The state is *agreed* up to the greatest slot where another learner had the same digest, and only that much may be trimmed. If digests
+ * differ, a majority of all learners decides: a learner whose state differs from the majority's copies that. Without a majority it is
+ * unknown which state is right, so every learner that differs stops the log. Other logs continue.
+ */
+import { toHex } from '../../shared/machine/bytes.ts';
+import { bytesEqual } from '../../shared/base/batch.ts';
+import { copyOf } from '../../shared/base/bytes.ts';
+import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
+import type { Stopped } from '../../shared/replica/types.ts';
+
+/** The verdict on one log whose digests differ. */
+export type Verdict =
+  /** Another learner differs; a majority, including this learner, agrees. */
+  | { readonly kind: 'upheld'; readonly text: string }
+  /** No state has a majority. */
+  | { readonly kind: 'disputed'; readonly text: string }
+  /** A majority has a different state than this learner. */
+  | { readonly kind: 'outvoted'; readonly text: string };
+
+export interface Dispute {
+  /** The lowest slot at which digests differed. */
+  readonly slot: number;
+  readonly mine: Uint8Array;
+  /** The digests of the other learners at that slot, by learner. */
+  readonly theirs: Map<number, Uint8Array>;
+  /** The most learners that were known while it had no majority. A majority is counted over at least so many, also if DNS lists fewer later. */
+  readonly learners: number;
+}
+
+export type Forgotten = 'new disk' | 'unlisted';
+
+interface Equal {
+  readonly slot: number;
+  readonly digest: Uint8Array;
+}
+
+function differsIn({ mine, theirs }: Dispute, learner: number): boolean {
+  return !bytesEqual(theirs.get(learner) ?? mine, mine);
+}
+
+export class Agreement {
+  #learners: number;
+  #isAlone: boolean;
+  readonly #checkpointSlots: number;
+  readonly #agreed = new Map<string, number>();
+  /** The greatest slot at which another learner had the same digest, and that digest, by learner and log. */
+  readonly #equal = new Map<number, Map<string, Equal>>();
+  /** What other learners have on disk, by log and learner. */
+  readonly #held = new Map<string, Map<number, number>>();
+  /** The most that a learner had on disk when DNS stopped listing it, by log. */
+  readonly #heldByUnlisted = new Map<string, number>();
+  readonly #disputes = new Map<string, Dispute>();
+  #mismatches = 0;
+
+  /** `learners`: the number of learners, this one included. `checkpointSlots`: slots between two digests of a log. */
+  constructor(learners: number, checkpointSlots = CHECKPOINT_SLOTS) {
+    this.#checkpointSlots = checkpointSlots;
+    this.#learners = learners;
+    this.#isAlone = learners === 1;
+  }
+
+  /**
+   * Updates the number of known learners, this one included. `isAll`: no more are expected, so a learner without others is the only one.
+   */
+  setLearners(learners: number, isAll: boolean): void {
+    this.#learners = learners;
+    this.#isAlone = learners === 1 && isAll;
+    // A majority that was found before more were listed counts again without them, so that a short listing does not undo a decision.
+    for (const [log, dispute] of this.#disputes)
+      if (learners > dispute.learners && this.#majorityOf(dispute, dispute.learners) === undefined)
+        this.#disputes.set(log, { ...dispute, learners });
+  }
+
+  /** There is no other learner, and none is expected. */
+  get isAlone(): boolean {
+    return this.#isAlone;
+  }
+
+  /**
+   * The learner's digests no longer count. But if it is only `unlisted`, no verdict changes: DNS does not list a learner that waits for a
+   * machine, and it may have the sound state.
+   */
+  forget(learner: number, why: Forgotten = 'new disk'): void {
+    this.#equal.delete(learner);
+    for (const [log, held] of this.#held) {
+      if (why === 'unlisted') this.#heldByUnlisted.set(log, Math.max(this.heldByUnlisted(log), held.get(learner) ?? 0));
+      held.delete(learner);
+    }
+    for (const [log, dispute] of this.#disputes) {
+      const differs = differsIn(dispute, learner);
+      if (why === 'new disk' || (differs && this.#isUpheld(dispute))) this.withdraw(learner, log);
+    }
+  }
+
+  /** The learner's digest of a log no longer counts: it found damage there. */
+  withdraw(learner: number, log: string): void {
+    this.#equal.get(learner)?.delete(log);
+    const dispute = this.#disputes.get(log);
+    if (dispute?.theirs.delete(learner) !== true) return;
+    if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
+  }
+
+  /**
+   * Another learner has applied the slots of a log below `next`. If it differed at a later slot, that no longer counts: it may run on a
+   * sound backup, and could not catch up while the log is disputed. It is compared again when it gets there.
+   */
+  reached(learner: number, log: string, next: number): void {
+    const dispute = this.#disputes.get(log);
+    const wentBack = dispute !== undefined && next < dispute.slot && differsIn(dispute, learner);
+    if (next === 0 || wentBack) this.withdraw(learner, log);
+  }
+
+  /** The log has stopped here, or a copy has replaced it: who was equal to the state before says nothing about the state now. */
+  doubt(log: string): void {
+    for (const equal of this.#equal.values()) equal.delete(log);
+  }
+
+  /** The log was ended. */
+  drop(log: string): void {
+    this.#agreed.delete(log);
+    this.doubt(log);
+    this.#held.delete(log);
+    this.#heldByUnlisted.delete(log);
+    this.#disputes.delete(log);
+  }
+
+  /** Number of digests that differed since the start. */
+  get mismatches(): number {
+    return this.#mismatches;
+  }
+
+  /** Compares a digest with that of another learner at the same slot. Returns true if more of the log is agreed now. */
+  compare(learner: number, log: string, slot: number, mine: Uint8Array, theirs: Uint8Array): boolean {
+    const isEqual = bytesEqual(mine, theirs);
+    const dispute = this.#disputes.get(log);
+    const equal = this.#equal.get(learner) ?? new Map<string, Equal>();
+    this.#equal.set(learner, equal);
+    if (!isEqual) {
+      this.#mismatches++;
+      equal.delete(log);
+      if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot)) {
+        const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
+        const learners = dispute?.learners ?? this.#learners;
+        this.#disputes.set(log, { slot, mine, theirs: said, learners });
+      } else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
+      return false;
+    }
+    if (slot >= (equal.get(log)?.slot ?? 0)) equal.set(log, { slot, digest: copyOf(mine) });
+    // A digest covers all slots below it, so learners that are equal here are equal there.
+    if (dispute !== undefined && dispute.slot <= slot) {
+      dispute.theirs.set(learner, dispute.mine);
+      // Every learner that differed has replaced its state.
+      if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
+    }
+    if (slot <= (this.#agreed.get(log) ?? 0)) return false;
+    this.#agreed.set(log, slot);
+    return true;
+  }
+
+  /** Learners that were equal at this slot or above count from the start of a dispute. Otherwise one that has diverged would stop the log here each time that it differs anew. */
+  #equalAt(log: string, slot: number, mine: Uint8Array): Dispute['theirs'] {
+    const theirs = new Map<number, Uint8Array>();
+    for (const [learner, logs] of this.#equal) {
+      const equal = logs.get(log);
+      if (equal === undefined) continue;
+      if (equal.slot > slot || (equal.slot === slot && bytesEqual(equal.digest, mine))) theirs.set(learner, mine);
+    }
+    return theirs;
+  }
+
+  /** Whether a difference at a higher slot must be judged anew. */
+  #isNews(dispute: Dispute, learner: number, slot: number): boolean {
+    const { slot: before, mine, theirs } = dispute;
+    if (slot <= before) return false;
+    const said = theirs.get(learner);
+    if (said !== undefined && bytesEqual(said, mine)) return true;
+    // A learner with another state than the majority differs from then on, which says nothing about this learner.
+    if (this.#majorityOf(dispute) !== undefined) return false;
+    // The digest at the end of a log is available only while the log is idle. Once the log has moved on, a later one decides.
+    return before % this.#checkpointSlots !== 0;
+  }
+
+  /** A dispute may name learners that DNS does not list. */
+  #learnersOf({ learners, theirs }: Dispute, known = this.#learners): number {
+    return Math.max(known, learners, theirs.size + 1);
+  }
+
+  /** The digest that a majority of all learners has, if there is one. */
+  #majorityOf(dispute: Dispute, known = this.#learners): string | undefined {
+    const majority = Math.floor(this.#learnersOf(dispute, known) / 2) + 1;
+    return [...groupsOf(dispute.mine, dispute.theirs)].find(([, who]) => who.length >= majority)?.[0];
+  }
+
+  /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
+  agreed(log: string, held: number): number {
+    // The only learner has no one to compare with: its state is the only one.
+    if (this.#isAlone && !this.#disputes.has(log)) return held;
+    return Math.min(this.#agreed.get(log) ?? 0, held);
+  }
+
+  /** Another learner has all slots of the log below `held` on disk. */
+  holds(learner: number, log: string, held: number): void {
+    const all = this.#held.get(log) ?? new Map<number, number>();
+    this.#held.set(log, all.set(learner, held));
+  }
+
+  /** Up to where another learner has the log on disk, as it last said; undefined if it has not. */
+  heldBy(learner: number, log: string): number | undefined {
+    return this.#held.get(log)?.get(learner);
+  }
+
+  /** The most that a learner had of the log on disk when DNS stopped listing it; 0 if there is no such learner. */
+  heldByUnlisted(log: string): number {
+    return this.#heldByUnlisted.get(log) ?? 0;
+  }
+
+  /** The state after all slots below the result is durable here, up to `held`, and at another learner. */
+  secured(log: string, held: number): number {
+    const agreed = this.agreed(log, held);
+    return this.#isAlone ? agreed : Math.min(agreed, Math.max(0, ...(this.#held.get(log)?.values() ?? [])));
+  }
+
+  /** The logs whose digests differ. All learners are asked for their digests at these slots until there is a majority. */
+  *disputes(): Iterable<Dispute & { readonly log: string }> {
+    for (const [log, dispute] of this.#disputes) yield { log, ...dispute };
+  }
+
+  /** Takes up a dispute that an earlier start has left open. */
+  restore(log: string, dispute: Dispute): void {
+    this.#disputes.set(log, { ...dispute, learners: Math.max(dispute.learners, this.#learners) });
+  }
+
+  isDisputed(): boolean {
+    return this.#disputes.size > 0;
+  }
+
+  /** The verdict on every log whose digests differ. */
+  verdicts(): Map<string, Verdict> {
+    return new Map([...this.#disputes].map(([log, dispute]) => [log, this.#judge(log, dispute)]));
+  }
+
+  /** The learners that share another state of the log than this one, if they are a majority; otherwise none. */
+  majorityAgainst(log: string): number[] {
+    const dispute = this.#disputes.get(log);
+    if (dispute === undefined || this.#isUpheld(dispute)) return [];
+    const right = this.#majorityOf(dispute);
+    return [...dispute.theirs].flatMap(([learner, digest]) => (toHex(digest) === right ? learner : []));
+  }
+
+  /** The state of the majority is on disk here, in the place of the one that differed. */
+  settle(log: string): void {
+    this.#disputes.delete(log);
+  }
+
+  /** The logs that this learner must stop, and up to which slot other learners agreed. */
+  stopped(): Stopped[] {
+    const stopped: Stopped[] = [];
+    // This runs for every answer of a learner, and the words of a verdict take long to make.
+    for (const [log, dispute] of this.#disputes)
+      if (!this.#isUpheld(dispute))
+        stopped.push({ log, slot: this.#agreed.get(log) ?? 0, reason: this.#judge(log, dispute).text });
+    return stopped;
+  }
+
+  #isUpheld(dispute: Dispute): boolean {
+    let equal = 1;
+    for (const digest of dispute.theirs.values()) if (bytesEqual(digest, dispute.mine)) equal++;
+    return 2 * equal > this.#learnersOf(dispute);
+  }
+
+  #judge(log: string, dispute: Dispute): Verdict {
+    const { slot, mine, theirs } = dispute;
+    const groups = groupsOf(mine, theirs);
+    const own = toHex(mine);
+    const right = this.#majorityOf(dispute);
+    const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
+    const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
+    const where = `log "${log}": at slot ${String(slot)} the state of this learner has digest ${shown(own)}`;
+    const said = [...groups]
+      .map(([name, who]) => [name, who.filter((learner) => learner !== undefined)] as const)
+      .flatMap(([name, who]) => (who.length === 0 ? [] : [`${shown(name)} at learner ${who.join(' and ')}`]))
+      .join(', ');
+    if (right !== undefined && right !== own)
+      return {
+        kind: 'outvoted',
+        text: `R11: ${where}, and a majority has another: ${said}. This learner copies the log from the majority, once after each start. If the log stays stopped, see docs/runbooks/digest-mismatch.md`,
+      };
+    const text = `R11: ${where}, and others differ: ${said}`;
+    if (right !== undefined) return { kind: 'upheld', text };
+    const all = this.#learnersOf(dispute);
+    if (all > this.#learners)
+      return {
+        kind: 'disputed',
+        text: `${text}. No majority of the ${String(all)} learners is known to have one state, and DNS lists only ${String(this.#learners)} of them: start the others with their data folders. If they are gone for good, see docs/runbooks/digest-mismatch.md`,
+      };
+    const silent = all - 1 - theirs.size;
+    if (silent > 0)
+      return {
+        kind: 'disputed',
+        text: `${text}. No majority of the ${String(all)} learners is known to have one state; ${String(silent)} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/runbooks/digest-mismatch.md`,
+      };
+    return {
+      kind: 'disputed',
+      text:
+        `${text}. No majority of the ${String(all)} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
+        'find out (synodctl log --local); then stop the one that is wrong, move its data folder away and start it: it takes all logs from the others. This does not ' +
+        'help where a state machine of yours comes to different results at each learner: continue in another log, with a module that does not',
+    };
+  }
+}
+
+/** Hex digits of a digest that a message shows, if these are enough to tell the digests apart. */
+const SHOWN_DIGITS = 16;
+
+/** The learners with the same state, by their digest. Undefined stands for this one. */
+type Groups = ReadonlyMap<string, readonly (number | undefined)[]>;
+
+function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Groups {
+  const groups = new Map<string, (number | undefined)[]>([[toHex(mine), [undefined]]]);
+  for (const [learner, digest] of theirs) groups.set(toHex(digest), [...(groups.get(toHex(digest)) ?? []), learner]);
+  return groups;
+}

@@ -1,0 +1,523 @@
+/**
+ * Connects the learner's machine with its store. Chosen values wait in a queue, and logs are applied in turn, so that a command that takes
+ * long holds up its own log only. The queue is bounded in bytes, and no log takes all of it: when a log has no room, the learner drops
+ * the values of its new votes, remembers that the slots exist, and fetches them later (R14).
+ */
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { Fifo } from '../../shared/base/fifo.ts';
+import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
+import type { Learner } from '../../shared/paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '../../shared/paxos/learner-events.ts';
+import type { Fetch, ToLearner, Votes } from '../../shared/paxos/messages.ts';
+import type { Note } from '../../shared/paxos/notes.ts';
+import type { Clock, Random } from '../../shared/base/clock.ts';
+import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { ChosenBatch, Shortage } from '../../shared/replica/types.ts';
+import { Inbox } from '../../shared/base/inbox.ts';
+import { traced } from '../../shared/trace/role-trace.ts';
+import type { LearnerTrace } from './trace.ts';
+import { TurnTime } from '../../shared/base/turn-time.ts';
+import { PausedCommands } from './paused.ts';
+import { PutBackCommands } from './put-back.ts';
+
+export interface ApplierOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Runs the callback once, after the event that is being handled. */
+  readonly soon: (callback: () => void) => void;
+  /** Limit for the bytes of values that wait to be applied or to be saved (`apply.queue.max`); also for `PausedCommands`. */
+  readonly queueBytesMax: number;
+  readonly fetch: (to: number, message: Fetch) => void;
+  readonly catchUp: (log: string, floor: number) => void;
+  readonly finish: (log: string, from: number, to: number) => void;
+  /** The messages about this log break a rule: the log stops here. */
+  readonly onBroken: (log: string, slot: number, why: string) => void;
+  readonly note: (note: Note) => void;
+  /** Receives every event while someone follows the trace. Default: no trace. */
+  readonly trace?: LearnerTrace;
+  /** All slots below `next` can be read. */
+  readonly onApplied: (log: string, next: number) => void;
+  /** A copy took the place of the log. */
+  readonly onReplaced: (log: string) => void;
+  /** Called after each turn that leaves work unfinished: the time for `putBack`. */
+  readonly onUnfinished?: (() => void) | undefined;
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** Why a large plain log does not go on, for people. */
+export const NO_SPACE =
+  "this learner's disk is nearly full, so large logs wait: give it more space, or drop values (synodctl log trim, keep or end)";
+
+/** Why a command of a store or state machine does not go on, for people. */
+const NO_SPACE_FOR_COMMAND =
+  "this learner's disk has too little space for the changes of a command. Give it more space, or drop values (synodctl log trim, keep or end)";
+
+/** What stores and state machines get of a turn, and plain logs as much again. Then other events of the process come. Milliseconds. */
+const TURN_MS = 10;
+
+/** How often the space on the disk is looked at, and the size from which a plain log gets none of its last bytes. */
+const SPACE_MS = 100;
+const LARGE_LOG_BYTES = 1024 * 1024;
+
+/** What the log that ends logs may queue beyond the limit. It is ample, because other logs overshoot that limit by their last batches. */
+const RELIEF_BYTES = 16 * 1024 * 1024;
+
+/** A log with so many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */
+export const BEHIND_BYTES = 4 * 1024 * 1024;
+/** So is one with so many slots. The queue gets no more than a window of slots, so the bytes of small commands would never tell. */
+export const BEHIND_SLOTS = 20_000;
+
+/** From here on a command counts as long: a learner that is catching up passes many that pause for less. Milliseconds. */
+const LONG_COMMAND_MS = 2_000;
+
+/** What waits of one log. */
+interface Work {
+  readonly waiting: Fifo<ChosenBatch>;
+  /** Bytes of the batches that wait or are being applied. */
+  bytes: number;
+  /** The batch that is being applied, while a long command in it pauses. */
+  running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
+  /** Called when the running batch has ended, before the next one begins. */
+  between?: Set<() => void>;
+  /** A copy was given up while this waited. The machine learns on only after it, or its slots would come a second time. */
+  resumesAtEnd?: boolean;
+}
+
+export class Applier {
+  readonly #machine: Learner;
+  readonly #store: LearnerStore;
+  readonly #options: ApplierOptions;
+  readonly #inbox: Inbox<LearnerEvent, LearnerEffect>;
+  /** Logs with something to apply, the one whose turn is next first. */
+  readonly #work = new Map<string, Work>();
+  readonly #paused: PausedCommands;
+  readonly #time = new TurnTime();
+  readonly #putBack = new PutBackCommands();
+  #queuedBytes = 0;
+  #dropped = 0;
+  #isScheduled = false;
+  #isStopped = false;
+  /** Logs that are being replaced by a copy. What is chosen meanwhile is dropped, and learned again (R14). */
+  readonly #replacing = new Set<string>();
+  /** Logs that take no more values while the disk is nearly full. */
+  #withoutSpace = new Set<string>();
+  #isNearlyFull = false;
+  #spaceAt = -Infinity;
+  /** Called after every turn. */
+  readonly #onTurn = new Set<() => void>();
+
+  constructor(machine: Learner, store: LearnerStore, options: ApplierOptions) {
+    this.#machine = machine;
+    this.#store = store;
+    this.#options = options;
+    this.#paused = new PausedCommands(options.queueBytesMax, store.commandBytesMax);
+    const stepped = options.trace === undefined ? machine : traced(machine, options.trace);
+    this.#inbox = new Inbox<LearnerEvent, LearnerEffect>(
+      { step: (event, moment) => stepped.step(this.#inTime(event, moment.now), moment) },
+      {
+        now: () => options.clock.now(),
+        random: () => options.random.next(),
+        soon: options.soon,
+        onFatal: options.onFatal,
+      },
+      (effect) => {
+        this.#perform(effect);
+      },
+      () => {
+        this.#time.endTurn();
+        if (!this.#isScheduled) this.#turn();
+      },
+    );
+  }
+
+  /** Bytes of values that wait to be applied, and of what is applied and not on disk yet. */
+  get queuedBytes(): number {
+    return this.#queuedBytes + this.#store.unsavedBytes;
+  }
+
+  /** Votes whose values were dropped because the queue was full, since the start. */
+  get dropped(): number {
+    return this.#dropped;
+  }
+
+  get isFull(): boolean {
+    return this.queuedBytes >= this.#options.queueBytesMax;
+  }
+
+  /** Whether something waits for the next save. */
+  get needsSave(): boolean {
+    return this.isFull || (this.#work.size > 0 && this.#shortOf('save').length > 0);
+  }
+
+  #shortOf(what: Shortage): string[] {
+    return [...this.#work.keys()].filter((log) => this.#store.shortageOf(log) === what);
+  }
+
+  /** Whether so much of this log is chosen and not applied that it should get no more: acceptors must keep all of it. */
+  isFarBehind(log: string): boolean {
+    const work = this.#work.get(log);
+    if (work === undefined) return false;
+    const slots = this.#machine.seen(log) - this.#applied(log);
+    return slots >= BEHIND_SLOTS || work.bytes >= BEHIND_BYTES || this.#isFullFor(log);
+  }
+
+  /** The command of this log that has begun and not ended, and for how many milliseconds. */
+  running(log: string): { readonly slot: number; readonly ms: number } | undefined {
+    const paused = this.#paused.of(log);
+    return paused === undefined ? undefined : { slot: paused.slot, ms: this.#options.clock.now() - paused.since };
+  }
+
+  /** Logs that wait for a long command, for their session table to be loaded, or for space. */
+  heldUp(): string[] {
+    const inLongCommand = [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
+    return [...new Set([...inLongCommand, ...this.#putBack.logs, ...this.#withoutSpace])];
+  }
+
+  /** These, and the logs that wait behind them for memory or for room in the queue. What waits only for a save goes on soon. */
+  withoutFetches(): string[] {
+    const heldUp = this.heldUp();
+    if (heldUp.length === 0) return [];
+    const waiting = [...this.#work.keys()].filter((log) => this.#waitsForMemory(log));
+    return [...new Set([...heldUp, ...waiting, ...this.#withoutRoom()])];
+  }
+
+  #withoutRoom(): string[] {
+    return [...(this.isFull ? this.#machine.names() : this.#work.keys())].filter((log) => this.#isFullFor(log));
+  }
+
+  /** Frees the memory of all long commands under way. They begin again later, one at a time. Returns where they stand. */
+  putBack(why: string): { log: string; slot: number }[] {
+    return this.#rewind([...this.#work.keys()], `${why}. If this lasts, start the learner with a larger heap`);
+  }
+
+  #rewind(logs: readonly string[], why: string): { log: string; slot: number }[] {
+    return logs.flatMap((log) => {
+      if (!this.#mayWait(log) || !this.#store.rewind(log)) return [];
+      const slot = this.#applied(log);
+      this.#paused.end(log);
+      this.#putBack.add(log, slot, why, this.#options.clock.now());
+      return { log, slot };
+    });
+  }
+
+  /** What a log waits for, for people; empty if it waits for nothing. */
+  waitsFor(log: string): string {
+    const putBack = this.#putBack.describe(log);
+    if (putBack !== undefined) return putBack;
+    if (this.#store.shortageOf(log) === 'space') return NO_SPACE_FOR_COMMAND;
+    if (this.#work.has(log) && this.#waitsForMemory(log))
+      return 'commands wait until earlier changes are on disk, or a long command of another log has ended (apply.queue.max)';
+    const running = this.running(log);
+    if (running !== undefined)
+      return `applying slot ${String(running.slot)} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
+    const why = this.#machine.waitsFor(log);
+    return why !== '' && this.lacksSpace(log) ? NO_SPACE : why;
+  }
+
+  #applied(log: string): number {
+    return this.#store.progress(log)?.next ?? 0;
+  }
+
+  /** Whether the disk was nearly full when it was last looked at. */
+  get isNearlyFull(): boolean {
+    return this.#isNearlyFull;
+  }
+
+  /** Throws RESOURCE_EXHAUSTED if the slots below `next` cannot be applied before the disk has more space. */
+  requireSpace(log: string, next: number): void {
+    if (this.lacksSpace(log) && !this.#work.has(log) && this.#applied(log) < next)
+      throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
+  }
+
+  /** Whether this log waits for space on the disk. */
+  lacksSpace(log: string): boolean {
+    return this.#withoutSpace.has(log);
+  }
+
+  /**
+   * On a disk that is full, every save waits, and so does all that would free it. So large plain logs leave the last of it to the others, above
+   * all to the commands that trim and end logs. Their values stay at the acceptors.
+   */
+  #lookAtSpace(): void {
+    const now = this.#options.clock.now();
+    if (now - this.#spaceAt < SPACE_MS) return;
+    this.#spaceAt = now;
+    this.#isNearlyFull = this.#store.isNearlyFull;
+    const logs = this.#isNearlyFull ? [...this.#store.logs()] : [];
+    const large = logs.filter(({ log, bytes }) => bytes >= LARGE_LOG_BYTES && !log.startsWith(RESERVED_LOG_PREFIX));
+    this.#withoutSpace = new Set(large.map(({ log }) => log));
+  }
+
+  /** A log may have as many bytes waiting as it leaves free for the others. The commands that free a full disk must pass what waits for it. */
+  #isFullFor(log: string): boolean {
+    const max = this.#options.queueBytesMax + (log === RETENTION_LOG ? RELIEF_BYTES : 0);
+    return this.queuedBytes + (this.#work.get(log)?.bytes ?? 0) >= max;
+  }
+
+  /** What is about a log that was ended does not reach the machine: it would begin to learn that log again. */
+  post(event: LearnerEvent): void {
+    if (event.kind === 'ended' || !('log' in event) || !this.#store.isGone(event.log)) this.#inbox.post(event);
+  }
+
+  /** A message from the acceptor at this position in the configuration. */
+  heard(from: number, message: ToLearner): void {
+    if (message.kind !== 'votes' || !(this.#isFullFor(message.log) || this.lacksSpace(message.log))) {
+      this.#inbox.post({ kind: 'acceptor', from, message });
+      return;
+    }
+    this.#dropped++;
+    this.#inbox.post(withoutVotes(from, message));
+  }
+
+  /** The event, or what is left of it once its acceptor has used up its time in this turn. */
+  #inTime(event: LearnerEvent, now: number): LearnerEvent {
+    const hasTime = this.#time.admits(event.kind === 'acceptor' ? event.from : undefined, now);
+    if (hasTime || event.kind !== 'acceptor' || event.message.kind !== 'votes') return event;
+    return withoutVotes(event.from, event.message);
+  }
+
+  /** Resolves when the queue has room for this log. Throws RESOURCE_EXHAUSTED if a command of it waits for space instead. */
+  hasRoom(log: string): Promise<void> {
+    return this.#untilOrShort(log, () => !this.#isFullFor(log));
+  }
+
+  /** Call often: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
+  tick(): void {
+    // Somebody may wait for room, which a save makes.
+    if (this.#onTurn.size > 0 || this.#work.size > 0) this.#schedule();
+    this.#lookAtSpace();
+    // Space may never come, so the memory of such commands must not hold up other logs.
+    if (this.#work.size > 0 && this.#paused.areTooLarge) this.#rewind(this.#shortOf('space'), NO_SPACE_FOR_COMMAND);
+    if (this.#machine.behind === 0) return;
+    if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
+    this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#withoutSpace] });
+  }
+
+  /**
+   * Runs `work`, which replaces a log by a copy, while nothing else is applied to that log. Afterwards the machine learns on from the end of
+   * the copy, or from where it was.
+   */
+  async exclusively(log: string, work: () => Promise<void>): Promise<void> {
+    this.#replacing.add(log);
+    const waiting = this.#work.get(log);
+    if (waiting !== undefined) waiting.resumesAtEnd = false;
+    let isReplaced = false;
+    try {
+      await this.#untilOrShort(log, () => !this.#work.has(log));
+      await work();
+      isReplaced = true;
+    } finally {
+      this.#resume(log, isReplaced);
+    }
+  }
+
+  /**
+   * Runs `work` while no command of the log is under way, or after `ms` in any case. A log that is kept busy with long commands is in the
+   * middle of one at the end of nearly every turn.
+   */
+  betweenCommands<T>(log: string, ms: number, work: () => T): Promise<T> {
+    // The body of a promise runs at once, and what it throws does not end the turn.
+    const now = (): Promise<T> =>
+      new Promise((resolve) => {
+        resolve(work());
+      });
+    const busy = this.#work.get(log);
+    if (busy?.running === undefined) return now();
+    const between = (busy.between ??= new Set());
+    return new Promise((resolve) => {
+      const run = (): void => {
+        cancel();
+        between.delete(run);
+        resolve(now());
+      };
+      const cancel = this.#options.clock.after(ms, run);
+      between.add(run);
+    });
+  }
+
+  /** Stops handling events. Resolves when everything that was learned is applied or waits for memory, or after `msMax`: a command may never end. */
+  async stop(msMax = Infinity): Promise<void> {
+    const { clock } = this.#options;
+    const end = clock.now() + msMax;
+    this.#inbox.stop();
+    await this.#until(() => !this.#canGoOn() || clock.now() >= end);
+    this.#isStopped = true;
+  }
+
+  #perform(effect: LearnerEffect): void {
+    switch (effect.kind) {
+      case 'chosen':
+        return this.#enqueue(effect);
+      case 'fetch':
+        return this.#options.fetch(effect.to, effect.message);
+      case 'catch-up':
+        return this.#options.catchUp(effect.log, effect.floor);
+      case 'finish':
+        return this.#options.finish(effect.log, effect.from, effect.to);
+      case 'stopped':
+        return this.#options.onBroken(effect.log, effect.slot, effect.why);
+      case 'note':
+        return this.#options.note(effect.note);
+    }
+  }
+
+  #enqueue({ log, first, batch, ballot }: ChosenBatch): void {
+    if (this.#replacing.has(log)) return;
+    const work: Work = this.#work.get(log) ?? { waiting: new Fifo<ChosenBatch>(), bytes: 0, running: undefined };
+    this.#work.set(log, work);
+    work.waiting.push({ log, first, batch, ballot });
+    work.bytes += batch.bytes.length;
+    this.#queuedBytes += batch.bytes.length;
+  }
+
+  /** Stores and state machines take turns among themselves, and so do plain logs. Thousands of one kind thus do not delay the turn of the other. */
+  #turn(): void {
+    this.#isScheduled = false;
+    if (this.#isStopped) return;
+    const now = this.#options.clock.now();
+    this.#putBack.passTurn(now);
+    try {
+      const all = [...this.#work];
+      const reserved = all.filter(([log]) => log.startsWith(RESERVED_LOG_PREFIX));
+      const plain = all.filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
+      const endedAt = this.#applySome(reserved, now);
+      this.#applySome(plain, endedAt);
+      if (this.#work.size > 0) this.#options.onUnfinished?.();
+    } catch (error) {
+      this.#isStopped = true;
+      this.#options.onFatal(error);
+    }
+    if (this.#canGoOn()) this.#schedule();
+    for (const listener of this.#onTurn) listener();
+  }
+
+  /** Applies these logs one by one, for a limited time, and returns when that ended. A log that pauses in a long command goes on in the next turn. */
+  #applySome(logs: readonly [string, Work][], from: number): number {
+    const until = from + TURN_MS;
+    let now = from;
+    for (const [log, work] of logs) {
+      if (this.#waitsForMemory(log)) continue;
+      this.#work.delete(log);
+      if (!this.#advance(log, work, until)) this.#work.set(log, work);
+      else if (work.resumesAtEnd === true) this.#resume(log, false);
+      this.#tellApplied(log);
+      now = this.#options.clock.now();
+      if (now >= until) break;
+    }
+    return now;
+  }
+
+  #canGoOn(): boolean {
+    for (const log of this.#work.keys()) if (!this.#waitsForMemory(log)) return true;
+    return false;
+  }
+
+  /**
+   * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. So state
+   * machines wait, at the beginning of their turn and wherever they pause, until the changes before them are on disk and those of
+   * other logs' long commands leave room. At its end, a command also waits until the disk has space for it.
+   */
+  #waitsForMemory(log: string): boolean {
+    const isShort =
+      this.#store.unsavedBytes >= this.#options.queueBytesMax || this.#store.shortageOf(log) !== undefined;
+    return (isShort || this.#paused.mustWait(log) || this.#putBack.mustWait(log)) && this.#mayWait(log);
+  }
+
+  #mayWait(log: string): boolean {
+    // The commands of these two are small, and may end the log that the others wait for.
+    return this.#store.hasMachine(log) && log !== RETENTION_LOG && log !== STORES_LOG && !this.#store.isGone(log);
+  }
+
+  /** Applies batches of one log. Returns true when none are left. */
+  #advance(log: string, work: Work, until: number): boolean {
+    this.#store.forgetReads();
+    // At least one step, however late it is: a log must not wait for ever, nor be taken for done in the middle of a command.
+    do {
+      if (work.running === undefined) {
+        const next = work.waiting.shift();
+        if (next === undefined) return true;
+        work.running = { run: this.#store.apply(next), bytes: next.batch.bytes.length };
+      }
+      // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
+      if (!this.#store.isGone(log) && work.running.run.next().done !== true) {
+        const slot = this.#applied(log);
+        this.#putBack.applied(log, slot);
+        this.#paused.pause(log, slot, this.#store.commandBytes(log), until - TURN_MS);
+        return false;
+      }
+      this.#paused.end(log);
+      this.#putBack.remove(log);
+      work.bytes -= work.running.bytes;
+      this.#queuedBytes -= work.running.bytes;
+      work.running = undefined;
+      if (work.between !== undefined) for (const run of work.between) run();
+    } while (this.#options.clock.now() <= until);
+    return work.waiting.length === 0;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#isStopped) return;
+    this.#isScheduled = true;
+    this.#options.soon(() => {
+      this.#turn();
+    });
+  }
+
+  #tellApplied(log: string): void {
+    const progress = this.#store.progress(log);
+    if (progress === undefined) return;
+    this.#inbox.post({ kind: 'applied', log, next: progress.next });
+    this.#options.onApplied(log, progress.next);
+  }
+
+  #resume(log: string, isReplaced: boolean): void {
+    const left = this.#work.get(log);
+    if (left !== undefined) {
+      left.resumesAtEnd = true;
+      return;
+    }
+    const next = this.#applied(log);
+    this.#replacing.delete(log);
+    try {
+      // Must be handled before any other event: from now on, the machine continues at `next`.
+      if (!this.#store.isGone(log)) this.#inbox.handleNow({ kind: isReplaced ? 'replaced' : 'dropped', log, next });
+    } catch (error) {
+      this.#options.onFatal(new Error(`after a copy of log "${log}": ${messageOf(error)}`, { cause: error }));
+    }
+    if (next > 0) this.#options.onApplied(log, next);
+    if (isReplaced) this.#options.onReplaced(log);
+    if (this.#work.size > 0) this.#schedule();
+  }
+
+  /** Space may never come, and there are few places for copies. So a copy does not wait for it. */
+  async #untilOrShort(log: string, condition: () => boolean): Promise<void> {
+    const isShort = (): boolean =>
+      this.#store.shortageOf(log) === 'space' || this.#putBack.why(log) === NO_SPACE_FOR_COMMAND;
+    // Space can come between the end of a wait and the next look.
+    while (!condition()) {
+      if (isShort()) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE_FOR_COMMAND);
+      await this.#until(() => condition() || isShort());
+    }
+  }
+
+  /** Resolves after a turn when the condition holds. */
+  #until(condition: () => boolean): Promise<void> {
+    if (condition()) return Promise.resolve();
+    return new Promise((resolve) => {
+      const listener = (): void => {
+        if (!condition()) return;
+        this.#onTurn.delete(listener);
+        resolve();
+      };
+      this.#onTurn.add(listener);
+      this.#schedule();
+    });
+  }
+}
+
+/** R14: the votes stay at the acceptor, and are fetched later. The machine only learns that their slots exist. */
+function withoutVotes(from: number, { log, first, count, watermark }: Votes): LearnerEvent {
+  const message = { kind: 'head', log, highest: first + count - 1, watermark, floor: 0 } as const;
+  return { kind: 'acceptor', from, message };
+}

@@ -1,0 +1,319 @@
+/**
+ * Learners tell one another how far their logs are, and compare digests of their state (R11): a few times a second for logs that
+ * changed, once more when they come to rest, in turn for idle logs, and for all logs when a stream is new.
+ */
+import { bytesEqual } from '../../shared/base/batch.ts';
+import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { LogProgress } from '../../shared/replica/types.ts';
+import { logName, refuse, whole } from '../../shared/wire/codec/fields.ts';
+import type { Digest, Learned } from '../../shared/wire/gen/synod/v1/learner.ts';
+import type { Agreement, Dispute, Forgotten } from './agreement.ts';
+import { PeerTime } from './peer-time.ts';
+import type { StoppedLogs } from './stopped.ts';
+
+/** What one learner tells another. */
+export interface Comparisons {
+  readonly digests: readonly Digest[];
+  readonly learned: readonly Learned[];
+}
+
+export interface ComparisonPorts {
+  readonly store: LearnerStore;
+  readonly agreement: Agreement;
+  readonly stopped: StoppedLogs;
+  /** Monotonic milliseconds. */
+  readonly now: () => number;
+  /** Runs the callback once, after what is being handled. */
+  readonly soon: (callback: () => void) => void;
+  /** Whether a log waits for space on this learner's disk. */
+  readonly lacksSpace: (log: string) => boolean;
+  /** Another learner has all slots of the log below `next`. */
+  readonly onKnown: (log: string, next: number) => void;
+  /** Learners agree on more of the log. */
+  readonly onAgreed: (log: string) => void;
+  /** Called whenever more is known about digests that differ, and once after they no longer do: `agreement` has the verdicts. */
+  readonly onDispute: () => void;
+  readonly send: (learner: number, comparisons: Comparisons) => void;
+}
+
+const LOGS_A_TICK = 1_000;
+/** Logs that have come to rest, in one tick. With the longest names, the message still fits. The others wait for the next tick. */
+const RESTED_LOGS_A_TICK = 2_000;
+/** Idle logs that are told of in each tick: those on which the others do not agree yet keep the acceptors' journals from being trimmed. */
+const IDLE_LOGS_A_TICK = { large: 100, open: 100, agreed: 20 };
+/** Idle logs with at least so many bytes have their own turn, so that they do not wait behind small ones. */
+const LARGE_BYTES = 64 * 1024;
+/** Idle logs that are looked at for each kind. */
+const LOOKED_AT_A_TICK = 5_000;
+/** Time in one tick for the digests at the ends of logs, whose session tables may have to be loaded. Milliseconds. */
+const AT_REST_MS = 50;
+const DIGEST_BYTES = 32;
+
+type IdleKind = keyof typeof IDLE_LOGS_A_TICK;
+
+interface Gathered {
+  readonly digests: Digest[];
+  readonly learned: Learned[];
+}
+
+export class Comparison {
+  readonly #ports: ComparisonPorts;
+  /** The learners that are connected, and the logs that each is to be told of. */
+  readonly #changed = new Map<number, Set<string>>();
+  /** Logs that changed since the last tick. */
+  readonly #moving = new Set<string>();
+  /** Logs whose ends are to be compared next. The turns of idle logs are too slow for a client that makes many. */
+  readonly #rested = new Set<string>();
+  /** Each kind has its own turn: a search for the few of one kind would pass over the many of the other. */
+  readonly #idle = new Map<IdleKind, Iterator<LogProgress>>();
+  /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
+  #stalled = new Map<string, Map<number, number>>();
+  #disputes: Iterator<Dispute & { readonly log: string }> | undefined;
+  #isLoading = false;
+  /** Logs that were loaded with pauses. That is done only once, because a log might be dropped each time before it is compared. The store keeps the digest of one that gives way. */
+  readonly #loaded = new Set<string>();
+  readonly #time: PeerTime;
+
+  constructor(ports: ComparisonPorts) {
+    this.#ports = ports;
+    this.#time = new PeerTime(ports.now);
+  }
+
+  /** A stream to another learner is open: it is told of all logs. */
+  up(learner: number): void {
+    this.#changed.set(learner, new Set(this.#ports.store.names()));
+  }
+
+  down(learner: number): void {
+    this.#changed.delete(learner);
+    for (const said of this.#stalled.values()) said.delete(learner);
+  }
+
+  /** A learner is no longer a member, or began again on an empty disk: see `Agreement.forget`. */
+  forget(learner: number, why?: Forgotten): void {
+    const { agreement, onDispute } = this.#ports;
+    const wasDisputed = agreement.isDisputed();
+    agreement.forget(learner, why);
+    if (wasDisputed) onDispute();
+  }
+
+  /** Takes up the disputes that an earlier start has left open, by log. */
+  restore(disputes: ReadonlyMap<string, Dispute>): void {
+    for (const [log, dispute] of disputes) this.#ports.agreement.restore(log, dispute);
+    this.#ports.onDispute();
+  }
+
+  /** More of a log can be read here. */
+  changed(log: string): void {
+    for (const logs of this.#changed.values()) logs.add(log);
+    this.#moving.add(log);
+    this.#rested.delete(log);
+  }
+
+  /** These logs do not go on here. The next tick asks how far the others are, unless one has said that it has more. Call it now and then. */
+  askAbout(logs: readonly string[]): void {
+    this.#stalled = new Map(logs.map((log) => [log, this.#stalled.get(log) ?? new Map<number, number>()]));
+    for (const [log, said] of this.#stalled) if (!this.#isFurtherElsewhere(log, said)) this.changed(log);
+  }
+
+  /**
+   * The stalled logs of which all `connected` learners have answered that they have no more. Silence does not count: a learner that is far
+   * behind has many logs that only wait for their turn.
+   */
+  noFurtherElsewhere(connected: readonly number[]): string[] {
+    if (connected.length === 0 && !this.#ports.agreement.isAlone) return [];
+    return [...this.#stalled]
+      .filter(([log, said]) => connected.every((learner) => said.has(learner)) && !this.#isFurtherElsewhere(log, said))
+      .map(([log]) => log);
+  }
+
+  #isFurtherElsewhere(log: string, said: ReadonlyMap<number, number>): boolean {
+    return Math.max(0, ...said.values()) > (this.#ports.store.progress(log)?.next ?? 0);
+  }
+
+  /** Call every `compare.interval`. */
+  tick(): void {
+    const { send } = this.#ports;
+    const rested = this.#someRested();
+    const disputed = this.#someDisputed();
+    const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
+    const atRest = this.#digestsAtRest(this.#changed.size > 0 ? [...rested, ...idle] : []);
+    for (const [learner, changed] of this.#changed) {
+      // Disputes come first: a learner that runs out of time skips the last digests.
+      const out: Gathered = { digests: [...disputed], learned: [] };
+      const moved = new Set<string>();
+      for (const log of changed) {
+        if (moved.size >= LOGS_A_TICK) break;
+        changed.delete(log);
+        moved.add(log);
+        this.#add(out, log, this.#newest(log));
+      }
+      for (const [log, digest] of atRest) if (!moved.has(log) || rested.has(log)) this.#add(out, log, digest);
+      if (out.learned.length + out.digests.length > 0) send(learner, out);
+    }
+  }
+
+  /** By log. Open ends for which there is no time left wait for a later tick. */
+  #digestsAtRest(logs: readonly string[]): Map<string, Digest | undefined> {
+    const digests = new Map<string, Digest | undefined>();
+    const until = this.#ports.now() + AT_REST_MS;
+    for (const log of new Set(logs))
+      if (digests.size === 0 || this.#ports.now() < until || this.#openEnd(log) === undefined)
+        digests.set(log, this.#atRest(log));
+      else this.#rested.add(log);
+    return digests;
+  }
+
+  /** Takes in what another learner tells, and returns this learner's digests at the same slots, as long as it `hasTime`. Throws INVALID_ARGUMENT. */
+  answer(told: Comparisons, hasTime = (): boolean => true): Comparisons {
+    const out: Gathered = { digests: [], learned: [] };
+    for (const digest of told.digests) if (hasTime()) this.#answerDigest(out, digest);
+    for (const { log } of told.learned) this.#addLearned(out, log);
+    return out;
+  }
+
+  #answerDigest(out: Gathered, { log, slot, digest: theirs }: Digest): void {
+    const here = this.#digestAt(log, slot);
+    // Only answers count, and this learner may have asked before the other one got there. So it asks again.
+    if (here !== undefined && slot === this.#openEnd(log) && bytesEqual(here, theirs) && !this.#moving.has(log))
+      this.#rested.add(log);
+    const digest = here === undefined ? this.#newest(log) : { log, slot, digest: here };
+    if (digest !== undefined) out.digests.push(digest);
+  }
+
+  /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
+  hear(learner: number, { digests, learned }: Comparisons): void {
+    const { agreement, onDispute } = this.#ports;
+    const wasDisputed = agreement.isDisputed();
+    this.#hearLearned(learner, learned);
+    const hadTime = this.#time.spend(learner, (hasTime) => {
+      for (const digest of digests) if (hasTime()) this.#hearDigest(learner, digest);
+      // One more digest may make a majority, or end the dispute.
+      if (wasDisputed || agreement.isDisputed()) onDispute();
+    });
+    // Disputes that remain are judged with the next answer, but the end of the last one would be missed.
+    if (!hadTime && wasDisputed && !agreement.isDisputed()) onDispute();
+  }
+
+  #hearLearned(learner: number, learned: readonly Learned[]): void {
+    const { store, agreement, stopped, onKnown } = this.#ports;
+    for (const { log, watermark, held } of learned) {
+      agreement.reached(learner, log, watermark);
+      this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
+      // Only acceptors name logs that are not here.
+      if (store.progress(logName(log)) === undefined && !stopped.isHalted(log)) continue;
+      onKnown(log, whole(watermark, 'learned.watermark'));
+      // Also without its module or without space, so that this learner knows what it lacks.
+      if (store.hasMachine(log) || store.missingMachine(log) !== undefined || this.#ports.lacksSpace(log))
+        agreement.holds(learner, log, whole(held, 'learned.held'));
+    }
+  }
+
+  #hearDigest(learner: number, { log, slot, digest }: Digest): void {
+    if (digest.length !== DIGEST_BYTES)
+      refuse(`a digest has ${String(digest.length)} bytes: ${String(DIGEST_BYTES)} are needed`);
+    const mine = this.#digestAt(log, slot);
+    if (mine === undefined || slot === 0) return;
+    if (this.#ports.agreement.compare(learner, log, slot, mine, digest)) this.#ports.onAgreed(log);
+  }
+
+  #add(out: Gathered, log: string, digest: Digest | undefined): void {
+    this.#addLearned(out, log);
+    if (digest !== undefined) out.digests.push(digest);
+  }
+
+  #addLearned(out: Gathered, log: string): void {
+    const { store, stopped } = this.#ports;
+    // What is damaged counts as nothing until a copy has replaced it, also if digests of it were sent before.
+    const progress = stopped.of(log)?.isDamaged === true ? undefined : store.progress(log);
+    const { next, held, first } = progress ?? { next: 0, held: 0, first: 0 };
+    out.learned.push({ log, watermark: next, held, first });
+  }
+
+  /** The digest at the end of a log takes its session table. There is none while a large table is loaded: it is compared in a later tick. */
+  #digestAt(log: string, slot: number): Uint8Array | undefined {
+    const { store } = this.#ports;
+    if (slot === store.progress(log)?.next && slot % store.checkpointSlots !== 0) {
+      if (!this.#isLoading && !this.#loaded.has(log)) this.#loadOn(log, store.load(log));
+      if (this.#isLoading) return undefined;
+      this.#loaded.delete(log);
+    }
+    return store.digestAt(log, slot);
+  }
+
+  #loadOn(log: string, steps: Generator<void, void>): void {
+    this.#isLoading = steps.next().done !== true;
+    if (!this.#isLoading) return;
+    this.#loaded.add(log);
+    this.#ports.soon(() => {
+      this.#loadOn(log, steps);
+    });
+  }
+
+  /** The digest at the last checkpoint. */
+  #newest(log: string): Digest | undefined {
+    const { store } = this.#ports;
+    const next = store.progress(log)?.next ?? 0;
+    const slot = next - (next % store.checkpointSlots);
+    const digest = slot === 0 ? undefined : store.digestAt(log, slot);
+    return digest === undefined ? undefined : { log, slot, digest };
+  }
+
+  /** The digest at the end of a log that has not moved: once another learner has the same, acceptors may trim all of it. */
+  #atRest(log: string): Digest | undefined {
+    const slot = this.#openEnd(log);
+    const digest = slot === undefined ? undefined : this.#digestAt(log, slot);
+    return slot === undefined || digest === undefined ? this.#newest(log) : { log, slot, digest };
+  }
+
+  /** The end of a log, unless learners agree up to there. */
+  #openEnd(log: string): number | undefined {
+    const { store, agreement } = this.#ports;
+    const end = store.progress(log)?.next ?? 0;
+    return agreement.agreed(log, end) < end ? end : undefined;
+  }
+
+  /** The next logs that have come to rest. Those that changed since the last tick have done so by the next, unless they change again. */
+  #someRested(): Set<string> {
+    const out = new Set<string>();
+    for (const log of this.#rested) {
+      if (out.size >= RESTED_LOGS_A_TICK) break;
+      this.#rested.delete(log);
+      if (this.#openEnd(log) !== undefined) out.add(log);
+    }
+    for (const log of this.#moving) this.#rested.add(log);
+    this.#moving.clear();
+    return out;
+  }
+
+  /** This learner's digests in the next disputes, in turn. Those that a majority has decided stay, and there may be thousands. */
+  #someDisputed(): Digest[] {
+    const out: Digest[] = [];
+    this.#disputes ??= this.#ports.agreement.disputes()[Symbol.iterator]();
+    while (this.#disputes !== undefined && out.length < LOGS_A_TICK) {
+      const next = this.#disputes.next();
+      if (next.done === true) this.#disputes = undefined;
+      else out.push({ log: next.value.log, slot: next.value.slot, digest: next.value.mine });
+    }
+    return out;
+  }
+
+  /** The next few logs of a kind, in turn. */
+  #someIdle(kind: IdleKind): string[] {
+    const { agreement, store } = this.#ports;
+    const out: string[] = [];
+    const logs = this.#idle.get(kind) ?? store.logs()[Symbol.iterator]();
+    this.#idle.set(kind, logs);
+    for (let looked = 0; looked < LOOKED_AT_A_TICK && out.length < IDLE_LOGS_A_TICK[kind]; looked++) {
+      const next = logs.next();
+      if (next.done === true) {
+        this.#idle.delete(kind);
+        break;
+      }
+      const { log, held, bytes } = next.value;
+      const open = bytes >= LARGE_BYTES ? 'large' : 'open';
+      if (kind === (agreement.agreed(log, held) < held ? open : 'agreed')) out.push(log);
+    }
+    return out;
+  }
+}

@@ -1,0 +1,106 @@
+/** A copy of a log on its way between two learners, and the check of its parts. */
+import { bytesEqual } from '../../shared/base/batch.ts';
+import type { Batch } from '../../shared/base/batch.ts';
+import { joined } from '../../shared/base/bytes.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import type { Ballot } from '../../shared/paxos/ballot.ts';
+import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
+import type { Hash } from '../../shared/replica/digest.ts';
+import type { CopiedRow } from '../../shared/replica/pieces.ts';
+import { readBallot, readBatch } from '../../shared/wire/codec/fields.ts';
+import type { CatchUpBatch, CatchUpHeader } from '../../shared/wire/gen/synod/v1/learner.ts';
+import type { CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+
+export type CopyPart = NonNullable<CatchUpResponse['part']>;
+
+/** What a learner asks of another one. */
+export interface CopyQuestion {
+  readonly log: string;
+  /** The first slot that it lacks. */
+  readonly from: number;
+  /** Its data is damaged: it wants rows, however few slots it is behind. */
+  readonly whole: boolean;
+}
+
+/** A copy on its way here. */
+export interface Copy {
+  /** Which learner it comes from, for errors. */
+  readonly from: string;
+  readonly parts: AsyncIterator<CopyPart>;
+  /** Somebody else may answer at that address. If it has nothing, the learner that was meant may still have the log. */
+  readonly isUnconfirmed?: boolean;
+  /** Ends it; may be called at any time, and more than once. */
+  close(): void;
+}
+
+/** The parts of a copy in their order: header, batches or rows, end. The sum over all of them must be right. */
+export class Parts {
+  readonly #copy: Copy;
+  readonly #sum: Hash;
+
+  constructor(copy: Copy, sum: Hash) {
+    this.#copy = copy;
+    this.#sum = sum;
+  }
+
+  async header(log: string, from: number): Promise<CatchUpHeader> {
+    const part = await this.#read();
+    if (part?.$case !== 'header') throw this.#fault('did not begin with a header');
+    const { value } = part;
+    if (value.log !== log || value.from !== from)
+      throw this.#fault(`is about slots ${String(value.from)} to ${String(value.to)} of log "${value.log}"`);
+    if (value.layout > COPY_LAYOUT) throw this.#fault(`has layout ${String(value.layout)}, which was not asked for`);
+    return value;
+  }
+
+  /** The next batch, undefined after the last. */
+  async batch(): Promise<CatchUpBatch | undefined> {
+    const part = await this.#read();
+    if (part?.$case !== 'batch') {
+      this.#end(part);
+      return undefined;
+    }
+    this.#sum.update(part.value.values);
+    return part.value;
+  }
+
+  /** The next rows, undefined after the last. */
+  async rows(): Promise<readonly CopiedRow[] | undefined> {
+    const part = await this.#read();
+    if (part?.$case !== 'rows') {
+      this.#end(part);
+      return undefined;
+    }
+    addRows(this.#sum, part.value.rows);
+    return part.value.rows;
+  }
+
+  /** Checks the last part. */
+  #end(part: CopyPart | undefined): void {
+    if (part?.$case !== 'end') throw this.#fault('broke off');
+    if (!bytesEqual(this.#sum.digest(), part.value.sum)) throw this.#fault('does not have the sum that it names');
+  }
+
+  async #read(): Promise<CopyPart | undefined> {
+    const next = await this.#copy.parts.next();
+    return next.done === true ? undefined : next.value;
+  }
+
+  #fault(what: string): SynodError {
+    return new SynodError('DATA_LOSS', `the copy from ${this.#copy.from} ${what}`);
+  }
+}
+
+/** Adds rows to the sum over all parts of a copy. */
+export function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
+  // At once: for a short row, the call costs more than the hashing.
+  const pieces: Uint8Array[] = [];
+  for (const { key, value } of rows) pieces.push(key, value);
+  sum.update(joined(pieces));
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
+  const batch = readBatch(part.first, part.count, part.values, 'batch');
+  return { first: part.first, batch, ballot: readBallot(part.ballot, 'batch.ballot') };
+}

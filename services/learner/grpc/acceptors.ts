@@ -1,0 +1,163 @@
+/** The streams to all acceptors. Their messages go to the node, which decides what counts. */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { PROBE } from '../../../shared/paxos/messages.ts';
+import type { Acceptors } from '../acceptors.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import { FOR_VALUES } from '../../../shared/rpc/options.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
+import type { Header } from '../../../shared/wire/codec/header.ts';
+import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../../../shared/wire/codec/learner.ts';
+import type { FollowFrame, FromLearner } from '../../../shared/wire/codec/learner.ts';
+import { pulseOf } from '../../../shared/wire/codec/pulse.ts';
+import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { NO_SUBSCRIBERS } from '../../../shared/wire/status.ts';
+import { raw } from '../../../shared/wire/raw.ts';
+
+export interface AcceptorStreamsPorts {
+  readonly learnerDisk: string;
+  /** The node's part, which is created after this one. */
+  readonly acceptors: () => Acceptors;
+  /** Counts the slots of votes that came from an acceptor. */
+  readonly onVotes: (acceptor: number, slots: number) => void;
+  /** Whether the learner would go on in a configuration that an acceptor names (R17). */
+  readonly isNewer: (told: Configuration) => boolean;
+  /** It is to go on in this one now. */
+  readonly onConfiguration: (newest: Configuration) => void;
+}
+
+export interface AcceptorStream {
+  readonly member: Member;
+  readonly stream: MemberStream<FromLearner, Buffer, Buffer, FollowFrame>;
+}
+
+const QUEUE_BYTES = 32 * 1024 * 1024;
+/** When one acceptor has closed a configuration, the others have this long to send their last votes. Milliseconds. */
+const LAST_VOTES_MS = 100;
+
+export class AcceptorStreams {
+  readonly #host: MemberPorts;
+  readonly #ports: AcceptorStreamsPorts;
+  /** By position in the configuration. */
+  links: readonly AcceptorStream[];
+  /** The acceptors that have closed the configuration, as a set of positions, and the end of the wait for the others. */
+  #closing: { acceptors: number; readonly cancel: () => void } | undefined;
+  /** The acceptors that have named their logs since this start, as a set of positions. */
+  #named = 0;
+  #hasKnown = false;
+
+  /** `header`: names the configuration. */
+  constructor(addresses: ReadonlyMap<number, string>, header: Header, host: MemberPorts, ports: AcceptorStreamsPorts) {
+    this.#host = host;
+    this.#ports = ports;
+    this.links = [...addresses].map(([id, address], position) => this.#link(id, address, position, header));
+  }
+
+  start(): void {
+    for (const { stream } of this.links) stream.start();
+  }
+
+  /** Ends all streams, and begins those to the acceptors of a later configuration. */
+  reconnect(addresses: ReadonlyMap<number, string>, header: Header): void {
+    this.close();
+    this.#named = 0;
+    this.links = [...addresses].map(([id, address], position) => this.#link(id, address, position, header));
+    this.start();
+  }
+
+  close(): void {
+    this.#closing?.cancel();
+    this.#closing = undefined;
+    for (const { member, stream } of this.links) {
+      stream.close();
+      member.close();
+    }
+  }
+
+  send(acceptor: number, message: FromLearner): boolean {
+    return this.links[acceptor]?.stream.send(message) ?? false;
+  }
+
+  /** Why an acceptor cannot be reached; undefined if it can. */
+  trouble(acceptor: number): string | undefined {
+    return this.links[acceptor]?.member.trouble;
+  }
+
+  /** Throws UNAVAILABLE unless this start has heard a quorum. A subscriber keeps to the cluster id that it is told, and this one may be mistyped. */
+  requireConfirmed(quorum: QuorumSystem): void {
+    const hears = this.#ports.acceptors().hears(quorum, (acceptor) => this.trouble(acceptor));
+    if (hears === true || this.knowsAllLogs(quorum)) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${String(this.#host.header.id)} has heard no quorum of acceptors since its start, so it ${NO_SUBSCRIBERS}: ${hears}`,
+    );
+  }
+
+  /**
+   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
+   * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.
+   */
+  knowsAllLogs(quorum: QuorumSystem): boolean {
+    // What it has heard in one configuration, it knows in the next.
+    return (this.#hasKnown ||= quorum.isPhase1(this.#named));
+  }
+
+  /** An acceptor sends its welcome at once, and names its logs after its next sync. The answer to a probe comes behind those. */
+  #noteNaming(position: number, { welcome, messages }: FollowFrame): void {
+    if ((this.#named & (1 << position)) !== 0) return;
+    if (welcome !== undefined) this.send(position, PROBE);
+    // The node handles what it has heard at the end of this turn.
+    const { links } = this;
+    if (messages.some((each) => each.kind === 'tip' && each.id === PROBE.id && each.isIncomplete !== true))
+      setImmediate(() => (this.#named |= links === this.links ? 1 << position : 0));
+  }
+
+  /** Without the last votes of the other acceptors, slots that are chosen would have to be voted for again. */
+  #onClosed(position: number, newest: Configuration): void {
+    const { acceptors, isNewer, onConfiguration } = this.#ports;
+    if (!isNewer(newest)) return;
+    this.links[position]?.stream.close();
+    const goOn = (): void => {
+      onConfiguration(newest);
+    };
+    const closing = (this.#closing ??= { acceptors: 0, cancel: this.#host.clock.after(LAST_VOTES_MS, goOn) });
+    closing.acceptors |= 1 << position;
+    if ((acceptors().connected & ~closing.acceptors) === 0) goOn();
+  }
+
+  #link(id: number, address: string, position: number, header: Header): AcceptorStream {
+    const { learnerDisk, acceptors, onVotes } = this.#ports;
+    const member = new Member('acceptor', id, address, this.#host, FOR_VALUES);
+    const stream: AcceptorStream['stream'] = member.stream({
+      method: raw(AcceptorServiceService.follow),
+      hello: () => encodeFollowHello({ header, learnerDisk, ...acceptors().hello(position) }),
+      frame: (messages) => {
+        const frame = encodeFromLearner(messages);
+        return messages.includes(PROBE) ? Buffer.concat([frame, member.pulse()]) : frame;
+      },
+      bytesOf: (message) => 32 + ('log' in message ? message.log.length : 0),
+      queueBytesMax: QUEUE_BYTES,
+      read: decodeFollowResponse,
+      pulse: pulseOf,
+      onPulse: (value) => {
+        acceptors().pulsed(position, value);
+      },
+      welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
+      onDown: (reason) => {
+        acceptors().lost(position, reason.message);
+      },
+      onFrame: (frame) => {
+        acceptors().heard(position, frame);
+        // R5: votes of an acceptor that contradicts itself do not count.
+        if (acceptors().all[position]?.state !== 'heard') return;
+        this.#noteNaming(position, frame);
+        for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);
+      },
+      afterFrame: ({ configuration }) => {
+        if (configuration !== undefined) this.#onClosed(position, configuration);
+      },
+    });
+    return { member, stream };
+  }
+}

@@ -1,0 +1,100 @@
+/** Copies of logs between learners, as gRPC streams. */
+import type { ServerWritableStream, ServiceError } from '@grpc/grpc-js';
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { Copy, CopyPart, CopyQuestion } from '../copy-parts.ts';
+import { STALL_MS } from '../copying.ts';
+import type { LearnerNode } from '../node.ts';
+import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
+import { realClock, within } from '../../../shared/process/clock.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
+import type { Connection } from '../../../shared/rpc/connection.ts';
+import { OTHER_CLUSTER, writeHeader } from '../../../shared/wire/codec/header.ts';
+import type { Header } from '../../../shared/wire/codec/header.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { answerDecoder, same } from '../../../shared/wire/raw.ts';
+import { writeTo } from './streaming.ts';
+
+/** A stream reads 16 messages ahead. They wait as bytes, because decoded rows can take a hundred times as much memory. */
+const UNDECODED = { ...LearnerServiceService.catchUp, responseSerialize: same, responseDeserialize: same };
+const decode = answerDecoder(LearnerServiceService.catchUp);
+
+/** The giver may wait `STALL_MS` for the end of a command before its first part. Milliseconds. */
+const PATIENCE_MS = STALL_MS + 10_000;
+
+/** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still. */
+export function openCopy(connection: Connection, header: Header, question: CopyQuestion): Copy {
+  const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
+  const stream = connection.serverStream(UNDECODED, request);
+  return {
+    from: connection.address,
+    parts: partsOf(inTime(stream, connection.address), connection),
+    close: () => {
+      stream.cancel();
+    },
+  };
+}
+
+/** Only the time that the reader waits counts. Whoever reads must end the stream after an error. */
+export async function* inTime(
+  stream: AsyncIterable<Buffer>,
+  from: string,
+  clock: Clock = realClock,
+): AsyncGenerator<Buffer> {
+  const messages = stream[Symbol.asyncIterator]();
+  for (;;) {
+    const coming = messages.next();
+    if (!(await within(clock, PATIENCE_MS, coming)))
+      throw new SynodError(
+        'DEADLINE_EXCEEDED',
+        `the copy from ${from} has stood still for ${String(PATIENCE_MS / 1_000)} s`,
+      );
+    const next = await coming;
+    if (next.done === true) return;
+    yield next.value;
+  }
+}
+
+async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncGenerator<CopyPart> {
+  try {
+    for await (const bytes of stream) {
+      const { part } = decode(bytes);
+      if (part === undefined) return;
+      yield part;
+    }
+  } catch (error) {
+    if (!isServiceError(error)) throw error;
+    // The code of that refusal would mean that the other learner lacks the log.
+    if (error.details.startsWith(OTHER_CLUSTER)) throw new SynodError('UNAVAILABLE', error.details);
+    throw from.errorOf(error);
+  }
+}
+
+function isServiceError(error: unknown): error is ServiceError {
+  return error instanceof Error && 'details' in error && 'metadata' in error;
+}
+
+/** A learner that takes nothing of a copy for this long gives up its place. It asks again if it still needs the log. Milliseconds. */
+const UNREAD_MS = 60_000;
+/** Meanwhile, the space that the copy costs is looked at so often. Milliseconds. */
+const LOOK_MS = 1_000;
+
+/** Answers another learner, as fast as it reads. */
+export async function serveCopy(
+  { copies, applier }: Pick<LearnerNode, 'copies' | 'applier'>,
+  request: CatchUpRequest,
+  stream: ServerWritableStream<unknown, CatchUpResponse>,
+  clock: Clock = realClock,
+): Promise<void> {
+  for await (const part of copies.partsInTurn(request, applier)) {
+    const written = writeTo(stream, { part });
+    const until = clock.now() + UNREAD_MS;
+    while (!(await within(clock, LOOK_MS, written))) {
+      if (clock.now() >= until)
+        throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${String(UNREAD_MS / 1_000)} s`);
+      copies.requirePace(request);
+    }
+    if (!(await written)) return;
+  }
+  stream.end();
+}

@@ -1,0 +1,147 @@
+/** The data folder of a learner, locked by this process, with the store in it. While its disk is full, nothing is saved. */
+import { createHash } from 'node:crypto';
+import { statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { heapLimit } from '../../../shared/process/heap.ts';
+import type { RolePorts } from '../../../shared/host/host.ts';
+import { newId } from '../../../shared/process/clock.ts';
+import { openFolder } from '../../../shared/process/disk.ts';
+import { spaceText } from '../../../shared/process/disk-error.ts';
+import { DISPUTED } from '../../../shared/process/disputed.ts';
+import type { Disputed } from '../../../shared/process/disputed.ts';
+import { KeptList } from '../../../shared/process/kept-list.ts';
+import { requireComplete } from '../../../shared/process/incomplete.ts';
+import { lockFolder } from '../../../shared/process/journal-lock.ts';
+import { watchFile } from '../../../shared/process/watched.ts';
+import type { FolderLock } from '../../../shared/process/journal-lock.ts';
+import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import type { MachineOf } from '../../../shared/machine/state-machine.ts';
+import type { Rows } from '../../../shared/replica/rows.ts';
+import { LearnerStore } from '../../../shared/replica/store.ts';
+import type { LearnerConfig } from '../config.ts';
+import { KeptVersions } from './versions.ts';
+
+export interface DataPorts extends Pick<RolePorts, 'log' | 'onFatal'> {
+  /** Used instead of the store in the folder. For tests. */
+  readonly store?: LearnerStore;
+  /** Rows in memory, for the store. With them, no folder is used at all. */
+  readonly rows?: Rows;
+}
+
+/** Why nothing is saved; undefined while the disk has space. */
+interface Full {
+  why: string | undefined;
+}
+
+export class Data {
+  readonly store: LearnerStore;
+  readonly versions: KeptVersions;
+  readonly disputed: KeptList<Disputed>;
+  readonly #lock: FolderLock;
+  readonly #file: string | undefined;
+  readonly #full: Full;
+  readonly #log: DataPorts['log'];
+  #wasNearlyFull = false;
+
+  private constructor(
+    store: LearnerStore,
+    lock: FolderLock,
+    file: string | undefined,
+    full: Full,
+    { folder, log }: { readonly folder?: string; readonly log: DataPorts['log'] },
+  ) {
+    this.store = store;
+    this.versions = new KeptVersions(folder, log);
+    this.disputed = new KeptList(folder, DISPUTED, log);
+    this.#lock = lock;
+    this.#file = file;
+    this.#full = full;
+    this.#log = log;
+  }
+
+  /**
+   * Opens the folder. If a store is given, it is used instead of that in the folder. Rejects with the errors of the folder, its lock and its
+   * store.
+   */
+  static async open({ cluster, id, data }: LearnerConfig, machineOf: MachineOf, ports: DataPorts): Promise<Data> {
+    const { log, onFatal, store: given, rows } = ports;
+    const identity = { cluster, learner: String(id), disk: newId() };
+    if (rows !== undefined) {
+      const store = await LearnerStore.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
+      const noLock = { release: () => Promise.resolve() };
+      return new Data(store, noLock, undefined, { why: undefined }, { log });
+    }
+    requireComplete(data);
+    await openFolder(data);
+    const onGone = (reason: string): void => {
+      onFatal(reason, undefined);
+    };
+    const lock = await lockFolder(data, onGone);
+    const full: Full = { why: undefined };
+    const onFull = (why: string | undefined): void => {
+      full.why = why;
+      if (why === undefined) log.info({}, 'the disk has space again: what waited is saved');
+      else log.error({}, `${why}; nothing is saved until there is more`);
+    };
+    try {
+      const onUnnamed = (number: number): void => {
+        const what = `log number ${String(number)} of the learner's store is damaged, and even its name cannot be read`;
+        log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
+      };
+      const store =
+        given ?? (await openLearnerStore({ folder: data, identity, machineOf, onFull, onUnnamed, ...memoryLimits() }));
+      const file = given === undefined ? join(data, 'data.mdb') : undefined;
+      const unwatch = file === undefined ? () => undefined : watchFile(file, onGone);
+      return new Data(store, { release: () => lock.release().finally(unwatch) }, file, full, { folder: data, log });
+    } catch (error) {
+      await lock.release();
+      throw error;
+    }
+  }
+
+  /** Call it now and then. It warns when the disk has become nearly full: large logs wait from then on, so it may never be full. */
+  lookAtSpace(): void {
+    const { isNearlyFull } = this.store;
+    if (isNearlyFull && !this.#wasNearlyFull && this.#file !== undefined)
+      this.#log.warn(
+        { neededBytes: this.store.space.margin + this.store.space.forDeletion },
+        `the disk is nearly full: ${spaceText(dirname(this.#file))}. Give it more space, or drop values (synodctl log trim, keep or end)`,
+      );
+    this.#wasNearlyFull = isNearlyFull;
+  }
+
+  /** Why nothing is saved now, for people; undefined while the disk has space. */
+  get full(): string | undefined {
+    return this.#full.why;
+  }
+
+  /** Why chosen slots are not applied yet, for people. */
+  get lateBecause(): string {
+    return this.full ?? 'they are being applied';
+  }
+
+  /** Bytes of the store's file; 0 if the system cannot tell, so that the rest of a status still comes. */
+  get bytes(): number {
+    try {
+      return this.#file === undefined ? 0 : statSync(this.#file).size;
+    } catch {
+      return 0;
+    }
+  }
+
+  async close(): Promise<void> {
+    // Values that wait for space are learned again by the next start.
+    if (this.full === undefined) await this.store.close();
+    await this.versions.close();
+    await this.disputed.close();
+    await this.#lock.release();
+  }
+}
+
+/** The heap of the smallest deployment. A store's commands should not be stopped below it. */
+const COMMAND_BYTES_MIN = 320 * 1024 * 1024;
+
+/** Session tables that do not fit into their quarter of the heap are read anew whenever their log is written. */
+function memoryLimits(): { readonly cacheBytesMax: number; readonly commandBytesMax: number } {
+  return { cacheBytesMax: heapLimit() / 4, commandBytesMax: Math.max(heapLimit(), COMMAND_BYTES_MIN) };
+}

@@ -1,0 +1,182 @@
+/**
+ * Asks proposers to complete slots that have votes but no quorum. Any proposer will do; if one does not answer, the next is asked. It also
+ * notices if none can be called, or all refuse this learner.
+ */
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts } from '../../../shared/host/member.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
+
+const TIMEOUT_MS = 1_000;
+/** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
+const RUNNING_MAX = 64;
+/** So many looks in a row without a proposer mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
+const MISSES_MAX = 10;
+/** Something else may take a connection, so proposers are asked for their status: at every so many looks, and with ample time for a busy one. */
+const ASK_EVERY = 10;
+const ANSWER_MS = 10_000;
+/** How a call ends that reached no proposer. One that refuses this learner tells each command why. */
+const NOT_REACHED = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'UNIMPLEMENTED']);
+/** How a proposer refuses a learner with other settings or credentials. */
+const REFUSED = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED']);
+/** Refusals in a row before a warning. One may come from a proposer that has not heard of a new configuration yet. */
+const REFUSALS_MIN = 2;
+
+export class Finishing {
+  readonly #directory: Directory;
+  readonly #ports: MemberPorts;
+  readonly #onProposers: (addresses: readonly string[]) => void;
+  readonly #proposers: Member[];
+  readonly #running = new Set<string>();
+  /** Those whose connection does not count, until they answer again. */
+  readonly #silent = new WeakSet<Member>();
+  /** Those that refused their last questions: how many in a row, and why. */
+  readonly #refusals = new WeakMap<Member, { readonly count: number; readonly why: string }>();
+  #isRefused = false;
+  #at = 0;
+  #looks = 0;
+  #misses = 0;
+
+  /** `onProposers`: called with the addresses of all proposers when they have changed. */
+  constructor(directory: Directory, ports: MemberPorts, onProposers: (addresses: readonly string[]) => void) {
+    this.#directory = directory;
+    this.#ports = ports;
+    this.#onProposers = onProposers;
+    this.#proposers = [...directory.members].map(([id, address]) => new Member('proposer', id, address, ports));
+  }
+
+  start(): void {
+    this.#directory.watch({
+      onMember: (id, address) => {
+        this.#place(id, address);
+      },
+      // Proposers are asked in turn, so none of them is needed in particular.
+      answers: () => false,
+    });
+  }
+
+  close(): void {
+    this.#directory.stop();
+    for (const proposer of this.#proposers) proposer.close();
+  }
+
+  /** The known proposers, which should find this start; undefined while DNS has not been asked. */
+  others(): Asked[] | undefined {
+    return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
+  }
+
+  /** No proposer can be called, so commands fail. Readiness does not depend on it: reads go on, and proposers need learners to begin. */
+  get isCutOff(): boolean {
+    return this.#misses >= MISSES_MAX && !this.#isConnected;
+  }
+
+  /** To be called once a second. Keeps a connection to some proposer, and warns if there is none: clients of etcd hear only of a timeout. */
+  look(): void {
+    const { log } = this.#ports;
+    if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
+      for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
+    if (this.#isConnected) {
+      if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
+      this.#misses = 0;
+      this.#tellRefusals();
+      return;
+    }
+    this.#misses++;
+    for (const { connection } of this.#proposers) {
+      if (this.#misses % MISSES_MAX === 0) connection.renewIfStuck();
+      // Never rejects. The next look sees what came of it.
+      void connection.connects(0);
+    }
+    if (this.#misses === MISSES_MAX)
+      log.warn(
+        { proposers: this.#proposers.map(({ address }) => address) },
+        'no proposer can be reached from this learner, so writes to stores and state machines fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',
+      );
+  }
+
+  get #isConnected(): boolean {
+    return this.#connected.length > 0;
+  }
+
+  get #connected(): Member[] {
+    return this.#proposers.filter((proposer) => proposer.connection.isUp && !this.#silent.has(proposer));
+  }
+
+  /** Only the log is told. Commands are still sent, because their errors name the reason. */
+  #tellRefusals(): void {
+    const { log } = this.#ports;
+    const refusals = this.#connected.map((proposer) => ({
+      address: proposer.address,
+      ...this.#refusals.get(proposer),
+    }));
+    const isRefused = refusals.every(({ count = 0 }) => count >= (this.#isRefused ? 1 : REFUSALS_MIN));
+    if (isRefused === this.#isRefused) return;
+    this.#isRefused = isRefused;
+    if (!isRefused) log.info({}, 'a proposer no longer refuses this learner');
+    else
+      log.warn(
+        { proposers: refusals.map(({ address }) => address), error: refusals[0]?.why },
+        'all proposers that answer refuse this learner, so writes to stores and state machines fail here. Check --proposers, and that both have the same cluster, acceptors, quorum and credentials',
+      );
+  }
+
+  /** Never rejects. */
+  async #check(proposer: Member): Promise<void> {
+    const { clock } = this.#ports;
+    const askedAt = clock.now();
+    try {
+      await proposer.asked().status(ANSWER_MS);
+      this.#refusals.delete(proposer);
+    } catch (error) {
+      if (error instanceof SynodError && REFUSED.has(error.code))
+        this.#refusals.set(proposer, { count: (this.#refusals.get(proposer)?.count ?? 0) + 1, why: error.message });
+      if (error instanceof SynodError && NOT_REACHED.has(error.code)) {
+        // A later question may have been answered meanwhile.
+        if ((proposer.heardMsAgo ?? Infinity) < clock.now() - askedAt) return;
+        this.#silent.add(proposer);
+        proposer.lookAgain(error);
+        return;
+      }
+    }
+    proposer.heard();
+    this.#silent.delete(proposer);
+  }
+
+  #place(id: number, address: string | undefined): void {
+    const at = this.#proposers.findIndex((proposer) => proposer.id === id);
+    for (const gone of at < 0 ? [] : this.#proposers.splice(at, 1)) gone.close();
+    if (address !== undefined) this.#proposers.push(new Member('proposer', id, address, this.#ports));
+    this.#onProposers(this.#proposers.map((proposer) => proposer.address));
+  }
+
+  /** Asks for the slots [from, to) of a log to be completed. There is at most one request per log in flight. */
+  ask(log: string, from: number, to: number): void {
+    if (this.#running.has(log) || this.#running.size >= RUNNING_MAX) return;
+    this.#running.add(log);
+    // Never rejects.
+    void this.#ask(log, from, to).finally(() => this.#running.delete(log));
+  }
+
+  async #ask(log: string, from: number, to: number): Promise<void> {
+    const end = this.#at + this.#proposers.length;
+    while (this.#at < end) {
+      const proposer = this.#proposers[this.#at % this.#proposers.length];
+      if (proposer === undefined) return;
+      try {
+        const request = { header: writeHeader(this.#ports.header), finish: { log, from, to } };
+        await proposer.connection.unary(PeerServiceService.finish, request, { timeoutMs: TIMEOUT_MS });
+        return;
+      } catch (error) {
+        this.#at++;
+        proposer.lookAgain(error);
+        this.#ports.log.debug(
+          { log, proposer: proposer.address, error: messageOf(error) },
+          'a proposer did not accept a request to complete slots',
+        );
+      }
+    }
+  }
+}

@@ -1,0 +1,317 @@
+/** Commands and questions of clients to state machines. */
+import { copyOf } from '../../../shared/base/bytes.ts';
+import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { Slices } from '../../../shared/process/shared-work.ts';
+import { requireOperator } from '../../../shared/wire/rights.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { decodeJson, encodeJson, parseObject } from '../../../shared/machine/json.ts';
+import { endsEmpty, retention } from '../../../shared/machine/retention.ts';
+import type { RetentionCommand, RetentionList } from '../../../shared/machine/retention.ts';
+import { bytesOfMachine } from '../../../shared/machine/state-machine.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import { isStoreLog, stores } from '../../../shared/machine/stores.ts';
+import type { StoresCommand, StoresList } from '../../../shared/machine/stores.ts';
+import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
+import { readHead } from '../../../shared/kv/head.ts';
+import { storeLog } from '../../../shared/kv/log.ts';
+import { stoppedError } from '../../../shared/replica/damage.ts';
+import { BEHIND_BYTES, BEHIND_SLOTS } from '../applier.ts';
+import type { LearnerNode } from '../node.ts';
+import { RESULT_BYTES_MAX } from '../results.ts';
+import type {
+  AskRequest,
+  AskResponse,
+  ExecuteRequest,
+  ExecuteResponse,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { forCaller } from './commands.ts';
+import type { Commands } from './commands.ts';
+import { ATTEMPT_MS, signalOf, whileCallerWaits } from './patience.ts';
+import type { Peers } from './peers.ts';
+
+interface Proposing {
+  readonly propose: Commands['call'];
+}
+
+/** Of the cause in an error that ends with advice. Characters. */
+const CAUSE_MAX = 800;
+
+/** What is known of the state machines of the other learners. */
+type Others = Pick<Peers, 'versionOf' | 'requireEverywhere'>;
+
+/** The list of a built-in state machine, by its log. It can have a thousand rows, so it is read in turns with other work. */
+type ListOf = (log: string) => Promise<unknown>;
+
+export class Machines {
+  readonly #machines: ReadonlyMap<string, StateMachine>;
+  readonly #node: LearnerNode;
+  /** Proposes as this learner. */
+  readonly #client: Proposing;
+  readonly #log: Log;
+  readonly #others: Others;
+  /** Why this learner learns nothing, if so. */
+  readonly #deafness: () => string | undefined;
+  /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
+  readonly #current = new Set<string>();
+  /** Those who waited for the same answer of a quorum go on in the same turn. */
+  readonly #slices = new Slices();
+
+  constructor(
+    machines: ReadonlyMap<string, StateMachine>,
+    node: LearnerNode,
+    client: Proposing,
+    others: Others,
+    log: Log,
+    deafness: () => string | undefined = () => undefined,
+  ) {
+    this.#deafness = deafness;
+    this.#log = log;
+    this.#machines = machines;
+    this.#node = node;
+    this.#client = client;
+    this.#others = others;
+  }
+
+  /** Proposes a command, and answers when it is applied here. */
+  async execute(request: ExecuteRequest, call: CallContext): Promise<ExecuteResponse> {
+    const { timeoutMs } = call;
+    const { barrier, results, stopped } = this.#node;
+    const machine = this.#machine(request.machine);
+    if (machine === retention) requireOperator(call, 'commands that trim and end logs');
+    if (machine === stores) requireOperator(call, 'commands that create, change and delete stores');
+    const log = machineLog(request.machine);
+    const halted = stopped.of(log);
+    if (halted?.isEnded === true) throw stoppedError(halted);
+    // The command would take effect, and this learner could not say how. Another one may.
+    if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message);
+    this.#others.requireEverywhere(request.machine);
+    // Operators must always be able to make room.
+    const isOfOperators = machine === retention || machine === stores;
+    if (!isOfOperators) requireRoom(this.#node, log);
+    // The command could take effect, and this learner would not learn its result.
+    const deafness = isOfOperators ? undefined : this.#deafness();
+    if (deafness !== undefined) throw new SynodError('UNAVAILABLE', deafness);
+    // A copy: the request is a view into memory that holds the requests of others, too.
+    const checked = ofMachine(request.machine, () =>
+      bytesOfMachine(
+        machine.check(copyOf(request.command), this.#others.versionOf(request.machine)),
+        'the command that `check` returned',
+      ),
+    );
+    if (!isOfOperators) requireSpace(this.#node, request.machine, checked);
+    const began = performance.now();
+    const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
+    // The checks do not see the caller leave. Each of their waits takes a part of this time.
+    const checkMs = Math.min(timeoutMs, 2 * ATTEMPT_MS);
+    const listOf: ListOf = (name) =>
+      this.#slices.get(call.source, () => decodeJson(this.#node.store.ask(name, encodeJson({}))));
+    const command = machine === stores ? await settle(this.#node, listOf, checked, checkMs) : checked;
+    const ended =
+      machine === retention
+        ? await checkRetention(this.#node, listOf, command, endsEmpty(request.command), checkMs)
+        : undefined;
+    // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
+    if (isOfOperators)
+      this.#log.info(
+        { audit: true, by: call.caller?.name, peer: call.peer, command: decodeJson(command) },
+        machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
+      );
+    // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
+    const { slot } = await this.#client
+      .propose(log, command, {
+        timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
+        ...(timeoutMs > ATTEMPT_MS && { signal: signalOf(call) }),
+      })
+      .catch((error: unknown) => {
+        throw call.isCancelled ? error : forCaller(error);
+      });
+    try {
+      await whileCallerWaits(call, (ms) => barrier.applied(log, slot + 1, Math.min(ms, leftMs()), 'command'));
+    } catch (error) {
+      throw error instanceof SynodError ? chosenError(slot, error) : error;
+    }
+    const result = results.take(log, slot);
+    // A command that came too late has ended nothing.
+    if (ended !== undefined && this.#node.ended.has(ended))
+      await whileCallerWaits(call, (ms) =>
+        this.#node.ended.over(ended, Math.min(ms, leftMs() - Math.min(50, leftMs() / 5))),
+      );
+    if (result === undefined)
+      throw new SynodError(
+        'ABORTED',
+        `the command took effect in slot ${String(slot)} of log "${log}", but this learner does not know its result: it copied the state after it from another one, or too many results waited. Ask for the present state`,
+        'unknown',
+      );
+    return { slot, result };
+  }
+
+  async ask(request: AskRequest, timeoutMs: number, caller = ''): Promise<AskResponse> {
+    const { store, barrier, stopped } = this.#node;
+    this.#machine(request.machine);
+    const log = machineLog(request.machine);
+    if (request.linearizable || !this.#current.has(log)) await barrier.linearizable(log, Infinity, timeoutMs);
+    this.#current.add(log);
+    return this.#slices.get(caller, () => {
+      stopped.require(log);
+      const answer = ofMachine(request.machine, () => store.ask(log, request.question));
+      if (answer.length > RESULT_BYTES_MAX)
+        throw new SynodError(
+          'FAILED_PRECONDITION',
+          `the answer of the state machine "${request.machine}" has ${String(answer.length)} bytes; the limit is ${String(RESULT_BYTES_MAX)}. Ask for less, or let it answer in pages`,
+        );
+      this.#slices.handOn(answer.length);
+      return { answer, applied: store.progress(log)?.next ?? 0 };
+    });
+  }
+
+  #machine(name: string): StateMachine {
+    const machine = this.#machines.get(name);
+    if (machine !== undefined) return machine;
+    throw new SynodError(
+      'NOT_FOUND',
+      `this learner has no state machine ${JSON.stringify(name.slice(0, LIMITS.logNameBytesMax))}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
+    );
+  }
+}
+
+/** The errors of a wait tell readers to try again. A command that is sent again would take effect twice. */
+function chosenError(slot: number, error: SynodError): SynodError {
+  // The whole is cut off at its end on the way to the caller, and the advice matters more than the words of a module.
+  const cause = shortened(error.message.replace(/[.;] try again[^.]*$/i, ''), CAUSE_MAX);
+  const advice = `The command is chosen in slot ${String(slot)} and takes effect when that slot is applied: do not send it again`;
+  return new SynodError(error.code, `${cause}. ${advice}`, 'unknown', error);
+}
+
+/** Commands that wait behind a long one stay in the journals, which all logs share. */
+function requireRoom(node: LearnerNode, log: string): void {
+  if (!node.applier.isFarBehind(log)) return;
+  throw new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${String(BEHIND_BYTES / 2 ** 20)} MiB, or what apply.queue.max leaves. Try again later`,
+  );
+}
+
+/** On a disk that is full every save waits, also that of a command that would free it. Nobody knows what a module's command adds. */
+function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): void {
+  if (!node.applier.isNearlyFull || (machine === 'counters' && 'clear' in parseObject(command))) return;
+  throw new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `this learner's disk is nearly full, so the state machine "${machine}" takes no commands: give it more space, or drop values (synodctl log trim, keep or end; counter clear)`,
+  );
+}
+
+/** Revisions that a store may still get while it is being deleted. */
+const LATE_REVISIONS = 1_000_000;
+
+/** A command that deletes a store says how far its revisions went, and one that creates a store which numbers have been used. */
+export async function settle(
+  node: LearnerNode,
+  listOf: ListOf,
+  command: Uint8Array,
+  timeoutMs: number,
+): Promise<Uint8Array> {
+  const wanted = decodeJson(command) as StoresCommand;
+  if ('set' in wanted) return command;
+  await node.barrier.linearizable(STORES_LOG, Infinity, timeoutMs / 4);
+  const { stores: known, last } = (await listOf(STORES_LOG)) as StoresList;
+  if ('create' in wanted) {
+    const used = await lastUsed(last, (log) => node.barrier.end(log, timeoutMs / 4));
+    return used === last ? command : encodeJson({ ...wanted, used });
+  }
+  const store = known.find(({ name }) => name === wanted.delete);
+  if (store === undefined) return command;
+  const log = storeLog(store.number);
+  if (!(await canRead(node, log, timeoutMs / 4)))
+    return encodeJson({ ...wanted, revision: revisionBeyond(store.from, Date.now()) });
+  const { revision } = node.store.view(log, readHead);
+  return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
+}
+
+/** False if the log is stopped here, or not applied to its end in time. Deleting such a store may be the only way out. */
+async function canRead(node: LearnerNode, log: string, timeoutMs: number): Promise<boolean> {
+  if (node.stopped.of(log) !== undefined) return false;
+  try {
+    await node.barrier.linearizable(log, Infinity, timeoutMs);
+    return true;
+  } catch (error) {
+    if (error instanceof SynodError && error.code !== 'RESOURCE_EXHAUSTED') return false;
+    throw error;
+  }
+}
+
+/**
+ * The last number before one whose log was never used. A cluster that was restored without the list of its stores may still have their logs,
+ * and those of deleted ones take no values any more.
+ */
+export async function lastUsed(last: number, endOf: (log: string) => Promise<number>): Promise<number> {
+  const isUsed = async (log: string): Promise<boolean> => {
+    try {
+      return (await endOf(log)) > 0;
+    } catch (error) {
+      if (error instanceof SynodError && error.code === 'NOT_FOUND') return true;
+      throw error;
+    }
+  };
+  let number = last;
+  while (await isUsed(storeLog(number + 1))) number++;
+  return number;
+}
+
+/** Refuses what cannot be meant, before it enters the log. Returns the log that the command ends, if it is one that does. */
+async function checkRetention(
+  node: LearnerNode,
+  listOf: ListOf,
+  command: Uint8Array,
+  mayBeEmpty: boolean,
+  timeoutMs: number,
+): Promise<string | undefined> {
+  const { store, ended, barrier } = node;
+  const wanted = decodeJson(command) as RetentionCommand;
+  if ('keep' in wanted) {
+    // Limits may come before the first value. Those of logs that never come would stay for ever.
+    if (node.retained < LIMITS.logsMax || store.progress(wanted.keep) !== undefined) return undefined;
+    const message = `there is no log "${wanted.keep}" here, and limits are set for ${String(node.retained)} logs (the limit): set them once it has values`;
+    throw new SynodError('RESOURCE_EXHAUSTED', message);
+  }
+  const log = 'end' in wanted ? wanted.end : wanted.trim;
+  // Also if no store has this log now: one may have it by the time that the command is chosen.
+  if (isStoreLog(log))
+    throw new SynodError('INVALID_ARGUMENT', `log "${log}" is that of a store: see synodctl store delete`);
+  if ('end' in wanted && ended.has(log)) return log;
+  // This learner may be behind, so a quorum says where the log ends. No quorum answers for a log that cannot be inherited (R17).
+  const end = mayBeEmpty ? 0 : await barrier.end(log, timeoutMs / 2);
+  // A mistyped name would be used up for ever. But a proposal that failed may have left promises, which only an end removes.
+  if (end === 0 && !mayBeEmpty) {
+    const hint = 'end' in wanted ? ' with values. If synodctl logs lists it, end it with --empty' : '';
+    throw new SynodError('NOT_FOUND', `there is no log "${log}"${hint}`);
+  }
+  // A limit above the end of a log would drop values that are yet to come.
+  if ('trim' in wanted && wanted.below > end)
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `log "${log}" ends before slot ${String(end)}, so it cannot be trimmed below slot ${String(wanted.below)}`,
+    );
+  if (!('end' in wanted)) return undefined;
+  const all = ((await listOf(RETENTION_LOG)) as RetentionList).ended;
+  if (all >= LIMITS.endedLogsMax)
+    throw new SynodError('RESOURCE_EXHAUSTED', `${String(all)} logs were ended (the limit): trim this one instead`);
+  return log;
+}
+
+/**
+ * What a machine throws, as an answer to the caller. Machines of others know no SynodError, so the code counts. Whatever else is thrown is a
+ * fault of the module, which all learners have: nobody needs to try again.
+ */
+function ofMachine<T>(name: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    if (error instanceof SynodError) throw error;
+    const isRefusal = error instanceof Error && 'code' in error && error.code === 'INVALID_ARGUMENT';
+    const text = isRefusal ? error.message : `the state machine "${name}" failed: ${messageOf(error)}`;
+    throw new SynodError(isRefusal ? 'INVALID_ARGUMENT' : 'FAILED_PRECONDITION', text, 'none', error);
+  }
+}

@@ -1,0 +1,376 @@
+/**
+ * The streams between this learner and all others, in both directions. `services/learner/comparison.ts` decides what they exchange.
+ */
+import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { Comparisons } from '../comparison.ts';
+import { machineLog } from '../../../shared/machine/machines.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import type { LearnerNode } from '../node.ts';
+import { PeerTime } from '../peer-time.ts';
+import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import type { Connection } from '../../../shared/rpc/connection.ts';
+import type { StreamContext } from '../../../shared/rpc/context.ts';
+import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
+import { FOR_VALUES } from '../../../shared/rpc/options.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
+import { bytesOf, hexOf, ID_BYTES, need, NOTHING, parse, refuse } from '../../../shared/wire/codec/fields.ts';
+import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { PARTS_MAX } from '../../../shared/wire/parts.ts';
+import { oldestVersion } from './versions.ts';
+import type { KeptVersions } from './versions.ts';
+
+export interface PeerLink {
+  readonly id: number;
+  readonly member: Member;
+  readonly stream: MemberStream<Comparisons, CompareRequest, CompareResponse, CompareResponse>;
+  disk: string | undefined;
+  /** As it says on the streams that it opened here. Nothing else that comes on them counts: anybody may open them in its name. */
+  saidDisk: string | undefined;
+  /** The versions of its state machines, once it was heard. */
+  machines: ReadonlyMap<string, number>;
+  /** The streams that it has open here, the oldest first: a function that ends each. */
+  readonly inbound: Set<(error: SynodError) => void>;
+}
+
+const QUEUE_BYTES = 4 * 1024 * 1024;
+/** R14: each stream has a queue. A learner needs one stream, and may open the next before the last is seen to have ended. */
+const STREAMS_MAX = 2;
+/** A learner whose last message is this recent is alive. Milliseconds. */
+const HEARD_MS = 2_000;
+
+export class Peers {
+  /** The other learners that are known now. */
+  readonly links: PeerLink[] = [];
+  readonly #directory: Directory;
+  readonly #host: MemberPorts;
+  readonly #node: LearnerNode;
+  readonly #machines: ReadonlyMap<string, StateMachine>;
+  readonly #kept: KeptVersions;
+  /** For the questions of other learners. Their answers have a share of their own. */
+  readonly #time = new PeerTime(() => this.#host.clock.now());
+  #isClosed = false;
+
+  /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
+  constructor(
+    directory: Directory,
+    host: MemberPorts,
+    node: LearnerNode,
+    machines: ReadonlyMap<string, StateMachine>,
+    kept: KeptVersions,
+  ) {
+    this.#directory = directory;
+    this.#host = host;
+    this.#node = node;
+    this.#machines = machines;
+    this.#kept = kept;
+    for (const [id, address] of directory.members) if (id !== host.header.id) this.links.push(this.#link(id, address));
+    this.count();
+  }
+
+  #openStreams(): void {
+    if (this.#isClosed) return;
+    for (const { stream } of this.links) stream.start();
+  }
+
+  /** Where the others look for this learner. */
+  get ownAddress(): string | undefined {
+    return this.#directory.members.get(this.#host.header.id);
+  }
+
+  start(): void {
+    this.#openStreams();
+    this.#directory.watch({
+      onMember: (id, address) => {
+        this.#place(id, address);
+      },
+      answers: (id) => this.isUp(id),
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#directory.stop();
+    for (const link of this.links) end(link);
+  }
+
+  /** Adds a learner, or moves it to another address. If `address` is undefined, the learner is removed. */
+  #place(id: number, address: string | undefined): void {
+    const { comparison } = this.#node;
+    if (id === this.#host.header.id) return;
+    const at = this.links.findIndex((link) => link.id === id);
+    const before = this.links[at];
+    if (before !== undefined) {
+      this.links.splice(at, 1);
+      end(before);
+    }
+    if (address === undefined) {
+      this.count();
+      comparison.down(id);
+      comparison.forget(id, 'unlisted');
+      return;
+    }
+    const link = this.#link(id, address);
+    // It may not run yet at its new address, and is no older than it was.
+    link.machines = before?.machines ?? link.machines;
+    // A learner that is replaced often moves as well, and only its old disk shows that it was.
+    link.disk = before?.disk;
+    this.links.push(link);
+    this.links.sort((a, b) => a.id - b.id);
+    this.count();
+    this.#openStreams();
+  }
+
+  /**
+   * Updates the number of learners; call it now and then. R11: a majority is counted over all known learners, connected or not. No learner
+   * takes itself for the only one before the others had time to be found.
+   */
+  count(): void {
+    this.#node.agreement.setLearners(this.links.length + 1, this.#directory.isSettled);
+  }
+
+  /** The other known learners, which should find this start; undefined while DNS has not been asked. */
+  others(): Asked[] | undefined {
+    return this.#directory.isAsked ? this.links.map(({ member }) => member.asked()) : undefined;
+  }
+
+  /** The learners from which logs can be copied: those that are connected, or all others if none is. */
+  reachable(): readonly number[] {
+    const up = this.links.filter(({ stream }) => stream.up);
+    return (up.length > 0 ? up : this.links).map(({ id }) => id);
+  }
+
+  /** Throws UNAVAILABLE for a learner that is not known any more. */
+  connectionTo(learner: number): Connection {
+    const link = this.links.find(({ id }) => id === learner);
+    if (link === undefined) throw new SynodError('UNAVAILABLE', `learner ${String(learner)} is not known any more`);
+    return link.member.connection;
+  }
+
+  /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
+  versionOf(machine: string): number {
+    const own = this.#machines.get(machine)?.version ?? 1;
+    const oldest = oldestVersion(machine);
+    // Others may run that were not found yet.
+    if (this.links.length === 0 && !this.#directory.isSettled) return oldest;
+    const before = (id: number): number => this.#kept.of(id, machine);
+    const at = ({ id, machines }: PeerLink): number =>
+      machines.size === 0 ? before(id) : Math.max(oldest, machines.get(machine) ?? 0);
+    // DNS does not list a learner that waits for a machine to run on.
+    const awaited = this.#directory.isSettled ? [] : this.#unlisted();
+    return Math.min(own, ...this.links.map(at), ...awaited.map(before));
+  }
+
+  /** Learners that were heard once, and are not known now. */
+  #unlisted(): number[] {
+    return [...this.#kept.learners].filter((id) => !this.links.some((link) => link.id === id));
+  }
+
+  /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
+  keepVersions(): void {
+    if (this.#directory.isSettled) this.#kept.forget(this.#unlisted());
+    const heard = this.links.filter(({ machines }) => machines.size > 0);
+    for (const machine of this.#machines.keys()) {
+      const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;
+      for (const { id, machines } of heard) {
+        const reached = Math.max(this.#kept.of(id, machine), ofAll);
+        this.#kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
+      }
+    }
+  }
+
+  /**
+   * Throws UNAVAILABLE if a command for this state machine must wait for a learner that lacks it, and that would not be ready afterwards.
+   * A machine in use goes on, so that one learner without its module stops nothing; but not at a learner that lacks a module itself, or
+   * none might stay ready.
+   */
+  requireEverywhere(machine: string): void {
+    const lacks = ({ id, machines }: PeerLink): boolean =>
+      machines.size === 0 ? this.#kept.lacked(id, machine) : !machines.has(machine);
+    const awaited = this.#directory.isSettled ? [] : this.#unlisted();
+    const without = this.links.find(lacks)?.id ?? awaited.find((id) => this.#kept.lacked(id, machine));
+    if (without === undefined) return;
+    const isInUse = (this.#node.store.progress(machineLog(machine))?.next ?? 0) > 0;
+    if (isInUse && this.#node.withoutModule(this.links.map(({ id }) => id)) === undefined) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${String(without)} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
+    );
+  }
+
+  isUp(learner: number): boolean {
+    return this.links.some((link) => link.id === learner && link.stream.up);
+  }
+
+  send(learner: number, comparisons: Comparisons): void {
+    this.links.find(({ id }) => id === learner)?.stream.send(comparisons);
+  }
+
+  /** The answering side of another learner's stream. */
+  serve(stream: ServerDuplexStream<Buffer, Buffer>, call: StreamContext): void {
+    const { log } = this.#host;
+    const { requestDeserialize: decode, responseSerialize: encode } = LearnerServiceService.compare;
+    const writer = new StreamWriter<Comparisons, Buffer>(stream, {
+      frame: (said) => encode({ welcome: undefined, disk: NOTHING, machines: [], ...join(said) }),
+      bytesOf: sizeOf,
+      queueBytesMax: QUEUE_BYTES,
+      // It asks again for what was dropped.
+      onOverflow: (queuedBytes) => {
+        log.debug({ queuedBytes }, 'another learner reads too slowly to be answered');
+      },
+    });
+    let from: PeerLink | undefined;
+    let isEnded = false;
+    const fail = (error: unknown): void => {
+      isEnded = true;
+      from?.inbound.delete(fail);
+      writer.close();
+      call.fail(error);
+    };
+    const onFrame = (frame: Buffer): void => {
+      let first: CompareRequest | undefined;
+      if (from === undefined) {
+        // R14: until it is known whose time a frame takes, it must be cheap.
+        first = parse('CompareRequest', decode, frame, PARTS_MAX.request);
+        const link = this.#introduced(first, call);
+        from = admit(link, fail);
+        stream.write(
+          encode({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] }),
+        );
+      }
+      from.member.heard();
+      this.#time.spend(from.id, (hasTime) => {
+        writer.write(this.#node.comparison.answer(first ?? parse('CompareRequest', decode, frame), hasTime));
+      });
+    };
+    stream.on('data', (frame: Buffer) => {
+      try {
+        if (!isEnded) onFrame(frame);
+      } catch (error) {
+        fail(error);
+      }
+    });
+    stream.on('end', () => {
+      writer.end();
+    });
+    stream.once('close', () => {
+      writer.close();
+      from?.inbound.delete(fail);
+    });
+  }
+
+  #introduced(request: CompareRequest, call: StreamContext): PeerLink {
+    const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.#host.header, ['learner'], call);
+    const link = this.links.find(({ id }) => id === hello.id);
+    if (link === undefined && !this.#directory.isFixed)
+      throw new SynodError(
+        'UNAVAILABLE',
+        hello.id === this.#host.header.id
+          ? `learner ${String(hello.id)} itself, or another one with its number, answers at this address: DNS may be late. If this lasts, check --id and --learners`
+          : `DNS has not named learner ${String(hello.id)} here yet (--learners)`,
+      );
+    if (link === undefined)
+      return refuse(
+        `learner ${String(hello.id)} is not one of the others here (${this.links.map(({ id }) => String(id)).join(', ')}): check --id and --learners`,
+      );
+    const disk = hexOf(request.disk, ID_BYTES, 'disk');
+    // R11: two learners with the same number would be counted as one. A learner that was cut off does not count as running.
+    const isHeard = link.inbound.size > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
+    // Of two that run, the one at the listed address is meant, whichever came first.
+    if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `learner ${String(hello.id)} runs already, with disk ${link.saidDisk}, and this is disk ${disk}: two processes have the same --id`,
+      );
+    link.saidDisk = disk;
+    return link;
+  }
+
+  #introduction(): Pick<CompareRequest, 'disk' | 'machines'> {
+    return {
+      disk: bytesOf(this.#node.store.identity.disk, ID_BYTES, 'disk'),
+      machines: [...this.#machines].map(([name, { version = 1 }]) => ({ name, version })),
+    };
+  }
+
+  #onIntroduction(link: PeerLink, said: Pick<CompareRequest, 'disk' | 'machines'>): void {
+    const disk = hexOf(said.disk, ID_BYTES, 'disk');
+    link.machines = new Map(said.machines.map(({ name, version }) => [name, version]));
+    // On another disk the learner's state is another one: a dispute with the old state is over (R11).
+    const before = link.disk;
+    link.disk = disk;
+    if (before !== undefined && before !== disk) this.#node.comparison.forget(link.id);
+  }
+
+  #link(id: number, address: string): PeerLink {
+    const { log } = this.#host;
+    const { comparison } = this.#node;
+    const member = new Member('learner', id, address, this.#host, FOR_VALUES);
+    const stream: PeerLink['stream'] = member.stream({
+      method: LearnerServiceService.compare,
+      hello: () => ({
+        hello: writeHeader(this.#host.header),
+        ...this.#introduction(),
+        digests: [],
+        learned: [],
+      }),
+      frame: (told) => ({ hello: undefined, disk: NOTHING, machines: [], ...join(told) }),
+      bytesOf: sizeOf,
+      queueBytesMax: QUEUE_BYTES,
+      read: (response) => response,
+      welcome: ({ welcome }) => (welcome === undefined ? undefined : readHeader(welcome)),
+      onUp: () => {
+        this.#node.onLearnerUp(id);
+      },
+      onDown: () => {
+        comparison.down(id);
+      },
+      onFrame: (response) => {
+        try {
+          if (response.welcome !== undefined) this.#onIntroduction(link, response);
+          comparison.hear(id, response);
+        } catch (error) {
+          if (!(error instanceof SynodError) || error.code !== 'INVALID_ARGUMENT') throw error;
+          log.error({ learner: id, error: error.message }, 'a message of another learner is invalid and is dropped');
+        }
+      },
+    });
+    const link: PeerLink = {
+      id,
+      member,
+      stream,
+      disk: undefined,
+      saidDisk: undefined,
+      machines: new Map(),
+      inbound: new Set(),
+    };
+    return link;
+  }
+}
+
+function end({ member, stream }: PeerLink): void {
+  stream.close();
+  member.close();
+}
+
+/** Counts a new stream of this learner, and ends its oldest if it has too many. */
+function admit(link: PeerLink, fail: (error: SynodError) => void): PeerLink {
+  for (const failOld of [...link.inbound.add(fail)].slice(0, -STREAMS_MAX))
+    failOld(new SynodError('ABORTED', `learner ${String(link.id)} has opened newer streams`));
+  return link;
+}
+
+function join(said: readonly Comparisons[]): Pick<CompareRequest, 'digests' | 'learned'> {
+  return { digests: said.flatMap((s) => s.digests), learned: said.flatMap((s) => s.learned) };
+}
+
+function sizeOf({ digests, learned }: Comparisons): number {
+  let size = 16;
+  for (const { log } of digests) size += log.length + 48;
+  for (const { log } of learned) size += log.length + 24;
+  return size;
+}

@@ -1,0 +1,132 @@
+/**
+ * Reads and the end of a log. A linearizable read waits at the barrier (R13); any other read answers what is applied here.
+ *
+ * A log exists from its first proposal on. A read of an unknown log is NOT_FOUND; the end of such a log is slot 0; a subscription to it
+ * waits.
+ */
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import type { LearnerNode } from '../node.ts';
+import { Slices } from '../../../shared/process/shared-work.ts';
+import { readRange } from '../../../shared/wire/codec/client.ts';
+import { logName } from '../../../shared/wire/codec/fields.ts';
+import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import type {
+  EndRequest,
+  EndResponse,
+  ReadRequest,
+  ReadResponse,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
+
+/** Limits of one answer. */
+const ENTRIES_MAX = 1_000;
+const BYTES_MAX = 1024 * 1024;
+/** Limit for the slots that are examined for one answer. */
+const SCAN_SLOTS = 10_000;
+
+export class Reads {
+  readonly #node: LearnerNode;
+  /** Readers that waited for the same answer of a quorum go on in the same turn. */
+  readonly #slices = new Slices();
+
+  constructor(node: LearnerNode) {
+    this.#node = node;
+  }
+
+  async read(
+    request: ReadRequest,
+    { source, timeoutMs }: Pick<CallContext, 'source' | 'timeoutMs'>,
+  ): Promise<ReadResponse> {
+    const log = logName(request.log);
+    const { from, to } = readRange(request.from, request.to);
+    const { barrier } = this.#node;
+    if (!request.linearizable) return this.#slices.get(source, () => this.#answer(request, log, from, to, undefined));
+    // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
+    if ((to ?? Infinity) > (this.#node.gapOf(log) ?? Infinity) && this.#node.isLost(log)) throw lostError(log);
+    const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
+    return this.#slices.get(source, () => this.#answer(request, log, from, to, end));
+  }
+
+  /** `end`: what a quorum said; undefined if none was asked. */
+  #answer(
+    request: ReadRequest,
+    log: string,
+    from: number,
+    to: number | undefined,
+    end: number | undefined,
+  ): ReadResponse {
+    const { store, stopped } = this.#node;
+    if (store.progress(log) === undefined) {
+      stopped.require(log);
+      this.#requireNoGap(log);
+      throw notFound(log, end === 0);
+    }
+    const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX);
+    const page = this.#page(log, firstSlot(store, log, from), to, limit, request.all);
+    // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
+    if (page.entries.length > 0 || page.next < page.applied) return page;
+    stopped.require(log, to);
+    if ((to ?? Infinity) > page.applied) this.#requireNoGap(log);
+    return page;
+  }
+
+  #requireNoGap(log: string): void {
+    if (this.#node.gapOf(log) === undefined) return;
+    throw this.#node.isLost(log) ? lostError(log) : lackingError(log, this.#node);
+  }
+
+  /** Does not wait until the slots are applied. */
+  async end(request: EndRequest, timeoutMs: number): Promise<EndResponse> {
+    const log = logName(request.log);
+    const { store, barrier } = this.#node;
+    const end = await barrier.end(log, timeoutMs);
+    return { end, applied: store.progress(log)?.next ?? 0 };
+  }
+
+  #page(log: string, from: number, to: number | undefined, limit: number, all: boolean): ReadResponse {
+    const { store } = this.#node;
+    const applied = store.progress(log)?.next ?? 0;
+    const end = Math.min(applied, to ?? applied);
+    const entries: LearnedEntry[] = [];
+    let next = from;
+    let bytes = 0;
+    while (next < end && next - from < SCAN_SLOTS && entries.length < limit && bytes < BYTES_MAX) {
+      const slots = Math.min(end - next, all ? limit - entries.length : ENTRIES_MAX);
+      const page = store.read(log, next, { slots, bytes: BYTES_MAX - bytes });
+      if (page.length === 0) break;
+      for (const stored of page) {
+        if (entries.length >= limit) break;
+        next = stored.slot + 1;
+        bytes += stored.bytes.length;
+        if (all || isShown(stored)) entries.push(toLearnedEntry(stored));
+      }
+    }
+    this.#slices.handOn(bytes);
+    return { entries, next, applied, first: store.progress(log)?.first ?? 0 };
+  }
+}
+
+/** `nowhere`: a quorum of acceptors has no vote in the log. Otherwise, only this learner does not know it. */
+function notFound(log: string, nowhere: boolean): SynodError {
+  return new SynodError(
+    'NOT_FOUND',
+    nowhere
+      ? `there is no log "${log}": a quorum of acceptors knows no vote in it; a log is made by its first proposal`
+      : `log "${log}" is not known at this learner: a log is made by its first proposal, and a learner may be behind the others; a linearizable read asks a quorum of acceptors`,
+  );
+}
+
+function lostError(log: string): SynodError {
+  return new SynodError('FAILED_PRECONDITION', lostText(log));
+}
+
+function lostText(log: string): string {
+  return `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`;
+}
+
+/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. A subscriber gets it also if they are lost, so that it goes on once they are back. */
+export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'isLost'>): SynodError {
+  const why = node.isLost(log) ? lostText(log) : node.waitsFor(log);
+  return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`);
+}

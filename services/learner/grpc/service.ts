@@ -1,0 +1,127 @@
+/** The gRPC service of a learner: who may call which method, and which part answers it. */
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { service } from '../../../shared/rpc/methods.ts';
+import type { MemberPorts } from '../../../shared/host/member.ts';
+import { reachNewcomer } from '../../../shared/host/newcomer.ts';
+import { oncePerTurn } from '../../../shared/process/shared-work.ts';
+import { requireOperator } from '../../../shared/wire/rights.ts';
+import { isStoreLog } from '../../../shared/machine/stores.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../../shared/wire/codec/header.ts';
+import type { Expected } from '../../../shared/wire/codec/header.ts';
+import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
+import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { SessionsRequest } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { raw, served } from '../../../shared/wire/raw.ts';
+import type { LearnerNode } from '../node.ts';
+import { serveCopy } from './copies.ts';
+import type { Forgetting } from './forgetting.ts';
+import type { LearnerMetrics, ReadKind } from '../metrics.ts';
+import type { Machines } from './machines.ts';
+import { whileCallerWaits } from './patience.ts';
+import type { Peers } from './peers.ts';
+import type { Reads } from './reads.ts';
+import type { SessionTables } from './session-tables.ts';
+import type { StatusPages } from './status.ts';
+import type { Subscriptions } from './subscriptions.ts';
+
+const DEFINITION = {
+  ...served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) }),
+  // Its handler decodes a frame only if the sender has time left.
+  compare: { ...raw(LearnerServiceService.compare), requestStream: true, responseStream: true } as const,
+};
+
+export interface ServiceParts {
+  readonly expected: Expected;
+  readonly reads: Reads;
+  readonly machines: Machines;
+  readonly subscriptions: Subscriptions;
+  readonly sessionTables: SessionTables;
+  readonly peers: Peers;
+  readonly copies: Pick<LearnerNode, 'copies' | 'applier'>;
+  readonly forgetting: Forgetting;
+  readonly status: StatusPages;
+  readonly metrics: LearnerMetrics;
+  /** The addresses in `--acceptors`, and what it takes to call one. */
+  readonly listed: ReadonlyMap<number, string>;
+  readonly ports: MemberPorts;
+  /** Throws while this learner must take no subscribers. */
+  readonly requireConfirmed: () => void;
+}
+
+export function learnerService(parts: ServiceParts): ServedService {
+  const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forgetting, status, metrics } = parts;
+  const { requireConfirmed } = parts;
+  const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: CallContext): T => {
+    checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
+    return request;
+  };
+  const present = oncePerTurn(async () => ({ ...status.status(), activity: await metrics.activity() }));
+  const proposer = (request: SessionsRequest, call: CallContext): SessionsRequest => {
+    checkHeader(readHeader(request.header), expected, ['proposer'], call);
+    return request;
+  };
+  return service(DEFINITION, {
+    read: (request, call) => {
+      guardStore(request.log, call);
+      const kind = request.linearizable ? 'linearizable' : 'local';
+      const checked = client(request, call);
+      const read = whileCallerWaits(call, (timeoutMs) => reads.read(checked, { source: call.source, timeoutMs }));
+      return counted(metrics, kind, read);
+    },
+    end: (request, call) => {
+      const checked = client(request, call);
+      return counted(
+        metrics,
+        'end',
+        whileCallerWaits(call, (ms) => reads.end(checked, ms)),
+      );
+    },
+    subscribe: (request, stream, call) => {
+      guardStore(request.log, call);
+      const checked = client(request, call);
+      requireConfirmed();
+      return subscriptions.serve(checked, stream, call.source, call.metadata('hasleader') === 'true');
+    },
+    execute: (request, call) => machines.execute(client(request, call), call),
+    ask: (request, call) => {
+      const checked = client(request, call);
+      return whileCallerWaits(call, (ms) => machines.ask(checked, ms, call.source));
+    },
+    logs: (request, call) => status.logs(client(request, call)),
+    status: (request, call) => {
+      client(request, call);
+      return present();
+    },
+    forgetLearner: (request, call) => forgetting.forget(client(request, call)),
+    reach: (request, call) => reachNewcomer(client(request, call).acceptor, parts.listed, parts.ports, call.timeoutMs),
+    sessions: (request, stream, call) =>
+      counted(metrics, 'sessions', sessionTables.send(proposer(request, call), stream, call.timeoutMs)),
+    compare: (stream, call) => {
+      peers.serve(stream, call);
+    },
+    catchUp: (request, stream, call) => {
+      checkHeader(readHeader(request.header), expected, ['learner'], call);
+      return serveCopy(copies, request, stream);
+    },
+  });
+}
+
+/** The log of a store holds what its users may not all see. */
+function guardStore(log: string, call: CallContext): void {
+  if (isStoreLog(log)) requireOperator(call, 'the commands of a store');
+}
+
+async function counted<T>(metrics: LearnerMetrics, kind: ReadKind, answer: Promise<T>): Promise<T> {
+  try {
+    const value = await answer;
+    metrics.read(kind, 'answered');
+    return value;
+  } catch (error) {
+    const late = error instanceof SynodError && (error.code === 'DEADLINE_EXCEEDED' || error.code === 'UNAVAILABLE');
+    metrics.read(kind, late ? 'late' : 'refused');
+    throw error;
+  }
+}

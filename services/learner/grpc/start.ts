@@ -1,0 +1,575 @@
+/** A learner as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
+import { createHash } from 'node:crypto';
+import { InvariantError } from '../../../shared/base/assert.ts';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { isProbeLog } from '../../../shared/base/limits.ts';
+import { connectMember } from '../../../shared/client/client.ts';
+import type { SynodClient } from '../../../shared/client/client.ts';
+import { machinesByLog } from '../../../shared/machine/machines.ts';
+import { withStores } from '../../../shared/kv/log.ts';
+import { store as storeMachine, STORE_MACHINE } from '../../../shared/kv/machine.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import { PROBE_MS } from '../acceptors.ts';
+import { LearnerNode } from '../node.ts';
+import { LearnerTrace } from '../trace.ts';
+import { addressesOf, idsOf, isNewer, quorumOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { NO_ROSTER } from '../../../shared/membership/refusals.ts';
+import { bitCount, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { newIncarnation, realClock, realRandom } from '../../../shared/process/clock.ts';
+import { isFixed } from '../../../shared/process/config/values.ts';
+import { configurationId } from '../../../shared/host/configuration.ts';
+import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
+import { heapGuard } from '../../../shared/process/heap.ts';
+import { Host } from '../../../shared/host/host.ts';
+import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
+import type { Member } from '../../../shared/host/member.ts';
+import { StoreDamage } from '../../../shared/replica/damage.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
+import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { AcceptorStreams } from './acceptors.ts';
+import { Commands } from './commands.ts';
+import type { LearnerConfig } from '../config.ts';
+import { openCopy } from './copies.ts';
+import { Data } from './data.ts';
+import type { DataPorts } from './data.ts';
+import type { VirtualTime } from '../etcd/server.ts';
+import { Stores } from '../etcd/stores.ts';
+import { keepDisputes, restoreDisputes } from './disputes.ts';
+import { Finishing } from './finishing.ts';
+import { Forgetting } from './forgetting.ts';
+import { Machines } from './machines.ts';
+import { LearnerMetrics } from '../metrics.ts';
+import { loadMachines } from './own-machines.ts';
+import { Peers } from './peers.ts';
+import { Reads } from './reads.ts';
+import { learnerService } from './service.ts';
+import { SessionTables } from './session-tables.ts';
+import { sparing } from './sparing.ts';
+import { StatusPages } from './status.ts';
+import { StuckLogs } from './stuck.ts';
+import { Subscriptions } from './subscriptions.ts';
+
+/** How often the number of known learners is updated, and others are asked about logs that do not go on. Milliseconds. */
+const COUNT_MS = 1_000;
+/** How often a learner that hears no acceptor asks the other learners for their configuration. Milliseconds. */
+const HEARSAY_MS = 2_000;
+/** How the check `copies` begins if a module is all that the learner lacks. */
+export const WITHOUT_MODULE = 'other learners may have more of a log';
+/**
+ * After this time without a command, the stream for the commands of a log is closed. The next one opens a new session, which the log keeps for
+ * long. Milliseconds.
+ */
+const UNUSED_MS = 600_000;
+/** A learner with more missing slots than this is catching up, and not ready. */
+const LAG_SLOTS_MAX = 100_000;
+/** For so long after its start, a learner that hears no quorum lets commands wait for one. Milliseconds. */
+const CONNECTING_MS = 10_000;
+/** A learner whose disk has not completed a write for this long is not ready. Milliseconds. */
+const WRITE_MS_MAX = 5_000;
+/** Part of the time to stop that is reserved for the store. Milliseconds. */
+const STORE_MS = 500;
+
+export interface LearnerPorts extends RolePorts, DataPorts {
+  /** Leases do not age by themselves, only by `Stores.advance`. All learners need the same. Default: real time. */
+  readonly virtualTime?: VirtualTime | undefined;
+}
+
+export interface RunningLearner extends RunningRole {
+  readonly host: Host;
+  readonly stores: Stores;
+  readonly store: LearnerStore;
+  /** Logs that are damaged here or lack values that acceptors have dropped, and that no learner can give to this one. */
+  readonly lost: () => string[];
+}
+
+/** Starts a learner. Rejects with what is wrong with its configuration, its folder or its store. */
+export async function startLearner(config: LearnerConfig, ports: LearnerPorts): Promise<RunningLearner> {
+  const { id, learners } = config;
+  if (isFixed(learners) && !learners.has(id))
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `--id is ${String(id)}, and --learners names ${[...learners.keys()].join(', ')} only`,
+    );
+  const first = quorumSystem(config.quorum, [...config.acceptors.keys()]);
+  // The module's own code runs now, and may wait for ever.
+  if (config.machines !== undefined) ports.log.info({ module: config.machines }, 'loading state machines');
+  const machines = await loadMachines(config.machines);
+  const data = await Data.open(config, withStores(machinesByLog(machines)), ports);
+  let learner: LearnerProcess | undefined;
+  try {
+    learner = new LearnerProcess(config, first, data, machines, ports);
+    await learner.start();
+    return learner;
+  } catch (error) {
+    await (learner === undefined ? data.close() : learner.stop(0));
+    throw error;
+  }
+}
+
+class LearnerProcess implements RunningLearner {
+  readonly store: LearnerStore;
+  readonly #config: LearnerConfig;
+  readonly #trace: LearnerTrace;
+  readonly #data: Data;
+  readonly #ports: LearnerPorts;
+  readonly #host: Host;
+  readonly #counts: LearnerMetrics;
+  readonly #finishing: Finishing;
+  readonly #client: SynodClient;
+  readonly #commands: Commands;
+  readonly #machines: Machines;
+  readonly #acceptors: AcceptorStreams;
+  readonly #node: LearnerNode;
+  readonly #peers: Peers;
+  readonly #subscriptions: Subscriptions;
+  readonly #status: StatusPages;
+  readonly #stores: Stores;
+  readonly #stuck = new StuckLogs();
+  /** As of the last look. */
+  #stalled: readonly string[] = [];
+
+  constructor(
+    config: LearnerConfig,
+    first: QuorumSystem,
+    data: Data,
+    machines: ReadonlyMap<string, StateMachine>,
+    ports: LearnerPorts,
+  ) {
+    const { id, cluster, acceptors, proposers, learners } = config;
+    const { store } = data;
+    const configuration = configurationId(cluster, [...acceptors.keys()], first.setting);
+    const header = { cluster, configuration, role: 'learner', id, incarnation: newIncarnation() } as const;
+    const host = new Host({ header, quorum: first, config, ports });
+    // R17: a disk that knows a later configuration does not ask what the settings say of the first.
+    const later = store.known.later();
+    if (later !== undefined) host.adopt(later);
+    this.store = store;
+    this.#config = config;
+    this.#data = data;
+    this.#ports = ports;
+    this.#host = host;
+    const directory = directoryOf(proposers, 'proposer', config, host.log);
+    this.#client = connectMember(
+      { proposers: [...directory.members.values()], timeoutName: 'the deadline of the call' },
+      {
+        header: writeHeader(header),
+        towards: host.membership.towards('proposer', undefined),
+        onProposal: (client) => this.#node.results.expect(client),
+      },
+    );
+    this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff, realClock);
+    this.#finishing = new Finishing(directory, host, (addresses) => {
+      this.#client.setProposers(addresses);
+    });
+    this.#acceptors = this.#makeAcceptors();
+    const ids = this.#acceptors.links.map(({ member }) => member.id);
+    this.#trace = new LearnerTrace(host.tracer, ids);
+    this.#node = this.#makeNode(later === undefined ? first : quorumOf(later), ids);
+    const versioned = new Map(machines).set(STORE_MACHINE, storeMachine);
+    this.#peers = new Peers(
+      directoryOf(learners, 'learner', config, host.log),
+      host,
+      this.#node,
+      versioned,
+      data.versions,
+    );
+    this.#machines = new Machines(
+      machines,
+      this.#node,
+      { propose: (...all) => this.#commands.call(...all) },
+      this.#peers,
+      host.log,
+      () => this.#deafness(),
+    );
+    this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
+    this.#status = new StatusPages({
+      host,
+      node: this.#node,
+      acceptors: this.#acceptors,
+      peers: this.#peers,
+      subscriptions: this.#subscriptions,
+      queueBytesMax: config['apply.queue.max'],
+      compareMs: config['compare.interval'],
+      storeBytes: () => data.bytes,
+      stalled: () => this.#stalled,
+      lacksProposer: () => this.#finishing.isCutOff,
+      stores: () => this.#stores,
+    });
+    this.#stores = new Stores(config, {
+      host,
+      node: this.#node,
+      propose: (log, command, timeoutMs) => this.#commands.propose(log, command, timeoutMs),
+      storeBytes: () => data.bytes,
+      others: () => this.#peers.links.flatMap(({ id: other, stream }) => (stream.up ? [other] : [])),
+      versionOf: (machine) => this.#peers.versionOf(machine),
+      deafness: () => this.#deafness(),
+      virtualTime: ports.virtualTime,
+    });
+    this.#counts = this.#makeCounts();
+  }
+
+  readonly lost = (): string[] => this.#node.lost(this.#others());
+
+  get host(): Host {
+    return this.#host;
+  }
+
+  get stores(): Stores {
+    return this.#stores;
+  }
+
+  get address(): string {
+    return this.#host.address;
+  }
+
+  get http(): string {
+    return this.#host.http;
+  }
+
+  async start(): Promise<void> {
+    const host = this.#host;
+    restoreDisputes(this.#node, this.#data.disputed, this.#config.learners);
+    await host.servePages({ ...this.#readiness(), status: () => this.#status.json() });
+    await host.serve({
+      services: [this.#service()],
+      facing: 'clients',
+      cluster: this.#config.cluster,
+      onInvariant: (error) => {
+        this.#fatal(error);
+      },
+    });
+    this.#acceptors.start();
+    this.#peers.start();
+    this.#finishing.start();
+    this.#node.start();
+    await this.#stores.start(this.#config['etcd.listen']);
+    const askOthers = this.#sparing(() => {
+      this.#askOthers();
+    });
+    host.every(COUNT_MS, () => {
+      this.#peers.count();
+      this.#peers.keepVersions();
+      keepDisputes(this.#node, this.#data.disputed);
+      askOthers();
+      this.#finishing.look();
+      this.#data.lookAtSpace();
+      const hears = this.#hears();
+      if (hears !== true) this.#subscriptions.dismiss(hears);
+      this.#subscriptions.look();
+    });
+    host.every(PROBE_MS, () => {
+      this.#node.acceptors.probe();
+    });
+    const hearsay = new Hearsay(host, this.#config.acceptors, (newest) => {
+      this.#reconfigure(newest);
+    });
+    host.every(HEARSAY_MS, () => {
+      // All acceptors that this learner knows may be gone. Other learners may know their successors.
+      if (this.#node.acceptors.answering === 0)
+        void hearsay.ask(this.#peers.others() ?? [], (told) => this.#isNewer(told));
+    });
+    host.every(UNUSED_MS, () => {
+      this.#commands.closeUnused();
+    });
+    host.checkOwnAddress('learner', () => this.#peers.ownAddress);
+    if (this.store.logCount > 0 && (host.later ?? this.store.known.roster()) === undefined)
+      host.log.warn({}, NO_ROSTER);
+    host.started({ disk: this.store.identity.disk });
+  }
+
+  async stop(graceMs: number): Promise<void> {
+    const { clock } = this.#host;
+    const savesAt = clock.now() + graceMs - STORE_MS;
+    await this.#host.stop({
+      callsMs: Math.max(0, graceMs - STORE_MS),
+      close: async () => {
+        this.#stores.stop();
+        this.#node.silence();
+        this.#acceptors.close();
+        this.#peers.keepVersions();
+        keepDisputes(this.#node, this.#data.disputed);
+        this.#peers.close();
+        this.#finishing.close();
+        this.#client.close();
+        // What waits for space on a full disk, or is not applied in time, is learned again by the next start.
+        if (this.#data.full === undefined) await this.#node.stop(savesAt - clock.now());
+      },
+    });
+    await this.#data.close();
+  }
+
+  /** Finds out whether anybody has more of the logs that do not go on. Readiness only reads the answers. */
+  #askOthers(): void {
+    this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
+    this.#node.comparison.askAbout(this.#stalled);
+  }
+
+  /** The ids of all other learners, connected or not. */
+  #others(): number[] {
+    return this.#peers.links.map(({ id }) => id);
+  }
+
+  #hears(): true | string {
+    return this.#node.acceptors.hears(this.#node.quorum, (acceptor) => this.#acceptors.trouble(acceptor));
+  }
+
+  /** Why this learner learns nothing, for callers; undefined if it hears a quorum, or may still be connecting. */
+  #deafness(): string | undefined {
+    const hears = this.#hears();
+    if (hears === true || this.host.uptimeMs < CONNECTING_MS) return undefined;
+    return `this learner hears too few acceptors: ${hears}`;
+  }
+
+  #sparing<T>(pass: () => T): () => T {
+    return sparing(pass, this.#node.machine, this.#host.clock);
+  }
+
+  #missingSlots(): number {
+    // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
+    const others = this.#others();
+    const connected = others.filter((id) => this.#peers.isUp(id));
+    const heldUp = this.#node.heldUpEverywhere(connected);
+    const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
+    return this.#node.lag([...this.#node.lost(others), ...heldUp, ...noFurther]);
+  }
+
+  #checkCopies(): true | string {
+    const others = this.#others();
+    const withoutModule = this.#node.withoutModule(others);
+    const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
+    // Probes are no values.
+    const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
+    const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
+    const whyAbsent = this.#node.whyAbsent();
+    const absent = whyAbsent === undefined ? '' : `; ${whyAbsent}`;
+    const first = `, such as log ${JSON.stringify(logs[0])}`;
+    const copying =
+      logs.length === 0
+        ? []
+        : [`copying logs from other learners: ${String(logs.length)} to go${first}${alone}${absent}`];
+    // The module comes last: see `WITHOUT_MODULE`.
+    return [...copying, ...module].join('; ') || true;
+  }
+
+  #readiness(): Omit<RolePages, 'status'> {
+    const missingSlots = this.#sparing(() => this.#missingSlots());
+    const copies = this.#sparing(() => this.#checkCopies());
+    return {
+      checks: {
+        acceptors: () => {
+          const hears = this.#hears();
+          return hears === true ? this.#node.acceptors.isHeard(this.#node.quorum) : hears;
+        },
+        lag: () => {
+          const lag = missingSlots();
+          if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
+          return this.#node.overtaken() ?? true;
+        },
+        // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
+        copies: () =>
+          this.#acceptors.knowsAllLogs(this.#node.quorum)
+            ? copies()
+            : 'no phase-1 quorum of acceptors has named its logs since this start',
+        disk: () => {
+          const ms = this.#node.savingMs;
+          const late = ms >= WRITE_MS_MAX && `its disk has not completed a write for ${(ms / 1_000).toFixed(0)} s`;
+          return this.#data.full ?? (late || true);
+        },
+      },
+      // Proposers load session tables from learners, and learners compare their states: both must have found this start.
+      others: () => {
+        const [learners, proposers] = [this.#peers.others(), this.#finishing.others()];
+        return learners === undefined || proposers === undefined ? undefined : [...learners, ...proposers];
+      },
+      reaches: (role, id) => {
+        if (role === Role.ROLE_LEARNER) return this.#peers.links.find((link) => link.id === id)?.stream.up;
+        const acceptor = this.#node.acceptors.all.find((each) => each.id === id);
+        return acceptor === undefined ? undefined : acceptor.state === 'heard';
+      },
+    };
+  }
+
+  #service(): ReturnType<typeof learnerService> {
+    const { header } = this.#host;
+    const members = (): Member[] => this.#acceptors.links.map(({ member }) => member);
+    return learnerService({
+      expected: {
+        ...header,
+        get hasChanged() {
+          return header.hasChanged === true;
+        },
+      },
+      listed: this.#config.acceptors,
+      ports: this.#host,
+      reads: new Reads(this.#node),
+      machines: this.#machines,
+      sessionTables: new SessionTables(this.#node, this.#config['call.deadline']),
+      forgetting: new Forgetting({
+        get acceptors() {
+          return members();
+        },
+        peers: this.#peers,
+        header,
+        disk: this.store.identity.disk,
+        knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
+        lacking: () => this.#node.lacking().filter((log) => !isProbeLog(log)),
+        recorded: () => this.#node.acceptors.all.flatMap(({ learners }) => learners ?? []),
+      }),
+      subscriptions: this.#subscriptions,
+      peers: this.#peers,
+      copies: this.#node,
+      status: this.#status,
+      metrics: this.#counts,
+      requireConfirmed: () => {
+        this.#acceptors.requireConfirmed(this.#node.quorum);
+      },
+    });
+  }
+
+  #fatal(error: unknown): void {
+    // Neither an error in the program nor damage to the store is mended by another start.
+    if (error instanceof InvariantError || error instanceof StoreDamage) this.#ports.onRefused(error.message);
+    else this.#ports.onFatal(messageOf(error), error);
+  }
+
+  /** R17: goes on with the acceptors of a newer configuration. */
+  #reconfigure(newest: Configuration): void {
+    const host = this.#host;
+    if (!this.#isNewer(newest)) return;
+    const acceptors = idsOf(newest);
+    host.log.info({ number: newest.number, configuration: newest.id, acceptors }, 'a new configuration');
+    host.adopt(newest);
+    this.#node.reconfigure(newest);
+    this.#acceptors.reconnect(addressesOf(newest, this.#config.acceptors), headerIn(host.header, newest));
+    this.#trace.acceptors = acceptors;
+  }
+
+  #isNewer(told: Configuration): boolean {
+    return isNewer(told, this.#host.later);
+  }
+
+  #makeAcceptors(): AcceptorStreams {
+    const { later, header } = this.#host;
+    const listed = this.#config.acceptors;
+    const addresses = later === undefined ? listed : addressesOf(later, listed);
+    return new AcceptorStreams(addresses, headerIn(header, later), this.#host, {
+      isNewer: (told) => this.#isNewer(told),
+      onConfiguration: (newest) => {
+        this.#reconfigure(newest);
+      },
+      learnerDisk: this.store.identity.disk,
+      acceptors: () => this.#node.acceptors,
+      onVotes: (acceptor, slots) => {
+        this.#counts.votes(acceptor, slots);
+      },
+    });
+  }
+
+  #makeNode(quorum: QuorumSystem, acceptors: readonly number[]): LearnerNode {
+    const config = this.#config;
+    const host = this.#host;
+    // With a module, an error that nobody catches does not end the process. One that leaves a step of the node half done must.
+    const guarded = (callback: () => void) => (): void => {
+      try {
+        callback();
+      } catch (error) {
+        this.#fatal(error);
+      }
+    };
+    return new LearnerNode(
+      {
+        id: config.id,
+        quorum,
+        acceptors,
+        store: this.store,
+        newHash: () => createHash('sha256'),
+        waitingMax: config['reads.waiting.max'],
+        saveMs: config['apply.interval'],
+        checkMs: config['check.interval'],
+        queueBytesMax: config['apply.queue.max'],
+        compareMs: config['compare.interval'],
+        hasDns: !isFixed(config.learners),
+      },
+      {
+        clock: {
+          now: host.clock.now.bind(host.clock),
+          after: (ms, callback) => host.clock.after(ms, guarded(callback)),
+        },
+        random: this.#ports.random ?? realRandom,
+        log: host.log,
+        soon: (callback) => {
+          setImmediate(guarded(callback));
+        },
+        toAcceptor: (acceptor, message) => this.#acceptors.send(acceptor, message),
+        toLearner: (learner, comparisons) => {
+          this.#peers.send(learner, comparisons);
+        },
+        learners: () => this.#peers.reachable(),
+        others: () => this.#others(),
+        knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
+        copy: (learner, question) => ({
+          ...openCopy(this.#peers.connectionTo(learner), this.#host.header, question),
+          isUnconfirmed: !this.#peers.isUp(learner),
+        }),
+        finish: (log, from, to) => {
+          this.#finishing.ask(log, from, to);
+        },
+        lateBecause: () => this.#deafness() ?? this.#data.lateBecause,
+        note: (note) => {
+          this.#counts.note(note);
+        },
+        onTransaction: (slots, ms) => {
+          this.#counts.transaction(slots, ms);
+        },
+        onCopied: (outcome) => {
+          this.#counts.copied(outcome);
+        },
+        // The heap of an embedded learner is the application's.
+        onUnfinished: this.#ports.isEmbedded === true ? undefined : this.#makeHeapCheck(),
+        trace: this.#trace,
+        onFatal: (error) => {
+          this.#fatal(error);
+        },
+      },
+    );
+  }
+
+  #makeHeapCheck(): () => void {
+    const guard = heapGuard();
+    const putBack = (why: string): void => {
+      for (const command of this.#node.applier.putBack(why))
+        this.#host.log.warn({ ...command, why }, 'a long command is put back to free memory; it will be tried again');
+    };
+    return () => {
+      guard(putBack);
+    };
+  }
+
+  #makeCounts(): LearnerMetrics {
+    const { store } = this;
+    const { machine, applier, agreement, waiting, stopped, acceptors } = this.#node;
+    const sum = (of: 'next' | 'held'): number => [...store.logs()].reduce((total, progress) => total + progress[of], 0);
+    return new LearnerMetrics(this.#host.metrics, this.#trace.acceptors, {
+      lag_slots: () => this.#node.lag(),
+      applied_slots: () => sum('next'),
+      held_slots: () => sum('held'),
+      logs: () => store.logCount,
+      behind_logs: () => machine.behind,
+      stuck_logs: () => this.#stuck.look(machine.unsettled(), this.#host.clock.now()).stuck.length,
+      subscribers: () => this.#subscriptions.length,
+      waiting_reads: () => waiting.length,
+      apply_queue_bytes: () => applier.queuedBytes,
+      dropped_votes: () => applier.dropped,
+      digest_mismatches: () => agreement.mismatches,
+      stopped_logs: () => stopped.length,
+      store_bytes: () => this.#data.bytes,
+      disk_nearly_full: () => Number(store.isNearlyFull),
+      connected_acceptors: () => bitCount(acceptors.answering),
+      ...this.#stores.gauges(),
+    });
+  }
+}

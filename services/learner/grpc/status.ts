@@ -1,0 +1,223 @@
+/** The status of a learner: its logs, links and queues. */
+import type { LearnerNode } from '../node.ts';
+import type { Host } from '../../../shared/host/host.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
+import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
+import { SortedNames } from '../../../shared/process/shared-work.ts';
+import { bytesOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { writeRemembered } from '../../../shared/wire/codec/introduction.ts';
+import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
+import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import type {
+  LearnerServiceLogsRequest,
+  LearnerServiceLogsResponse,
+  LearnerServiceStatusResponse,
+  RememberedAcceptor,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { AcceptorStreams } from './acceptors.ts';
+import type { Stores } from '../etcd/stores.ts';
+import type { Peers } from './peers.ts';
+import { sparing } from './sparing.ts';
+import type { Subscriptions } from './subscriptions.ts';
+
+export interface StatusOptions {
+  readonly host: Host;
+  readonly node: LearnerNode;
+  readonly acceptors: AcceptorStreams;
+  readonly peers: Peers;
+  readonly subscriptions: Subscriptions;
+  readonly queueBytesMax: number;
+  /** `compare.interval`, milliseconds. */
+  readonly compareMs: number;
+  /** Logs that do not go on. */
+  readonly stalled: () => readonly string[];
+  readonly lacksProposer: () => boolean;
+  readonly storeBytes: () => number;
+  /** The stores, and the addresses at which clients of etcd reach them here. */
+  readonly stores: () => Pick<Stores, 'url' | 'places'>;
+}
+
+const LOGS_MAX = 1_000;
+/** Stopped logs that a status names; the rest are counted, and `logs` has them. */
+const STOPPED_MAX = LIMITS.statusLogsMax;
+
+/** As many as a status names. Sorted, so that lists which are cut off can be compared; Synod's own first, because more depends on them. */
+export function namedInStatus(logs: readonly string[]): string[] {
+  const isOwn = (log: string): number => Number(log.startsWith(RESERVED_LOG_PREFIX));
+  return logs
+    .toSorted()
+    .sort((a, b) => isOwn(b) - isOwn(a))
+    .slice(0, STOPPED_MAX);
+}
+
+export class StatusPages {
+  readonly #options: StatusOptions;
+  readonly #names = new SortedNames();
+  readonly #missing: () => Pick<LearnerServiceStatusResponse, 'unappliedLogs' | 'lost' | 'lacking' | 'logs'>;
+
+  constructor(options: StatusOptions) {
+    const { node, peers, host } = options;
+    this.#options = options;
+    const findMissing = () => {
+      const unappliedLogs = this.#neverApplied().length;
+      return {
+        logs: node.store.logCount + unappliedLogs,
+        unappliedLogs,
+        lost: namedInStatus(node.lost(peers.links.map(({ id }) => id))),
+        lacking: namedInStatus(node.lacking()),
+      };
+    };
+    // This pass goes through the stopped logs, too.
+    const logs = {
+      get behind() {
+        return node.machine.behind + node.stopped.length;
+      },
+    };
+    this.#missing = sparing(findMissing, logs, host.clock);
+  }
+
+  status(): LearnerServiceStatusResponse {
+    const { host, node, subscriptions, storeBytes, stores } = this.#options;
+    const { store, stopped } = node;
+    return {
+      process: host.process(),
+      header: writeHeader(host.header),
+      disk: bytesOf(store.identity.disk, ID_BYTES, 'disk'),
+      trusted: stopped.agrees,
+      ...this.#missing(),
+      subscribers: subscriptions.length,
+      storeBytes: storeBytes(),
+      queues: this.#queues(),
+      links: this.#links(),
+      acceptors: this.#remembered(),
+      activity: undefined,
+      stopped: stopped.list(STOPPED_MAX),
+      stoppedLogs: stopped.length,
+      stalled: this.#options
+        .stalled()
+        .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)
+        .sort()
+        .slice(0, STOPPED_MAX),
+      lacksProposer: this.#options.lacksProposer(),
+      etcdUrl: stores().url ?? '',
+      stores: stores().places,
+    };
+  }
+
+  logs(request: LearnerServiceLogsRequest): LearnerServiceLogsResponse {
+    const limit = request.limit === 0 ? LOGS_MAX : Math.min(request.limit, LOGS_MAX);
+    if (request.log !== '') return { logs: this.#has(request.log) ? [this.#log(request.log)] : [], more: false };
+    const logs: LearnerLog[] = [];
+    for (const name of this.#names.after(request.after, this.#logs())) {
+      if (!request.all && name.startsWith(RESERVED_LOG_PREFIX)) continue;
+      if (logs.length === limit) return { logs, more: true };
+      logs.push(this.#log(name));
+    }
+    return { logs, more: false };
+  }
+
+  /** The same for `/status.json`. */
+  json(): unknown {
+    const { host, node, acceptors, peers } = this.#options;
+    const { header } = host;
+    const { store, machine, stopped } = node;
+    const { process, logs, subscribers, storeBytes, queues, etcdUrl, lacksProposer } = this.status();
+    return {
+      role: 'learner',
+      id: header.id,
+      cluster: header.cluster,
+      configuration: header.configuration,
+      disk: store.identity.disk,
+      process,
+      stopped: stopped.list(STOPPED_MAX),
+      stoppedLogs: stopped.length,
+      logs,
+      behind: machine.behind,
+      subscribers,
+      storeBytes,
+      etcdUrl,
+      lacksProposer,
+      queues,
+      acceptors: node.acceptors.all.map(({ id, position, state, reason }) => ({
+        id,
+        address: acceptors.links[position]?.member.address,
+        state,
+        reason: acceptors.trouble(position) ?? reason,
+        sendsValues: position === node.acceptors.source,
+        remembered: store.known.remembered(id),
+      })),
+      learners: peers.links.map(({ id, member, stream, disk }) => ({
+        id,
+        address: member.address,
+        connected: stream.up,
+        disk,
+      })),
+    };
+  }
+
+  #log(log: string): LearnerLog {
+    const { store, machine, agreement, stopped } = this.#options.node;
+    const progress = store.progress(log);
+    const held = progress?.held ?? 0;
+    const applied = progress?.next ?? 0;
+    return {
+      log,
+      applied,
+      held,
+      agreed: agreement.agreed(log, held),
+      first: progress?.first ?? 0,
+      seen: Math.max(applied, machine.seen(log)),
+      sessions: store.sessionCount(log) ?? 0,
+      waitsFor: this.#options.node.waitsFor(log),
+      stopped: stopped.of(log)?.reason ?? '',
+    };
+  }
+
+  /** The names of all logs. */
+  #logs(): string[] {
+    return [...this.#options.node.store.names(), ...this.#neverApplied()];
+  }
+
+  /** A log may stop, or be lost, before anything of it is applied. */
+  #neverApplied(): string[] {
+    const { node } = this.#options;
+    const logs = new Set([...node.stopped.names(), ...node.lacking()]);
+    return [...logs].filter((log) => node.store.progress(log) === undefined);
+  }
+
+  #has(log: string): boolean {
+    const { node } = this.#options;
+    return node.store.progress(log) !== undefined || node.stopped.has(log) || node.lacks(log);
+  }
+
+  #queues(): Queue[] {
+    const { node, subscriptions, queueBytesMax } = this.#options;
+    const { applier, waiting } = node;
+    return [
+      { name: 'apply.queue', length: applier.queuedBytes, limit: queueBytesMax, refused: applier.dropped },
+      { name: 'reads.waiting', length: waiting.length, limit: waiting.limit, refused: waiting.refused },
+      { name: 'subscribers', length: subscriptions.length, limit: subscriptions.limit, refused: subscriptions.refused },
+    ];
+  }
+
+  #links(): Link[] {
+    const { node, acceptors, peers, compareMs } = this.#options;
+    const intervalMs = Math.ceil(compareMs);
+    return [
+      ...acceptors.links.map(({ member, stream }, position) =>
+        member.link((node.acceptors.answering & (1 << position)) !== 0, stream.queuedBytes),
+      ),
+      ...peers.links.map(({ member, stream }) => ({ ...member.link(stream.up, stream.queuedBytes), intervalMs })),
+    ];
+  }
+
+  #remembered(): RememberedAcceptor[] {
+    const { acceptors, store } = this.#options.node;
+    return acceptors.all.flatMap(({ id, position }) => {
+      const remembered = store.known.remembered(id);
+      if (remembered === undefined) return [];
+      return [{ acceptor: id, remembered: writeRemembered(remembered), sendsValues: position === acceptors.source }];
+    });
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * The versions of state machines that other learners had before this start. Without them, one learner that is down would set the others
+ * back to the oldest version when they restart. Only a version that all learners had is kept, because
+ * from that one none may go back.
+ */
+import { ID_MAX } from '../../../shared/process/config/values.ts';
+import { KeptList } from '../../../shared/process/kept-list.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { STORE_MACHINE } from '../../../shared/kv/machine.ts';
+
+const FILE = 'versions.json';
+
+/** What every learner knows that can run beside this one. These stay when a machine gets a new version, so that learners can be upgraded one by one. */
+const OLDEST: ReadonlyMap<string, number> = new Map([
+  ['counters', 2],
+  ['retention', 8],
+  ['stores', 3],
+  [STORE_MACHINE, 9],
+]);
+
+/** The version of a state machine at a learner that was never heard. */
+export function oldestVersion(machine: string): number {
+  return OLDEST.get(machine) ?? 1;
+}
+
+/** Version 0: the learner lacked the machine. */
+type Row = readonly [learner: number, machine: string, version: number];
+
+export class KeptVersions {
+  readonly #list: KeptList<Row>;
+  /** The same rows, by learner and machine. */
+  readonly #versions = new Map<number, Map<string, number>>();
+
+  /** The caller holds the folder's lock. A file that is missing or damaged says nothing. So does no folder. */
+  constructor(folder: string | undefined, log: Log) {
+    this.#list = new KeptList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
+    for (const [learner, machine, version] of this.#list.rows) this.#set(learner, machine, version);
+  }
+
+  of(learner: number, machine: string): number {
+    return Math.max(oldestVersion(machine), this.#get(learner, machine) ?? 0);
+  }
+
+  /** Whether the learner had no such machine when it was last heard. */
+  lacked(learner: number, machine: string): boolean {
+    return this.#get(learner, machine) === 0;
+  }
+
+  /** Those that were heard, and not forgotten since. */
+  get learners(): ReadonlySet<number> {
+    return new Set(this.#versions.keys());
+  }
+
+  /** Also version 1 is kept: it says that there is such a learner. */
+  keep(learner: number, machine: string, version: number): void {
+    if (this.#get(learner, machine) === version && !this.#list.hasFailed) return;
+    this.#set(learner, machine, version);
+    this.#save();
+  }
+
+  forget(learners: readonly number[]): void {
+    for (const learner of learners) this.#versions.delete(learner);
+    if (learners.length > 0) this.#save();
+  }
+
+  /** Nothing is written to the folder once this has resolved. */
+  close(): Promise<void> {
+    return this.#list.close();
+  }
+
+  #get(learner: number, machine: string): number | undefined {
+    return this.#versions.get(learner)?.get(machine);
+  }
+
+  #set(learner: number, machine: string, version: number): void {
+    const machines = this.#versions.get(learner) ?? new Map<string, number>();
+    this.#versions.set(learner, machines.set(machine, version));
+  }
+
+  #save(): void {
+    const rows: Row[] = [];
+    for (const [learner, machines] of this.#versions)
+      for (const [machine, version] of machines) rows.push([learner, machine, version]);
+    this.#list.set(rows);
+  }
+}
+
+function isRow(row: unknown): row is Row {
+  if (!Array.isArray(row)) return false;
+  const [learner, machine, version] = row as unknown[];
+  return isWithin(learner, 1, ID_MAX) && typeof machine === 'string' && isWithin(version, 0, Infinity);
+}
+
+function isWithin(given: unknown, min: number, max: number): boolean {
+  return typeof given === 'number' && Number.isSafeInteger(given) && given >= min && given <= max;
+}

@@ -1,0 +1,180 @@
+/** Drops the old entries of logs: of those with a state machine or probes, and of those for which people have set limits. */
+import { SynodError } from '../../shared/base/errors.ts';
+import { isProbeLog } from '../../shared/base/limits.ts';
+import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
+import { RETENTION_LOG } from '../../shared/machine/machines.ts';
+import { changeOf, endedBy, hasLimits } from '../../shared/machine/retention.ts';
+import type { Retention, RetentionList } from '../../shared/machine/retention.ts';
+import { UNSAVED_SESSIONS_BYTES } from '../../shared/replica/dropping.ts';
+import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Agreement } from './agreement.ts';
+import type { Barrier } from './barrier.ts';
+import type { CopySource } from './copy-source.ts';
+import type { EndedLogs } from './ended.ts';
+import type { StoppedLogs } from './stopped.ts';
+
+export interface KeepingParts {
+  readonly store: LearnerStore;
+  readonly copies: CopySource;
+  readonly agreement: Agreement;
+  readonly barrier: Barrier;
+  readonly stopped: StoppedLogs;
+  readonly ended: EndedLogs;
+}
+
+export interface KeepingOptions {
+  /** So many of the latest entries of a log with a state machine stay. */
+  readonly nearSlots: number;
+  /** Default: `KEPT_BYTES_MAX`. */
+  readonly keptBytesMax?: number | undefined;
+  /** Runs the callback once, in a later turn. */
+  readonly soon: (callback: () => void) => void;
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** Of the entries of each log with a state machine. No quota counts them, and commands that were refused are among them. */
+const KEPT_BYTES_MAX = 128 * 1024 * 1024;
+const LIMITS_MS = 5_000;
+/** What is above a limit in bytes is read to find where it ends. After this much, others have their turn. */
+const TURN_BYTES = 1024 * 1024;
+
+export class Keeping {
+  readonly #parts: KeepingParts;
+  readonly #options: KeepingOptions;
+  /** What is kept of logs, by name. Undefined: to be read, which takes long where there are very many. */
+  #retention: Map<string, Retention> | undefined;
+  /** Logs whose session tables are to be saved, one after the other. Their entries go the next time. */
+  readonly #unloaded = new Set<string>();
+  #isKeepingLatest = false;
+  #isStopped = false;
+
+  constructor(parts: KeepingParts, options: KeepingOptions) {
+    this.#parts = parts;
+    this.#options = options;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** A copy has taken the place of the log that sets the limits. */
+  readAgain(): void {
+    this.#retention = undefined;
+  }
+
+  /**
+   * Drops old probes, and old entries of logs with a state machine, whose rows hold their effect. The latest entries stay for learners
+   * that are only a little behind, and for those that are copying the rows of a state machine.
+   */
+  dropEntries(): void {
+    const needed = this.#parts.copies.needed();
+    for (const log of this.#parts.store.names()) {
+      const progress =
+        this.#parts.store.hasMachine(log) || isProbeLog(log) ? this.#parts.store.progress(log) : undefined;
+      if (progress === undefined) continue;
+      const { next, held } = progress;
+      const latest = { below: next - this.#options.nearSlots, bytes: this.#options.keptBytesMax ?? KEPT_BYTES_MAX };
+      this.#keep(log, latest, Math.min(this.#parts.agreement.secured(log, held), needed.get(log) ?? next));
+    }
+    const ends = new Map<string, number>();
+    for (const [log, { below, slots = Infinity, bytes = Infinity }] of this.#retained()) {
+      this.#keep(log, { below });
+      const has = this.#parts.store.progress(log);
+      if (has !== undefined && (has.next - has.first > slots || has.bytes > bytes)) ends.set(log, has.next);
+    }
+    if (ends.size === 0 || this.#isKeepingLatest) return;
+    this.#isKeepingLatest = true;
+    this.#keepLatest(ends).then(() => (this.#isKeepingLatest = false), this.#options.onFatal);
+  }
+
+  /**
+   * A limit may have been lifted by a command that is not applied here yet. So a quorum is asked first, and only what was here before the
+   * question may go. `ends`: where the logs end now.
+   */
+  async #keepLatest(ends: ReadonlyMap<string, number>): Promise<void> {
+    try {
+      await this.#parts.barrier.linearizable(RETENTION_LOG, Infinity, LIMITS_MS);
+    } catch {
+      // Everything stays until the next time.
+      return;
+    }
+    let read = 0;
+    for (const [log, end] of ends) {
+      if (this.#isStopped) return;
+      const limits = this.#retained().get(log);
+      if (limits === undefined) continue;
+      read += Math.max(0, (this.#parts.store.progress(log)?.bytes ?? 0) - (limits.bytes ?? Infinity));
+      this.#keep(log, limits, end);
+      if (read < TURN_BYTES) continue;
+      read = 0;
+      await new Promise<void>(this.#options.soon);
+    }
+  }
+
+  #keep(log: string, limits: Retention, from?: number): void {
+    this.#unlessStopped(log, () => {
+      if (this.#parts.store.keep(log, limits, from, true) || this.#unloaded.has(log)) return;
+      if (this.#unloaded.add(log).size === 1) this.#saveSessions().catch(this.#options.onFatal);
+    });
+  }
+
+  async #saveSessions(): Promise<void> {
+    const { store, stopped } = this.#parts;
+    for (const log of this.#unloaded) {
+      try {
+        if (!this.#isStopped && store.unsavedBytes >= UNSAVED_SESSIONS_BYTES) await store.save();
+        const steps = store.saveSessions(log);
+        do await new Promise<void>(this.#options.soon);
+        while (!this.#isStopped && steps.next().done !== true);
+      } catch (error) {
+        // Damage has stopped the log, or has cost it old entries (R11).
+        if (stopped.of(log) === undefined && !(error instanceof SynodError && error.code === 'UNAVAILABLE'))
+          throw error;
+      }
+      this.#unloaded.delete(log);
+    }
+  }
+
+  /** What finds a log damaged stops that log, and is no reason to end (R11). */
+  #unlessStopped(log: string, action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      if (this.#parts.stopped.of(log) === undefined) throw error;
+    }
+  }
+
+  /** Logs of which people said how much is kept, also those that have no values yet. */
+  get retained(): number {
+    return this.#retained().size;
+  }
+
+  /** What the state machine says of how much is kept. Read once; then each command says what it changed. */
+  #retained(): ReadonlyMap<string, Retention> {
+    if (this.#retention !== undefined) return this.#retention;
+    const all = new Map<string, Retention>();
+    if (this.#parts.store.progress(RETENTION_LOG) === undefined || this.#parts.stopped.of(RETENTION_LOG) !== undefined)
+      return all;
+    this.#unlessStopped(RETENTION_LOG, () => {
+      let more = this.#parts.store.view(RETENTION_LOG, hasLimits);
+      // With a key that changed on disk, another log would lose its entries, or a tombstone would be read as a limit.
+      if (more) this.#parts.store.requireWhole(RETENTION_LOG);
+      for (let after: string | undefined; more;) {
+        const page = decodeJson(this.#parts.store.ask(RETENTION_LOG, encodeJson({ after }))) as RetentionList;
+        for (const { log, ...limits } of page.logs) all.set(log, limits);
+        after = page.logs.at(-1)?.log;
+        more = page.more;
+      }
+      this.#retention = all;
+    });
+    return this.#parts.stopped.of(RETENTION_LOG) === undefined ? all : new Map<string, Retention>();
+  }
+
+  onRetention(command: Uint8Array, result: Uint8Array): void {
+    const { log, kept } = changeOf(command, result);
+    if (kept.ended === true) this.#retention?.delete(log);
+    else this.#retention?.set(log, kept);
+    const ended = endedBy(command);
+    if (ended !== undefined) this.#parts.ended.drop(ended);
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * Finds the end of a log by a quorum read (R13): asks a phase-1 quorum of acceptors for the greatest slot with a vote. Every proposal
+ * that was answered earlier is at or below the greatest of their replies.
+ *
+ * A read may only use a question that is sent after the read arrived. There is one question per log in flight; reads that arrive in the
+ * meantime wait for the next one. A question is repeated until a quorum has replied, and replies to a repetition count as well.
+ */
+import { LOCAL_READ_ADVICE, SynodError } from '../../shared/base/errors.ts';
+import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import { ENDED_TIP } from '../../shared/paxos/messages.ts';
+import type { Tip, TipQuestion } from '../../shared/paxos/messages.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+
+/** An acceptor drops a reply that does not fit into its queue, and readers may wait for days. Milliseconds. */
+const REPEAT_MS = 1_000;
+
+interface Reader {
+  readonly resolve: (tip: number) => void;
+}
+
+interface Question {
+  readonly id: number;
+  /** Acceptors that replied, as a set of positions. */
+  answered: number;
+  tip: number;
+  readonly readers: Set<Reader>;
+}
+
+interface LogQuestions {
+  readonly log: string;
+  asked: Question | undefined;
+  gathering: Set<Reader>;
+  stopRepeating?: () => void;
+}
+
+export interface TipsOptions {
+  readonly quorum: QuorumSystem;
+  readonly clock: Clock;
+  /** Sends a question to the acceptor at this position, or drops it if that acceptor cannot be reached. */
+  readonly send: (acceptor: number, question: TipQuestion) => void;
+  /** Number of connected acceptors, for errors. */
+  readonly connected: () => number;
+}
+
+export class Tips {
+  #options: TipsOptions;
+  readonly #logs = new Map<string, LogQuestions>();
+  #lastId = 0;
+
+  constructor(options: TipsOptions) {
+    this.#options = options;
+  }
+
+  /** Questions in flight. */
+  get asked(): number {
+    return this.#logs.size;
+  }
+
+  /** The greatest slot that may be chosen by now, −1 for none, `ENDED_TIP` if the log was ended. Rejects with UNAVAILABLE if no quorum replied within `ms`. */
+  ask(log: string, ms: number): Promise<number> {
+    return new Promise((resolve, reject) => {
+      let state = this.#logs.get(log);
+      if (state === undefined) {
+        state = { log, asked: undefined, gathering: new Set() };
+        this.#logs.set(log, state);
+      }
+      const of = state;
+      const cancel = this.#options.clock.after(ms, () => {
+        reject(this.#noQuorum(of, ms));
+        this.#leave(of, reader);
+      });
+      const reader: Reader = {
+        resolve: (tip) => {
+          cancel();
+          resolve(tip);
+        },
+      };
+      // R13: never into `asked`, which was sent before this read arrived.
+      of.gathering.add(reader);
+      if (of.asked === undefined) this.#next(of);
+    });
+  }
+
+  onTip(acceptor: number, { log, id, tip }: Tip): void {
+    const state = this.#logs.get(log);
+    const question = state?.asked;
+    // A reply to an old question.
+    if (state === undefined || question?.id !== id) return;
+    if (tip >= ENDED_TIP) return this.#answer(state, ENDED_TIP);
+    question.answered |= 1 << acceptor;
+    question.tip = Math.max(question.tip, tip);
+    if (!this.#options.quorum.isPhase1(question.answered)) return;
+    this.#answer(state, question.tip);
+  }
+
+  #answer(state: LogQuestions, tip: number): void {
+    for (const reader of state.asked?.readers ?? []) reader.resolve(tip);
+    this.#next(state);
+  }
+
+  /** R17: all answers to a question must come from one configuration, so every question begins again. */
+  reconfigure(quorum: QuorumSystem): void {
+    this.#options = { ...this.#options, quorum };
+    for (const state of [...this.#logs.values()]) {
+      for (const reader of state.asked?.readers ?? []) state.gathering.add(reader);
+      this.#next(state);
+    }
+  }
+
+  /** There is a new stream to an acceptor: questions without a reply are sent again. */
+  onUp(acceptor: number): void {
+    for (const state of this.#logs.values()) this.#send(acceptor, state);
+  }
+
+  #send(acceptor: number, { log, asked }: LogQuestions): void {
+    if (asked !== undefined && (asked.answered & (1 << acceptor)) === 0)
+      this.#options.send(acceptor, { kind: 'tip?', log, id: asked.id });
+  }
+
+  #sendUntilAnswered(state: LogQuestions): void {
+    state.stopRepeating = this.#options.clock.after(REPEAT_MS, () => {
+      this.#sendUntilAnswered(state);
+    });
+    for (let acceptor = 0; acceptor < this.#options.quorum.size; acceptor++) this.#send(acceptor, state);
+  }
+
+  #next(state: LogQuestions): void {
+    state.stopRepeating?.();
+    if (state.gathering.size === 0) {
+      this.#logs.delete(state.log);
+      return;
+    }
+    const id = ++this.#lastId;
+    state.asked = { id, answered: 0, tip: -1, readers: state.gathering };
+    state.gathering = new Set();
+    this.#sendUntilAnswered(state);
+  }
+
+  /** A reader gave up. A question without readers makes room for the next one. */
+  #leave(state: LogQuestions, reader: Reader): void {
+    state.gathering.delete(reader);
+    state.asked?.readers.delete(reader);
+    if (state.asked?.readers.size === 0) this.#next(state);
+  }
+
+  #noQuorum({ log, asked }: LogQuestions, ms: number): SynodError {
+    const { quorum, connected } = this.#options;
+    const answered = bitCount(asked?.answered ?? 0);
+    return new SynodError(
+      'UNAVAILABLE',
+      `the end of log "${log}" could not be read within ${String(Math.round(ms))} ms: ${String(answered)} of ${String(quorum.size)} acceptors answered ` +
+        `and ${String(connected())} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status${LOCAL_READ_ADVICE}`,
+    );
+  }
+}

@@ -1,0 +1,148 @@
+/** Callers that wait until a log is applied up to a slot: reads and session tables (limited, R14), and subscribers. */
+import { BusyMap } from '../../shared/base/busy-map.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+
+interface Waiter {
+  readonly log: string;
+  /** All slots below must be applied. */
+  readonly next: number;
+  readonly since: number;
+  /** A quorum reported votes for these slots. Otherwise `next` is only what the caller says. */
+  readonly wanted: boolean;
+  /** Ends the wait with this result, or with this error. */
+  readonly end: (result: boolean | SynodError) => void;
+}
+
+/** When a read has waited this long, the missing slots are fetched, and a read of another log may take its place. Milliseconds. */
+const PATIENCE_MS = 100;
+
+export class Waiting {
+  readonly #clock: Clock;
+  readonly #max: number;
+  readonly #waiters = new Map<string, Set<Waiter>>();
+  /** The waiters that hold a place, the oldest first. */
+  readonly #placed = new BusyMap<Waiter>();
+  #lastWaiter = 0;
+  readonly #listeners = new Map<string, Set<() => void>>();
+  #count = 0;
+  #refused = 0;
+
+  constructor(clock: Clock, max: number) {
+    this.#clock = clock;
+    this.#max = max;
+  }
+
+  get length(): number {
+    return this.#count;
+  }
+
+  get limit(): number {
+    return this.#max;
+  }
+
+  get refused(): number {
+    return this.#refused;
+  }
+
+  /** A read was refused because its caller has too many. */
+  countRefusal(): void {
+    this.#refused++;
+  }
+
+  /**
+   * Takes one of the limited places while `work` for this log runs. Rejects with RESOURCE_EXHAUSTED if there is none (R14). Reads of a
+   * log that does not advance could take all places, so one that has waited long gives its place to a read of another log.
+   */
+  async within<T>(log: string, work: () => Promise<T>): Promise<T> {
+    if (this.#count >= this.#max) {
+      this.#refused++;
+      const full = new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `${String(this.#count)} reads wait here and reads.waiting.max is ${String(this.#max)}; try again later or at another learner`,
+      );
+      const [oldest] = this.#placed.values();
+      if (oldest === undefined || oldest.log === log || this.#clock.now() - oldest.since < PATIENCE_MS) throw full;
+      oldest.end(full);
+    }
+    this.#count++;
+    try {
+      return await work();
+    } finally {
+      this.#count--;
+    }
+  }
+
+  /**
+   * Resolves with true once the log is applied up to `next`, with false after `ms` or when the log stops. `hasPlace`: the caller runs
+   * `within`; then this rejects with RESOURCE_EXHAUSTED if the place goes to another read.
+   */
+  until(log: string, next: number, ms: number, wanted: boolean, hasPlace = false): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const number = ++this.#lastWaiter;
+      const end: Waiter['end'] = (result) => {
+        cancel?.();
+        remove(this.#waiters, log, waiter);
+        this.#placed.delete(number);
+        if (typeof result === 'boolean') resolve(result);
+        else reject(result);
+      };
+      const cancel = Number.isFinite(ms) ? this.#clock.after(ms, end.bind(undefined, false)) : undefined;
+      const waiter: Waiter = { log, next, since: this.#clock.now(), wanted, end };
+      add(this.#waiters, log, waiter);
+      if (hasPlace) this.#placed.add(number, waiter);
+    });
+  }
+
+  /** Calls `listener` whenever more of the log is applied, or when it stops. Call the returned function to end this. */
+  listen(log: string, listener: () => void): () => void {
+    add(this.#listeners, log, listener);
+    return () => {
+      remove(this.#listeners, log, listener);
+    };
+  }
+
+  /** All slots of the log below `next` can be read. */
+  applied(log: string, next: number): void {
+    for (const waiter of this.#waiters.get(log) ?? []) if (waiter.next <= next) waiter.end(true);
+    for (const listener of this.#listeners.get(log) ?? []) listener();
+  }
+
+  /** Ends, with false, every wait for slots that a quorum reported. */
+  endWanted(): void {
+    for (const waiters of this.#waiters.values()) for (const waiter of waiters) if (waiter.wanted) waiter.end(false);
+  }
+
+  /** The log is stopped: no caller waits for it any longer. */
+  stopped(log: string): void {
+    for (const waiter of this.#waiters.get(log) ?? []) waiter.end(false);
+    for (const listener of this.#listeners.get(log) ?? []) listener();
+  }
+
+  /**
+   * The greatest slot of each log that somebody has been waiting for too long. What only the caller says counts below `seen`, the end of
+   * the slots that are known to exist.
+   */
+  impatient(seen: (log: string) => number): Map<string, number> {
+    const out = new Map<string, number>();
+    const before = this.#clock.now() - PATIENCE_MS;
+    for (const [log, waiters] of this.#waiters)
+      for (const { next, since, wanted } of waiters) {
+        const end = wanted ? next : Math.min(next, seen(log));
+        if (end > 0 && since <= before) out.set(log, Math.max(out.get(log) ?? 0, end - 1));
+      }
+    return out;
+  }
+}
+
+function add<T>(map: Map<string, Set<T>>, key: string, item: T): void {
+  const set = map.get(key);
+  if (set === undefined) map.set(key, new Set([item]));
+  else set.add(item);
+}
+
+function remove<T>(map: Map<string, Set<T>>, key: string, item: T): void {
+  const set = map.get(key);
+  set?.delete(item);
+  if (set?.size === 0) map.delete(key);
+}

@@ -1,0 +1,139 @@
+/**
+ * The acceptors of a local cluster after they were changed (R17). The first ones always run, also when they are removed: the flags of all
+ * roles name them as where to ask. A further one runs while it has a folder, or is a member at the address that it would get here.
+ */
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { LOOKED_AT } from '../../shared/client/local-ports.ts';
+import { readPortBase } from '../../shared/client/places.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { readConfigurations } from '../../shared/journal/configuration-file.ts';
+import { readStamp } from '../../shared/journal/stamp.ts';
+import { idsOf } from '../../shared/membership/configuration.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
+import { readFolder } from '../../shared/process/disk.ts';
+import { clusterIdIn } from './folder.ts';
+import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
+import type { Member } from './layout.ts';
+import { shellText } from '../../shared/ops/text.ts';
+
+export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [], elsewhere: [] };
+
+export interface OnDisk {
+  /** The newest configuration that an acceptor of this cluster has stored; undefined while that is the first. */
+  readonly later: Configuration | undefined;
+  /** The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. None is in `elsewhere`. */
+  readonly ids: readonly number[];
+  /** Members that somebody else runs: they have another address, and their data is not here. */
+  readonly elsewhere: readonly number[];
+}
+
+/**
+ * `first`: the number of acceptors that the cluster began with. Rejects if `data` cannot be listed. An acceptor says by itself what is wrong
+ * with its own folder.
+ */
+export async function acceptorsIn(data: string, first: number, portBase: number): Promise<OnDisk> {
+  const names = await readdir(data);
+  const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
+  const cluster = clusterIdIn(data);
+  const known = await Promise.all(
+    folders.map((id) => knownIn(join(data, `acceptor-${String(id)}`), cluster).catch(() => undefined)),
+  );
+  const [later] = known.flatMap((each) => each?.newest ?? []).sort((a, b) => b.number - a.number);
+  const disks = known.map((each) => each?.disk);
+  // A first acceptor gets a folder in any case, and is called at its address here unless it was given another one.
+  const elsewhere = (later?.members ?? [])
+    .filter(({ acceptor, disk, isPinned }) =>
+      acceptor > first ? !folders.includes(acceptor) : isPinned && !disks.includes(disk),
+    )
+    .filter(({ acceptor, address }) => address !== memberOf('acceptor', acceptor, portBase, data).grpc)
+    .map(({ acceptor }) => acceptor);
+  const ids = [...new Set([...folders, ...(later === undefined ? [] : idsOf(later))])];
+  return {
+    later,
+    elsewhere,
+    ids: ids.filter((id) => id <= LOOKED_AT && !elsewhere.includes(id)).sort((a, b) => a - b),
+  };
+}
+
+/** The newest configuration in an acceptor's folder and the id of its disk, if it has one and is known to belong to this cluster. */
+async function knownIn(
+  folder: string,
+  cluster: string | undefined,
+): Promise<{ readonly newest: Configuration; readonly disk: string } | undefined> {
+  const disk = readFolder(folder);
+  const newest = (await readConfigurations(disk)).history.at(-1);
+  if (newest === undefined || cluster === undefined) return undefined;
+  const stamp = await readStamp(disk);
+  return stamp?.cluster === cluster ? { newest, disk: stamp.disk } : undefined;
+}
+
+/** Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it would run on as a spare. */
+export function isLeaving({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
+  return role === 'acceptor' && id > first && !members.includes(id) && !existsSync(data);
+}
+
+/** What a person is told of members that the others call at another address than they would get here. */
+export function addressLines({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): string[] {
+  return (later?.members ?? []).flatMap(({ acceptor, address, isPinned }) => {
+    const { grpc } = memberOf('acceptor', acceptor, portBase, data);
+    if ((acceptor <= first && !isPinned) || address === grpc) return [];
+    const member = `acceptor ${String(acceptor)} is a member at ${address}`;
+    if (acceptor <= first && elsewhere.includes(acceptor))
+      return `${member}, and is not run here. The one at ${grpc} is a spare.`;
+    return elsewhere.includes(acceptor)
+      ? `${member}, and is not run here. If it should be, start with the --port-base that gave it that address.`
+      : `${member}, but its folder is in ${data}, so it is started at ${grpc}, where nobody calls it.`;
+  });
+}
+
+/** Throws FAILED_PRECONDITION if the members are at the ports of another port base: nobody would find them. */
+export function checkPortBase({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): void {
+  for (const { acceptor, address, isPinned } of later?.members ?? []) {
+    const { grpc } = memberOf('acceptor', acceptor, portBase, data);
+    const [host, port] = address.split(':');
+    const [ownHost, ownPort] = grpc.split(':');
+    if ((acceptor <= first && !isPinned) || elsewhere.includes(acceptor) || host !== ownHost || port === ownPort)
+      continue;
+    const fitting = readPortBase(String(portBase + Number(port) - Number(ownPort)));
+    if (fitting === undefined || fitting % LOOKED_AT !== 0) continue;
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `The cluster in ${data} has acceptor ${String(acceptor)} at ${address}, not at ${grpc}. ` +
+        `Start it with --port-base ${String(fitting)}.`,
+    );
+  }
+}
+
+export interface Advice {
+  readonly data: string;
+  readonly portBase: number;
+  /** The number of acceptors that the cluster began with. */
+  readonly first: number;
+  /** `--replace-after`, as it is written; undefined: never. */
+  readonly replaceAfter: string | undefined;
+}
+
+/** What a person is told of an acceptor that runs and is no member. */
+export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, advice: Advice): string {
+  const { data, portBase, first, replaceAfter } = advice;
+  const flags =
+    (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${String(portBase)}`) +
+    (data === 'data' ? '' : ` --data ${shellText(data)}`);
+  const command = (verb: string): string => `npx synodctl acceptor ${verb} ${String(id)}${flags}`;
+  if (!isLost)
+    return (
+      `acceptor ${String(id)} runs as a spare: it is no member. To make it one: ${command('add')}` +
+      (id > first
+        ? `\nTo stop it instead, delete ${folder}. If it was removed, keep that folder until the change is done.`
+        : '')
+    );
+  return (
+    `acceptor ${String(id)} has lost its data: ${folder} was deleted or replaced. The others go on if they are a quorum; ` +
+    'if not, see "Losing a majority" in docs/operations.md. ' +
+    (replaceAfter === undefined
+      ? `To copy their data to it and make it a member again: ${command('replace')}`
+      : `After ${replaceAfter}, they make it a member again and copy their data to it, once proposers and learners reach it, unless this disk was replaced before.`)
+  );
+}

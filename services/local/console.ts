@@ -1,0 +1,212 @@
+/** The console of `npm start`. It is a process of its own, and the cluster goes on whatever happens to it. */
+import { spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
+import { closeSync, fstatSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { FromConsole, FromSupervisor, Hurt, Order } from '../console/supervisor.ts';
+import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import type { TlsFiles } from '../../shared/client/index.ts';
+import { CONSOLE_PORT, HOST } from '../../shared/client/local-ports.ts';
+import { realClock, within } from '../../shared/process/clock.ts';
+import { tlsVariables } from './certificates.ts';
+import { isFree } from './layout.ts';
+import type { Role } from './layout.ts';
+import { lastWords, openLog } from './role-process.ts';
+
+/** What the console needs of a `Cluster`. */
+interface Supervised {
+  readonly tls: TlsFiles | undefined;
+  readonly portBase: number;
+  pid(role: Role, id: number): number | undefined;
+  kill(role: Role, id: number, signal: NodeJS.Signals): boolean;
+  keepDown(role: Role, id: number): Promise<void>;
+  restart(role: Role, id: number): Promise<void>;
+}
+
+interface Options {
+  readonly data: string;
+  readonly faults: boolean;
+  readonly say: (line: string) => void;
+  /** Another program, for tests. */
+  readonly main?: string;
+}
+
+/** Compiled, this file is dist/services/local/console.js. */
+const MAIN = fileURLToPath(new URL('../console/main.js', import.meta.url));
+/** How long a cluster that is ready waits for its console, and how long the console may take to stop. Milliseconds. */
+const [START_MS, STOP_MS] = [3_000, 6_000];
+
+export class LocalConsole {
+  readonly #options: Options;
+  readonly #logFile: string;
+  #members: HurtMembers | undefined;
+  #child: ChildProcess | undefined;
+  #url: Promise<string | undefined> = Promise.resolve(undefined);
+  #ended: Promise<unknown> = Promise.resolve();
+  #isStopping = false;
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.#logFile = join(options.data, 'logs', 'console.log');
+  }
+
+  /** Returns at once. What goes wrong is said. */
+  start(cluster: Supervised): void {
+    this.#members = new HurtMembers(cluster);
+    this.#url = this.#run(cluster, this.#members).catch((error: unknown) => {
+      this.#options.say(`The console cannot be started: ${messageOf(error)}. The cluster goes on without it.`);
+      return undefined;
+    });
+  }
+
+  /** Its address, with the token. Undefined if it has failed, or is slow: its address is then said when it is there. */
+  async address(): Promise<string | undefined> {
+    if (await within(realClock, START_MS, this.#url)) return this.#url;
+    this.sayAddress();
+    return undefined;
+  }
+
+  /** Says its address as soon as it has one. */
+  sayAddress(): void {
+    void this.#url.then((url) => url === undefined || this.#options.say(`The console is at ${url}`));
+  }
+
+  /** Also lets paused members go on, which could not stop otherwise. Never fails. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await this.#members?.reviveAll('pause');
+    this.#child?.kill('SIGTERM');
+    if (!(await within(realClock, STOP_MS, this.#ended))) this.#child?.kill('SIGKILL');
+  }
+
+  async #run(cluster: Supervised, members: HurtMembers): Promise<string | undefined> {
+    const usual = cluster.portBase + CONSOLE_PORT;
+    const port = (await isFree(usual)) ? usual : 0;
+    if (this.#isStopping) return undefined;
+    if (port === 0) this.#options.say(`Port ${String(usual)} is in use, so the console takes another one.`);
+    const { child, logBegin } = this.#spawn(cluster, port);
+    this.#child = child;
+    this.#ended = new Promise<string>((resolve) => {
+      child.on('error', (error) => resolve(`could not be run (${error.message})`));
+      child.on('exit', (code, signal) =>
+        resolve(signal === null ? `ended with code ${String(code)}` : `was ended by ${signal}`),
+      );
+    }).then((how) => this.#onEnd(how, logBegin));
+    return new Promise((resolve) => {
+      void this.#ended.then(() => resolve(undefined));
+      child.on('message', (message: FromConsole) => {
+        if ('url' in message) resolve(message.url);
+        // With a callback, an answer to a console that is gone is no error.
+        else
+          void this.#obey(members, message.order).then((answer) =>
+            child.send({ ...answer, call: message.call }, () => undefined),
+          );
+      });
+    });
+  }
+
+  #spawn({ tls, portBase }: Supervised, port: number): { child: ChildProcess; logBegin: number } {
+    const rights = `write,operate${this.#options.faults ? ',faults' : ''}`;
+    const flags = ['--listen', `${HOST}:${String(port)}`, '--port-base', String(portBase), '--allow', rights];
+    const env = {
+      // The shell may have variables that are meant for the roles, or for another cluster.
+      ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
+      // Without TLS, it finds the secret as synodctl does.
+      ...(tls === undefined ? {} : tlsVariables(tls as Required<TlsFiles>)),
+      SYNOD_SUPERVISED: '1',
+    };
+    const log = openLog(this.#logFile);
+    try {
+      const logBegin = log === undefined ? 0 : fstatSync(log).size;
+      // As with the roles: the pipe ends it with this process, and Ctrl-C does not reach it.
+      const child = spawn(process.execPath, [this.#options.main ?? MAIN, ...flags], {
+        stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'],
+        detached: true,
+        env,
+      });
+      return { child, logBegin };
+    } finally {
+      if (log !== undefined) closeSync(log);
+    }
+  }
+
+  async #obey(members: HurtMembers, order: Order | undefined): Promise<Omit<FromSupervisor, 'call'>> {
+    try {
+      if (order !== undefined && !this.#options.faults)
+        throw new SynodError('PERMISSION_DENIED', 'the cluster was started without --faults');
+      // A cluster that stops starts nobody, and pauses nobody.
+      if (order === undefined || (this.#isStopping && order.what === 'revive')) return { hurt: members.all };
+      if (this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
+      if (await members.obey(order))
+        this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${String(order.id)}.`);
+      return { hurt: members.all };
+    } catch (error) {
+      const { code, outcome } =
+        error instanceof SynodError ? error : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
+      return { hurt: members.all, error: { code, message: messageOf(error), outcome } };
+    }
+  }
+
+  async #onEnd(how: string, logBegin: number): Promise<void> {
+    if (this.#isStopping) return;
+    const said = lastWords(this.#logFile, logBegin).replaceAll('\n', ' ').slice(0, 500);
+    this.#options.say(
+      `The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`,
+    );
+    // Nobody else would bring them back.
+    await this.#members?.reviveAll();
+  }
+}
+
+const DONE = { kill: 'killed', pause: 'paused', revive: 'brought back' } as const;
+
+/** The members that the console has killed or paused. */
+class HurtMembers {
+  readonly #cluster: Supervised;
+  #hurt: readonly (Hurt[number] & { readonly pid: number })[] = [];
+
+  constructor(cluster: Supervised) {
+    this.#cluster = cluster;
+  }
+
+  /** Without those that somebody else has replaced or removed meanwhile. */
+  get all(): Hurt {
+    this.#hurt = this.#hurt.filter(({ role, id, what, pid }) => {
+      try {
+        const now = this.#cluster.pid(role, id);
+        return now === pid || (now === undefined && what === 'kill');
+      } catch {
+        return false;
+      }
+    });
+    return this.#hurt.map(({ role, id, what }) => ({ role, id, what }));
+  }
+
+  /** Resolves with whether anything changed. Throws NOT_FOUND for an unknown member, FAILED_PRECONDITION for one that does not run. */
+  async obey({ what, role, id }: Order): Promise<boolean> {
+    const cluster = this.#cluster;
+    const pid = cluster.pid(role, id);
+    const isIt = (each: Hurt[number]): boolean => each.role === role && each.id === id;
+    const was = this.all.find(isIt)?.what;
+    if (was === (what === 'revive' ? undefined : what)) return false;
+    const others = this.#hurt.filter((each) => !isIt(each));
+    if (what === 'revive') {
+      this.#hurt = others;
+      if (was === 'pause') cluster.kill(role, id, 'SIGCONT');
+      else await cluster.restart(role, id);
+      return true;
+    }
+    if (pid === undefined || was === 'kill')
+      throw new SynodError('FAILED_PRECONDITION', `${role} ${String(id)} does not run`);
+    this.#hurt = [...others, { role, id, what, pid }];
+    if (what === 'pause') cluster.kill(role, id, 'SIGSTOP');
+    else await cluster.keepDown(role, id);
+    return true;
+  }
+
+  async reviveAll(only?: 'pause'): Promise<void> {
+    const chosen = this.all.filter(({ what }) => what === (only ?? what));
+    await Promise.allSettled(chosen.map(({ role, id }) => this.obey({ what: 'revive', role, id })));
+  }
+}

@@ -1,0 +1,67 @@
+/** What a user holds of an embedded cluster: its addresses, its clients, its end. */
+import { CALLBACK, POSITIVE, whole } from '../../../shared/client/arguments.ts';
+import type { Kinds } from '../../../shared/client/arguments.ts';
+import { connect } from '../../../shared/client/index.ts';
+import type { SynodClient } from '../../../shared/client/index.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import { CLAIMED_MEMBERS_MAX } from './layout.ts';
+import type { Role } from './layout.ts';
+import type { Members } from './members.ts';
+import type { Cluster, ClusterClientOptions, ClusterOptions } from './types.ts';
+
+const PATH = { must: 'a path', holds: (given: unknown) => typeof given === 'string' && given !== '' };
+
+export const CLUSTER_OPTIONS: Kinds<ClusterOptions> = {
+  data: PATH,
+  acceptors: whole(ACCEPTORS_MIN, ACCEPTORS_MAX),
+  proposers: whole(1, CLAIMED_MEMBERS_MAX),
+  learners: whole(1, CLAIMED_MEMBERS_MAX),
+  keepRevisions: POSITIVE,
+  machines: PATH,
+  onLog: CALLBACK,
+  onError: CALLBACK,
+};
+
+export class EmbeddedCluster implements Cluster {
+  readonly endpoints: string;
+  readonly stores: readonly string[];
+  readonly #members: Members;
+  readonly #clients: SynodClient[] = [];
+
+  constructor(members: Members) {
+    const places = members.all.map(({ place }) => place);
+    this.#members = members;
+    this.stores = places.flatMap(({ etcd }) => etcd ?? []);
+    const roles = places.map(({ role, grpc }) => `${role}=${grpc}`);
+    this.endpoints = [...roles, ...this.stores.map((address) => `store=${address}`)].join(',');
+  }
+
+  connect(options: ClusterClientOptions = {}): SynodClient {
+    this.#members.requireOpen();
+    const own = ['proposers', 'learners', 'stores', 'cluster', 'tls'].find((name) => name in Object(options));
+    if (own !== undefined)
+      throw new TypeError(
+        `cluster.connect has no option "${own}": the cluster knows where it is. Use connect of synod/client`,
+      );
+    const addresses = (role: Role): string[] =>
+      this.#members.all.flatMap(({ place }) => (place.role === role ? place.grpc : []));
+    const client = connect({
+      ...options,
+      cluster: this.#members.cluster,
+      proposers: addresses('proposer'),
+      learners: addresses('learner'),
+      stores: this.stores,
+    });
+    this.#clients.push(client);
+    return client;
+  }
+
+  close(): Promise<void> {
+    // Clients release their leases first, or a lock would still be taken at the next start in this folder.
+    return this.#members.close(this.#clients.splice(0).map((client) => client[Symbol.asyncDispose]()));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

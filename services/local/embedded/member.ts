@@ -1,0 +1,159 @@
+/** One member of an embedded cluster. It does for a role what `main.ts` does in a process, and outlives the role's starts. */
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { RolePorts } from '../../../shared/host/host.ts';
+import { createLogger } from '../../../shared/process/telemetry/logger.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import { openData, startAcceptor } from '../../acceptor/grpc/start.ts';
+import type { Data } from '../../acceptor/grpc/start.ts';
+import { acceptorSettings } from '../../acceptor/config.ts';
+import { learnerSettings } from '../../learner/config.ts';
+import type { VirtualTime } from '../../learner/etcd/server.ts';
+import { startLearner } from '../../learner/grpc/start.ts';
+import type { RunningLearner } from '../../learner/grpc/start.ts';
+import { proposerSettings } from '../../proposer/config.ts';
+import { startProposer } from '../../proposer/grpc/start.ts';
+import type { RunningProposer } from '../../proposer/grpc/start.ts';
+import type { Member as Place } from './layout.ts';
+import { MemoryDisk } from './memory-disk.ts';
+import { MemoryDisk as MemoryRows } from './memory-learner-store.ts';
+import { RunClock } from './run-clock.ts';
+
+/** How long a member may take to stop in order. Milliseconds. */
+const GRACE_MS = 1_000;
+
+/** What all members of a cluster have in common. */
+export interface Common {
+  /** As text, by the names of docs/operations.md. Each role takes those that it knows. */
+  readonly settings: Readonly<Record<string, string | undefined>>;
+  readonly isInMemory: boolean;
+  readonly virtualTime: VirtualTime | undefined;
+  readonly onLog: ((line: string) => void) | undefined;
+  /** The member has failed, and is being stopped. */
+  readonly onError: (error: SynodError) => void;
+}
+
+/** One start of a member. */
+export interface Run extends Pick<RunningProposer, 'host'>, Partial<Pick<RunningLearner, 'stores' | 'lost'>> {
+  readonly proposer?: RunningProposer['node']['machine'];
+  readonly end: (isKill: boolean) => Promise<void>;
+}
+
+export class Member {
+  /** `acceptor-1` */
+  readonly name: string;
+  readonly place: Place;
+  readonly #common: Common;
+  readonly #log: Log;
+  readonly #disk = new MemoryDisk({ mayCrash: false });
+  readonly #rows = new MemoryRows();
+  #run: Run | undefined;
+  /** The last start or end. Each waits for the one before, because they have the same ports and the same disk. */
+  #last = Promise.resolve();
+
+  constructor(place: Place, common: Common) {
+    const { role, id } = place;
+    const { onLog } = common;
+    this.name = `${role}-${String(id)}`;
+    this.place = place;
+    this.#common = common;
+    const destination = { write: (line: string) => onLog?.(line) };
+    this.#log = createLogger({ role, id, level: onLog === undefined ? 'silent' : 'info', destination });
+  }
+
+  /** Undefined while the member is down. */
+  get run(): Run | undefined {
+    return this.#run;
+  }
+
+  /** Resolves when the member serves. Does nothing if it runs. */
+  start(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#run !== undefined) return;
+      const clock = new RunClock();
+      try {
+        const run = await this.#begin({ ...this.#ports(), clock });
+        this.#run = { ...run, end: (isKill) => run.end(isKill).finally(clock.letGo) };
+      } catch (error) {
+        clock.letGo();
+        if (!(error instanceof SynodError)) throw error;
+        throw new SynodError(error.code, `${this.name} cannot start: ${error.message}`, error.outcome, error);
+      }
+    });
+  }
+
+  /** Ends the member in order, or at once as a killed process ends. Does nothing if it is down. */
+  end(isKill: boolean): Promise<void> {
+    return this.#inTurn(async () => {
+      const run = this.#run;
+      this.#run = undefined;
+      await run?.end(isKill);
+    });
+  }
+
+  /** After the last end. Timers and the user may hold on to the member for long, and must not keep its journal in memory. */
+  wipe(): void {
+    this.#disk.wipe();
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#last.then(work);
+    this.#last = done.catch(() => undefined);
+    return done;
+  }
+
+  /** Where a process would exit, only this member ends. */
+  #ports(): RolePorts {
+    let hasFailed = false;
+    const fail = (reason: string, cause?: unknown): void => {
+      if (hasFailed) return;
+      hasFailed = true;
+      // What failed once may fail again on the way out. The first reason is the one that counts.
+      this.end(true).catch(() => undefined);
+      const detail = cause instanceof Error && !reason.includes(cause.message) ? `: ${cause.message}` : '';
+      const text = `${this.name} has failed and is stopped: ${reason}${detail}`;
+      this.#common.onError(new SynodError('UNAVAILABLE', text, 'none', cause));
+    };
+    return { log: this.#log, onFatal: fail, onRefused: fail, isEmbedded: true };
+  }
+
+  async #begin(ports: RolePorts): Promise<Run> {
+    const { role, id, grpc, http, etcd, data } = this.place;
+    const { isInMemory, virtualTime } = this.#common;
+    const settings = { ...this.#common.settings, id: String(id), listen: grpc, http, data, 'etcd.listen': etcd };
+    if (role === 'acceptor') return this.#beginAcceptor(acceptorSettings.parse(settings), ports);
+    if (role === 'proposer') {
+      const proposer = await startProposer(proposerSettings.parse(settings), ports);
+      return {
+        host: proposer.host,
+        proposer: proposer.node.machine,
+        end: (isKill) => (isKill ? proposer.abandon() : proposer.stop(GRACE_MS)),
+      };
+    }
+    const own = { ...ports, virtualTime, ...(isInMemory && { rows: this.#rows.rows() }) };
+    const learner = await startLearner(learnerSettings.parse(settings), own);
+    return {
+      host: learner.host,
+      stores: learner.stores,
+      lost: learner.lost,
+      end: (isKill) => learner.stop(isKill ? 0 : GRACE_MS),
+    };
+  }
+
+  async #beginAcceptor(config: ReturnType<typeof acceptorSettings.parse>, ports: RolePorts): Promise<Run> {
+    const { disk, release }: Data = this.#common.isInMemory
+      ? { disk: this.#disk, release: () => Promise.resolve() }
+      : await openData(config.data, (reason) => {
+          ports.onFatal(reason, undefined);
+        });
+    try {
+      const acceptor = await startAcceptor(config, disk, ports);
+      return {
+        host: acceptor.host,
+        end: (isKill) => (isKill ? acceptor.abandon() : acceptor.stop(GRACE_MS)).finally(release),
+      };
+    } catch (error) {
+      await release();
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,335 @@
+/**
+ * The data folder of a local cluster: whose it is, and that only one supervisor uses it.
+ *
+ *   cluster.json     the cluster's id and what must not change with it
+ *   secret           what its members show one another
+ *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
+ *   supervisor.lock  the pid of the supervisor that runs, its start, the port base of its cluster, and the folder's inode
+ *   never-ready      the record of init; there until the cluster is first ready
+ *   logs/            what each role printed
+ *   acceptor-1/ …    one folder for each role that keeps something
+ */
+import { randomBytes, randomInt } from 'node:crypto';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { NEW_LEARNERS, START_WITH, USUAL } from '../../shared/client/local-ports.ts';
+import { isNoMatter } from '../../shared/base/no-matter.ts';
+import { newId } from '../../shared/process/clock.ts';
+import { inodeOf, isThere, removeFile, syncFolder, writeWhole } from '../../shared/process/whole-file.ts';
+import { diskErrorText } from '../../shared/process/disk-error.ts';
+import { requireComplete } from '../../shared/process/incomplete.ts';
+import { HeldError, lockFolder } from '../../shared/process/journal-lock.ts';
+import { holdsData, makeFolder } from '../../shared/process/make-folder.ts';
+import { isSecret } from '../../shared/rpc/membership-secret.ts';
+import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
+import { initRecord } from '../../shared/ops/init.ts';
+import type { InitRecord } from '../../shared/ops/init.ts';
+import { shellText } from '../../shared/ops/text.ts';
+import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts';
+import type { Member, Shape } from './layout.ts';
+
+/** It marks the new cluster, not the old one, so that a lost file errs on the safe side. */
+const NEVER_READY = 'never-ready';
+/** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
+const CLAIMS_MAX = 6;
+const PAUSE_MS_MAX = 150;
+
+export interface ClaimedFolder {
+  /** The cluster id, generated with the folder. */
+  readonly cluster: string;
+  /** Generated when the cluster first starts. */
+  readonly secret: string;
+  readonly logs: string;
+  /** Releases the folder for other supervisors. */
+  readonly release: () => Promise<void>;
+}
+
+/**
+ * Locks the folder for this process, and creates it if it is missing or empty. Rejects with FAILED_PRECONDITION, and writes nothing, if it
+ * contains something else or a cluster of another shape, or if another supervisor uses it.
+ */
+export async function claimFolder(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
+  for (let claims = 1; ; claims++) {
+    try {
+      return await claimOnce(folder, shape, portBase);
+    } catch (error) {
+      if (!(error instanceof HeldError) || claims === CLAIMS_MAX) throw error;
+    }
+    await sleep(randomInt(PAUSE_MS_MAX));
+  }
+}
+
+async function claimOnce(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
+  const quorum = settingOf(shape);
+  const known = readCluster(folder, shape, quorum);
+  try {
+    return await takeFolder(folder, { acceptors: shape.acceptors, quorum, learners: shape.learners }, known, portBase);
+  } catch (error) {
+    if (error instanceof SynodError) throw error;
+    const why = diskErrorText(error, existsSync(folder) ? folder : dirname(resolve(folder)));
+    throw new SynodError('FAILED_PRECONDITION', `The folder ${folder} (--data) cannot be used: ${why}`, 'none', error);
+  }
+}
+
+async function takeFolder(
+  folder: string,
+  kept: Omit<Kept, 'cluster'>,
+  known: string | undefined,
+  portBase: number,
+): Promise<ClaimedFolder> {
+  makeFolder(folder);
+  // Checked first: the note names the pid.
+  refuseRunning(folder);
+  const lock = await lockFolder(folder);
+  try {
+    const cluster = known ?? newId();
+    if (known === undefined) {
+      writeWhole(join(folder, NEVER_READY), '');
+      // After an interrupted start, the next one can still use the folder. Members write there only afterwards.
+      writeWhole(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
+    }
+    const secret = secretOf(folder);
+    const removeNote = noteOwner(folder, portBase);
+    const release = async (): Promise<void> => {
+      try {
+        removeNote();
+      } finally {
+        await lock.release();
+      }
+    };
+    // It is made with the first log, and the roles also run without it.
+    return { cluster, secret, logs: join(folder, 'logs'), release };
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
+
+/** The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by another. */
+function secretOf(folder: string): string {
+  const file = join(folder, 'secret');
+  const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
+  if (isSecret(kept)) return kept;
+  const secret = randomBytes(32).toString('hex');
+  writeWhole(file, `${secret}\n`);
+  return secret;
+}
+
+/** Throws FAILED_PRECONDITION, with advice, if the folder's cluster is running. */
+export function refuseRunning(folder: string): void {
+  const owner = liveOwner(lockOf(folder));
+  if (owner === undefined) return;
+  const { pid, portBase } = owner;
+  const flag = portBase === undefined || portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${String(portBase)}`;
+  const otherBase = otherPortBase(portBase ?? DEFAULT_PORT_BASE);
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `This cluster already runs (process ${pid}, folder ${folder}): look at it with npx synodctl status${flag}, or stop it with kill ${pid}. ` +
+      `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
+  );
+}
+
+/** Whether the cluster in this folder was ready once, or comes from a restore. */
+export function hasRun(folder: string): boolean {
+  return !existsSync(join(folder, NEVER_READY));
+}
+
+/** The record of init in a folder whose cluster has never been ready. It is empty until the first disks are known. */
+export function initRecordIn(folder: string, cluster: string): InitRecord {
+  const file = join(folder, NEVER_READY);
+  const text = readFileSync(file, 'utf8');
+  try {
+    return text === '' ? { cluster } : initRecord.parse(JSON.parse(text));
+  } catch (error) {
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${file} is damaged. This cluster has never been ready: delete the whole folder, or choose another with --data.`,
+      'none',
+      error,
+    );
+  }
+}
+
+export function saveInitRecord(folder: string, record: InitRecord): void {
+  writeWhole(join(folder, NEVER_READY), `${JSON.stringify(record)}\n`);
+}
+
+/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json and the secret. */
+export function isGone(folder: string, inode: string | undefined, { data }: Member): boolean {
+  try {
+    if (inodeOf(folder) !== inode) return true;
+    return (
+      data !== undefined && !['cluster.json', 'secret'].some((name) => isThere(join(folder, name))) && !holdsData(data)
+    );
+  } catch {
+    // A role says by itself what is wrong with its folder.
+    return false;
+  }
+}
+
+/** Call it when the cluster is ready. Throws the errors of the system. */
+export function noteRun(folder: string): void {
+  if (hasRun(folder)) return;
+  removeFile(join(folder, NEVER_READY));
+  syncFolder(folder);
+}
+
+/** The id in cluster.json; undefined if it cannot be read. `claimFolder` says why. */
+export function clusterIdIn(folder: string): string | undefined {
+  try {
+    const kept: unknown = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
+    return isKept(kept) ? kept.cluster : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function lockOf(folder: string): string {
+  return join(folder, 'supervisor.lock');
+}
+
+/** Allowed contents of a folder without a cluster: the remains of an interrupted start, and the data of `npm run monitor`. */
+const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|cluster\.json\.tmp|never-ready(\.tmp)?|prometheus)$/;
+
+/** The id of the cluster in the folder, undefined if there is none yet. */
+function readCluster(folder: string, shape: Shape, quorum: string): string | undefined {
+  const refuse = (why: string): never => {
+    throw new SynodError('FAILED_PRECONDITION', `The folder ${folder} ${why}`);
+  };
+  const file = join(folder, 'cluster.json');
+  if (!existsSync(file)) {
+    const others = listFolder(folder, refuse).filter((name) => !isNoMatter(name) && !OWN.test(name));
+    const members = others.filter((name) => /^(acceptor|learner)-\d+$/.test(name));
+    for (const name of members) requireComplete(join(folder, name));
+    if (members.length > 0)
+      refuse(
+        `has data of members (${members.slice(0, 3).join(', ')}), but no cluster.json. Put that file back, or write it anew: ` +
+          '{"format": 1, "cluster": "ID", "acceptors": N}. ID is "cluster" in an acceptor\'s identity.json, and N is --acceptors of the first start. ' +
+          'If that start had --quorum Q, add "quorum": "Q". This works only for a generated id, not for a name that somebody chose.',
+      );
+    if (others.length > 0)
+      refuse(
+        `holds other things (${others.slice(0, 3).join(', ')}) and no cluster; choose an empty or new one with --data.`,
+      );
+    return undefined;
+  }
+  let kept: unknown;
+  try {
+    kept = JSON.parse(readFileSync(file, 'utf8'));
+  } catch (error) {
+    refuse(
+      `has a cluster.json that cannot be read (${messageOf(error)}); put back a good copy or choose another with --data.`,
+    );
+  }
+  if (!isKept(kept))
+    return refuse('has a cluster.json that is not of this version of Synod; choose another with --data.');
+  if (!/^[0-9a-f]{32}$/.test(kept.cluster))
+    refuse(
+      `is that of the cluster ${JSON.stringify(kept.cluster)}, but a local cluster has a generated id of 32 hexadecimal digits. ` +
+        "Start its members one by one (docs/operations.md), or restore a learner's folder with synodctl cluster restore --cluster new.",
+    );
+  if (kept.acceptors !== shape.acceptors)
+    refuse(
+      `is that of a cluster with ${String(kept.acceptors)} acceptors, not ${String(shape.acceptors)}; ` +
+        `start it with --acceptors ${String(kept.acceptors)} or choose another with --data. These are the first acceptors: synodctl acceptor adds and removes others while it runs.`,
+    );
+  // Older clusters have none, because there was no choice.
+  const { quorum: keptQuorum = MAJORITY } = kept;
+  if (keptQuorum !== quorum)
+    refuse(
+      `is that of a cluster with the quorum system ${keptQuorum}, not ${quorum}: two systems in one cluster could choose two values. ` +
+        `Start it with --quorum ${shellText(keptQuorum)} or choose another with --data. That is the first system: synodctl quorum set changes it while the cluster runs.`,
+    );
+  return kept.cluster;
+}
+
+function listFolder(folder: string, refuse: (why: string) => never): string[] {
+  try {
+    return readdirSync(folder);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    return refuse(`(--data) cannot be read: ${messageOf(error)}`);
+  }
+}
+
+/** The canonical setting of a cluster's quorum system. Throws INVALID_ARGUMENT if it is not safe. */
+function settingOf({ acceptors, quorum = MAJORITY }: Shape): string {
+  return quorumSystem(quorum, idsUpTo(acceptors)).setting;
+}
+
+interface Kept {
+  readonly cluster: string;
+  readonly acceptors: number;
+  readonly quorum?: string;
+  /** Of the first start. A start may ask for another number. */
+  readonly learners?: number;
+}
+
+/** How many learners a start runs if it is not told. */
+export function learnersIn(folder: string): number {
+  try {
+    const kept: unknown = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
+    return (isKept(kept) ? kept.learners : undefined) ?? USUAL.learner;
+  } catch {
+    // The folder is new, or `claimFolder` says what is wrong with it.
+    return NEW_LEARNERS;
+  }
+}
+
+function isKept(value: unknown): value is Kept {
+  if (typeof value !== 'object' || value === null) return false;
+  const { format, cluster, acceptors, quorum, learners = 1 } = value as Readonly<Record<string, unknown>>;
+  if (quorum !== undefined && typeof quorum !== 'string') return false;
+  if (!Number.isInteger(learners) || Number(learners) < 1) return false;
+  return format === 1 && typeof cluster === 'string' && typeof acceptors === 'number';
+}
+
+/**
+ * The note names its owner by pid and start time, so that another process that got the same pid later is not mistaken for it.
+ * Returns a function that removes it.
+ */
+function noteOwner(folder: string, portBase: number): () => void {
+  const file = lockOf(folder);
+  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)} ${inodeOf(folder) ?? '?'}\n`;
+  writeWhole(file, note);
+  return () => {
+    removeFile(file);
+  };
+}
+
+function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {
+  let text: string;
+  try {
+    text = readFileSync(lock, 'utf8');
+  } catch (error) {
+    // What is wrong with the folder itself is said when it is claimed.
+    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+  const [pid = '', start = '', portBase, inode] = text.trim().split(' ');
+  if (!/^[1-9]\d*$/.test(pid)) return undefined;
+  // It was copied with the folder of a cluster that runs.
+  if (inode !== undefined && inode !== inodeOf(dirname(lock))) return undefined;
+  try {
+    process.kill(Number(pid), 0);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return undefined;
+  }
+  if (startOf(Number(pid)) !== start) return undefined;
+  return { pid, portBase: portBase === undefined ? undefined : Number(portBase) };
+}
+
+/**
+ * The start time of a process in ticks since boot; `?` if the system does not provide it, and then only the pid counts. Empty for a
+ * process that has ended and that its parent has not collected yet.
+ */
+function startOf(pid: number): string {
+  const file = `/proc/${String(pid)}/stat`;
+  if (!existsSync(file)) return '?';
+  const stat = readFileSync(file, 'utf8');
+  // The second field, the name, may contain spaces and parentheses. The start time is the 20th field after it.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return fields[0] === 'Z' ? '' : (fields[19] ?? '?');
+}

@@ -1,0 +1,234 @@
+/** `npm start`: its flags, what it prints, and when it ends. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { z } from 'zod';
+import { messageOf } from '../../shared/base/errors.ts';
+import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
+import { duration, durationText, integer, optional, text, yesNo } from '../../shared/process/config/values.ts';
+import { EXIT } from '../../shared/process/lifecycle.ts';
+import { standardError, standardOutput } from '../../shared/process/telemetry/output.ts';
+import { isReady } from '../../shared/ops/away.ts';
+import { Endpoints } from '../../shared/ops/endpoints.ts';
+import { gather } from '../../shared/ops/gather.ts';
+import { KEEP_FOLDERS, missingValues } from '../../shared/ops/missing-values.ts';
+import { table } from '../../shared/ops/table.ts';
+import { exportLine, withoutTlsLines } from './certificates.ts';
+import { startCluster } from './cluster.ts';
+import type { Cluster } from './cluster.ts';
+import { LocalConsole } from './console.ts';
+import { portBase as portBaseFlag, readFlags } from './flags.ts';
+import { learnersIn } from './folder.ts';
+import { MAJORITY, idsUpTo } from './layout.ts';
+import { isWritable } from './role-process.ts';
+import { outliveErrors, stopRequest } from './signals.ts';
+
+/** A learner that has much to catch up with does not delay proposals. */
+const LAGGARDS_MS = 5_000;
+/** How long a learner may take to say what it lacks, and the pause until it is asked again. */
+const ASK_MS = 5_000;
+/** An eleventh would serve the default store at the port that the first has for another store. */
+const LEARNERS_MAX = 10;
+
+/** Prints, runs until it is told to stop, and exits. */
+export async function main(argv: readonly string[]): Promise<void> {
+  // The reader of our output may be slow or gone. The roles are still supervised, and stopped in order.
+  const say = (line: string): void => {
+    standardOutput().write(`${line}\n`);
+  };
+  // Node's own warnings go there: a write that fails must end nothing.
+  standardError();
+  const abort = new AbortController();
+  const asked = stopRequest(abort);
+  let cluster: Cluster;
+  let served: LocalConsole | undefined;
+  try {
+    const options = readOptions(argv, process.env);
+    if (typeof options === 'string') {
+      standardOutput().write(
+        `${options}\nPress Ctrl-C to stop the cluster. The next start continues with the same data.\n`,
+      );
+      process.exit(EXIT.ok);
+    }
+    served = options.noConsole === true ? undefined : new LocalConsole({ ...options, say });
+    const own = { laggardsMsMax: LAGGARDS_MS, watches: true, say, signal: abort.signal };
+    cluster = await startCluster({
+      ...options,
+      ...own,
+      onStarting: (starting) => {
+        outliveErrors();
+        served?.start(starting);
+      },
+      onLate: () => served?.sayAddress(),
+    });
+    for (const line of readyLines(cluster, options, await served?.address())) say(line);
+    void sayMissingValues(cluster, whereToLook(options.data, options.learners), say, abort.signal);
+  } catch (error) {
+    await served?.stop();
+    standardError().write(`${messageOf(error)}\n`);
+    process.exit(abort.signal.aborted ? EXIT.ok : EXIT.failed);
+  }
+  const refusal = await Promise.race([asked, cluster.refused]);
+  if (refusal !== undefined) standardError().write(`${refusal}\n`);
+  say('Stopping …');
+  await served?.stop();
+  await cluster.stop().catch((error: unknown) => {
+    standardError().write(`The members are stopped, but the data folder was not released: ${messageOf(error)}\n`);
+  });
+  say(refusal === undefined ? 'Stopped. The data is kept.' : 'Stopped.');
+  process.exit(refusal === undefined ? EXIT.ok : EXIT.failed);
+}
+
+const startFlags = z
+  .object({
+    acceptors: integer({
+      describe: 'how many acceptors at first: 3, 4, 5, 7 or, without majorities, 6; later, see synodctl acceptor',
+      ...{ default: '3', min: ACCEPTORS_MIN, max: ACCEPTORS_MAX },
+    }),
+    quorum: text({
+      describe: 'which acceptors decide at first, see synodctl quorum; later, synodctl quorum set',
+      ...{ default: MAJORITY, form: 'SYSTEM' },
+    }),
+    proposers: integer({ describe: 'how many proposers', default: '2', min: 1, max: 99 }),
+    learners: optional(
+      integer({
+        describe: 'how many learners (default 3, or as at the first start of the folder)',
+        min: 1,
+        max: LEARNERS_MAX,
+      }),
+    ),
+    data: text({ describe: 'the folder for all data', default: 'data', form: 'DIR' }),
+    faults: yesNo({ describe: 'allow faults between members, see synodctl fault --help', default: 'false' }),
+    tls: yesNo({
+      describe: 'encrypt, and know members and people by certificates, see docs/security.md',
+      default: 'false',
+    }),
+    'no.console': yesNo({
+      describe: 'do not serve the console, whose port is 701 above the port base',
+      default: 'false',
+    }),
+    'replace.after': optional(
+      duration({ describe: 'an acceptor whose folder is lost is replaced after this time, such as 5s', min: 1_000 }),
+    ),
+    'port.base': portBaseFlag,
+  })
+  .superRefine(({ acceptors, quorum }, context) => {
+    const fault = (message: string): void => {
+      context.addIssue({ code: 'custom', message });
+    };
+    // With majorities, six acceptors survive no more failures than five.
+    if (acceptors === 6 && quorum === MAJORITY)
+      fault('--acceptors must be 3, 4, 5 or 7, not "6"; six need another --quorum than majority');
+    try {
+      quorumSystem(quorum, idsUpTo(acceptors));
+    } catch (error) {
+      fault(`--quorum with ${String(acceptors)} acceptors: ${messageOf(error)}`);
+    }
+  });
+
+type StartOptions = Omit<z.output<typeof startFlags>, 'port.base' | 'replace.after' | 'no.console'> & {
+  readonly learners: number;
+  readonly noConsole?: true;
+  readonly portBase: number;
+  readonly replaceAfter?: string;
+};
+
+/** Reads flags and environment. Returns the text of `--help` if asked for. Throws INVALID_ARGUMENT with every fault. */
+export function readOptions(
+  argv: readonly string[],
+  env: Readonly<Record<string, string | undefined>>,
+): StartOptions | string {
+  const flags = readFlags(START_WITH, startFlags, argv, env);
+  if (typeof flags === 'string') return flags;
+  const { 'port.base': base, 'replace.after': ms, 'no.console': noConsole, ...options } = flags;
+  return {
+    ...options,
+    learners: options.learners ?? learnersIn(options.data),
+    portBase: base,
+    ...(noConsole ? { noConsole } : {}),
+    ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }),
+  };
+}
+
+/**
+ * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until they
+ * are ready, because only then do they know all that they lack. While one that runs is silent, it says nothing, because that one may have the values.
+ */
+async function sayMissingValues(
+  cluster: Cluster,
+  advice: string,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    const places = cluster.members.flatMap(({ role, id, grpc }) =>
+      role === 'learner' ? { role, id, address: grpc, listening: true } : [],
+    );
+    const reach = { endpoints: new Endpoints(places, 'the local cluster'), timeoutMs: ASK_MS, tls: cluster.tls };
+    const learners = (await gather(reach, { all: false, logsMax: 0 })).filter(({ place }) => place.role === 'learner');
+    const running = learners
+      .filter(({ place }) => cluster.refusal('learner', place.id) === undefined)
+      .map(({ said }) => said);
+    const isHeard = running.every((said) => typeof said !== 'string');
+    const missing = isHeard ? missingValues(learners) : undefined;
+    if (missing !== undefined) say(`\nVALUES ARE MISSING: ${missing}. ${advice}.`);
+    if (missing !== undefined || (isHeard && running.every(isReady))) return;
+    await sleep(ASK_MS, undefined, { ref: false });
+  }
+}
+
+/** A start with fewer learners leaves the folders of the others where they are. */
+function whereToLook(data: string, learners: number): string {
+  const folderOf = (id: number): string => join(data, `learner-${String(id)}`);
+  const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(folderOf(id)));
+  if (last === undefined) return KEEP_FOLDERS;
+  return `${folderOf(last)} is not in use, and may have them: start again with --learners ${String(last)}. ${KEEP_FOLDERS}`;
+}
+
+function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {
+  const scheme = tls ? 'https' : 'http';
+  const rows = cluster.members.map((member) => [
+    `${member.role} ${String(member.id)}`,
+    member.grpc,
+    `${scheme}://${member.http}`,
+    member.data ?? '–',
+    cluster.refusal(member.role, member.id) === undefined
+      ? String(cluster.pid(member.role, member.id) ?? '–')
+      : 'refused',
+  ]);
+  const base = cluster.portBase === 7000 ? '' : ` --port-base ${String(cluster.portBase)}`;
+  const commands = [
+    [`npx synodctl propose hello${base}`, 'propose a value'],
+    [`npx synodctl log${base}`, 'what was chosen, slot by slot'],
+    [`npx synodctl status${base}`, 'leaders, ballots, watermarks'],
+    [`etcdctl ${etcdFlag(cluster)}put greeting hello`, 'any client of etcd works'],
+    ...(IS_INSTALLED ? [] : [['npm run bench', 'how fast it is on this machine'] as const]),
+    ...(faults ? [[`npx synodctl fault --help`, 'cut, lose and hold messages on purpose'] as const] : []),
+  ] as const;
+  const width = Math.max(...commands.map(([command]) => command.length));
+  const logs = isWritable(`${data}/logs/.`)
+    ? `logs in ${data}/logs`
+    : `LOGS MAY BE LOST: ${data}/logs cannot be written`;
+  return [
+    '',
+    ...table(['role', 'gRPC', 'metrics and health', 'data', 'pid'], rows).map((line) => `  ${line}`),
+    '',
+    `  The store, with the API of etcd, is at ${new Intl.ListFormat('en-GB').format(cluster.members.flatMap(({ etcd }) => etcd ?? []))}${tls ? ', with TLS' : ''}.`,
+    '',
+    `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
+    '',
+    ...(consoleUrl === undefined ? [] : [`  Open the console, and watch the cluster decide: ${consoleUrl}`, '']),
+    ...(tls ? exportLine(cluster.tls) : withoutTlsLines(data)),
+    ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),
+    '',
+    'Press Ctrl-C to stop the cluster.',
+  ];
+}
+
+/** Where etcdctl does not look by itself. */
+function etcdFlag({ members }: Cluster): string {
+  const addresses = members.flatMap(({ etcd }) => etcd ?? []);
+  return addresses[0]?.endsWith(':2379') === true ? '' : `--endpoints ${addresses.join(',')} `;
+}

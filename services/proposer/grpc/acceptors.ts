@@ -1,0 +1,248 @@
+/**
+ * Sessions with the acceptors: one stream to each.
+ *
+ * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream whose queue is full is closed, and
+ * loses what the queue held. When the acceptor is back, the machine sends again what still matters. Large values never fill a queue
+ * (`LargeAccepts`).
+ */
+import { messageOf } from '../../../shared/base/errors.ts';
+import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
+import { everyMs } from '../../../shared/base/every.ts';
+import { hasLargeValues } from '../load.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { Accept, ToAcceptor } from '../../../shared/paxos/messages.ts';
+import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
+import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '../../../shared/wire/codec/acceptor.ts';
+import { joinFrames } from '../../../shared/wire/codec/framing.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { pulseOf } from '../../../shared/wire/codec/pulse.ts';
+import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { raw } from '../../../shared/wire/raw.ts';
+import { LargeAccepts } from './large-accepts.ts';
+import type { LogCount } from './new-logs.ts';
+
+export interface LinkPorts extends MemberPorts {
+  readonly post: (event: ProposerEvent) => void;
+  readonly queueBytesMax: number;
+  /** An acceptor names a configuration in the place of the one that was asked for (R17). */
+  readonly onConfiguration?: (newest: Configuration) => void;
+}
+
+interface AcceptorLink {
+  readonly position: number;
+  readonly member: Member;
+  readonly large: LargeAccepts;
+  readonly stream: MemberStream<Buffer, Buffer, Buffer, ReturnType<typeof decodeSessionResponse>>;
+}
+
+/** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
+const FRAME_BYTES = 1024 * 1024;
+/** Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another start. Milliseconds. */
+const EMPTY_FRAME_MS = 250;
+/** Every fourth of them carries a pulse, which measures the round trip. */
+const PULSE_EVERY = 4;
+/** Three pulses. A connection that was cut stands much longer. Milliseconds. */
+const SILENT_MS = 3 * PULSE_EVERY * EMPTY_FRAME_MS;
+
+export class AcceptorLinks {
+  readonly #ports: LinkPorts;
+  readonly #links: readonly AcceptorLink[];
+  /** Messages of this turn, in their order. */
+  #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
+  #stopEmptyFrames: (() => void) | undefined;
+
+  /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
+  constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
+    this.#ports = ports;
+    this.#links = [...addresses].map(([id, address], position) => this.#link(id, address, position));
+  }
+
+  start(): void {
+    for (const { stream } of this.#links) stream.start();
+    let frames = 0;
+    this.#stopEmptyFrames = everyMs(this.#ports.clock, EMPTY_FRAME_MS, () => {
+      const hasPulse = frames++ % PULSE_EVERY === 0;
+      for (const { member, stream } of this.#links) stream.send(hasPulse ? member.pulse() : encodeToAcceptor([]));
+    });
+  }
+
+  /** The id of the acceptor at each position. */
+  get ids(): number[] {
+    return this.#links.map(({ member }) => member.id);
+  }
+
+  /** Queues a message until the end of the turn; `to` undefined is for all. */
+  send(to: number | undefined, message: ToAcceptor): void {
+    this.#gathered.push({ to, message });
+  }
+
+  /** Sends what this turn gathered: neighbours for the same receivers in one frame. */
+  flush(): void {
+    if (this.#gathered.length === 0) return;
+    const gathered = this.#gathered;
+    this.#gathered = [];
+    let run: ToAcceptor[] = [];
+    let bytes = 0;
+    for (let i = 0; i < gathered.length; i++) {
+      const item = gathered[i];
+      const next = gathered[i + 1];
+      if (item === undefined) break;
+      if (item.message.kind === 'accept' && isLarge(item.message)) {
+        this.#transmitLarge(item.to, item.message);
+        continue;
+      }
+      run.push(item.message);
+      bytes += sizeOf(item.message);
+      const joins = next !== undefined && next.to === item.to && !isLarge(next.message);
+      if (joins && bytes + sizeOf(next.message) <= FRAME_BYTES) continue;
+      this.#transmit(item.to, encodeToAcceptor(run));
+      run = [];
+      bytes = 0;
+    }
+  }
+
+  /** Positions of the acceptors that are connected, as a set of bits. */
+  get connected(): number {
+    let mask = 0;
+    for (const { stream, position } of this.#links) if (stream.up) mask |= 1 << position;
+    return mask;
+  }
+
+  /** Like `connected`, without those that have stopped answering pulses. */
+  get heard(): number {
+    let mask = this.connected;
+    for (const { member, position } of this.#links) if (member.hasFallenSilent(SILENT_MS)) mask &= ~(1 << position);
+    return mask;
+  }
+
+  /**
+   * Whether a log exists: true once a connected acceptor has it, false once enough of them do not, undefined if too few answer.
+   * `isEnough` judges the positions of the acceptors that answered.
+   */
+  knows(log: string, isEnough: (positions: number) => boolean, timeoutMs: number): Promise<boolean | undefined> {
+    const header = writeHeader(this.#ports.header);
+    const request = { header, log, after: '', limit: 1, all: true };
+    return new Promise((resolve) => {
+      let answered = 0;
+      const asked = this.#links
+        .filter(({ stream }) => stream.up)
+        .map(async ({ member, position }) => {
+          try {
+            const { logs } = await member.connection.unary(AcceptorServiceService.logs, request, { timeoutMs });
+            answered |= 1 << position;
+            if (logs.length > 0) resolve(true);
+            else if (isEnough(answered)) resolve(false);
+          } catch (error) {
+            this.#ports.log.debug(
+              { acceptor: member.id, error: messageOf(error) },
+              'an acceptor did not answer whether it has a log',
+            );
+          }
+        });
+      void Promise.all(asked).then(() => {
+        resolve(undefined);
+      });
+    });
+  }
+
+  /** How full the acceptors are: the middle one of their answers, since one may be behind. Undefined if none answers. */
+  async countLogs(timeoutMs: number): Promise<LogCount | undefined> {
+    // A question about one name costs nothing, whereas Status looks at every log.
+    const request = {
+      header: writeHeader(this.#ports.header),
+      log: RESERVED_LOG_PREFIX,
+      after: '',
+      limit: 1,
+      all: true,
+    };
+    const answers = await Promise.allSettled(
+      this.#links
+        .filter(({ stream }) => stream.up)
+        .map(({ member }) => member.connection.unary(AcceptorServiceService.logs, request, { timeoutMs })),
+    );
+    const counts = answers
+      .filter((answer) => answer.status === 'fulfilled')
+      .map(({ value }) => ({ logs: value.total, max: value.totalMax }));
+    return counts.sort((a, b) => a.logs / a.max - b.logs / b.max)[counts.length >> 1];
+  }
+
+  /** Why acceptors are not connected, by id. */
+  troubles(): string[] {
+    return this.#links.flatMap(({ member: { id, trouble } }) =>
+      trouble === undefined ? [] : [`acceptor ${String(id)}: ${trouble}`],
+    );
+  }
+
+  links(): Link[] {
+    return this.#links.map(({ member, stream }) => member.link(stream.up, stream.queuedBytes));
+  }
+
+  close(): void {
+    this.#stopEmptyFrames?.();
+    for (const { member, stream } of this.#links) {
+      stream.close();
+      member.close();
+    }
+  }
+
+  #transmit(to: number | undefined, frame: Buffer): void {
+    // A stream that is down loses the frame. On `acceptor-up` the machine sends again what is still open.
+    if (to !== undefined) this.#links[to]?.stream.send(frame);
+    else for (const { stream } of this.#links) stream.send(frame);
+  }
+
+  #transmitLarge(to: number | undefined, accept: Accept): void {
+    const now = this.#ports.clock.now();
+    let frame: Buffer | undefined;
+    for (const { position, stream, large } of this.#links) {
+      if ((to ?? position) !== position || !stream.up || !large.admit(accept, stream.queuedBytes, now)) continue;
+      frame ??= encodeToAcceptor([accept]);
+      stream.send(frame);
+    }
+  }
+
+  #link(id: number, address: string, position: number): AcceptorLink {
+    const { log, post, queueBytesMax } = this.#ports;
+    const member = new Member('acceptor', id, address, this.#ports);
+    const large = new LargeAccepts(queueBytesMax);
+    const stream: AcceptorLink['stream'] = member.stream({
+      method: raw(AcceptorServiceService.session),
+      hello: () => encodeSessionHello(this.#ports.header),
+      frame: joinFrames,
+      bytesOf: (frame: Buffer) => frame.length,
+      queueBytesMax,
+      read: decodeSessionResponse,
+      pulse: pulseOf,
+      welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
+      onUp: ({ welcome }) => {
+        log.info({ acceptor: id, disk: welcome?.disk, start: welcome?.start }, 'an acceptor is connected');
+        post({ kind: 'acceptor-up', acceptor: position });
+      },
+      onDown: () => {
+        large.clear();
+        post({ kind: 'acceptor-down', acceptor: position });
+      },
+      onFrame: ({ messages }) => {
+        for (const message of messages) {
+          large.hear(message);
+          post({ kind: 'acceptor', from: position, message });
+        }
+      },
+      afterFrame: ({ configuration }) => {
+        if (configuration !== undefined) this.#ports.onConfiguration?.(configuration);
+      },
+    });
+    return { position, member, large, stream };
+  }
+}
+
+function isLarge(message: ToAcceptor): boolean {
+  return message.kind === 'accept' && hasLargeValues(message.batch);
+}
+
+function sizeOf(message: ToAcceptor): number {
+  return 100 + (message.kind === 'accept' ? message.batch.bytes.length : 0);
+}

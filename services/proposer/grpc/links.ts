@@ -1,0 +1,93 @@
+/** The connections of a proposer: to the acceptors, the other proposers and the learners. */
+import { addressesOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { Asked } from '../../../shared/host/discovery/arrival.ts';
+import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import { headerIn } from '../../../shared/wire/codec/header.ts';
+import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { AcceptorLinks } from './acceptors.ts';
+import type { LinkPorts } from './acceptors.ts';
+import { LearnerLinks } from './learners.ts';
+import type { LearnerPorts } from './learners.ts';
+import { PeerLinks } from './peers.ts';
+
+export interface Directories {
+  /** Addresses by id, in the order of the ids. */
+  readonly acceptors: ReadonlyMap<number, string>;
+  readonly proposers: Directory;
+  readonly learners: Directory;
+}
+
+export class Links {
+  /** Of one configuration. */
+  acceptors: AcceptorLinks;
+  readonly peers: PeerLinks;
+  readonly learners: LearnerLinks;
+  readonly #directories: Directories;
+  readonly #ports: LinkPorts & LearnerPorts;
+  #isClosed = false;
+
+  constructor(directories: Directories, ports: LinkPorts & LearnerPorts) {
+    this.#directories = directories;
+    this.#ports = ports;
+    this.acceptors = new AcceptorLinks(directories.acceptors, { ...ports, header: headerIn(ports.header, undefined) });
+    this.peers = new PeerLinks(directories.proposers, ports);
+    this.learners = new LearnerLinks(directories.learners.members, ports);
+  }
+
+  start(): void {
+    this.acceptors.start();
+    this.peers.start();
+    this.learners.start();
+    const { proposers, learners } = this.#directories;
+    for (const [directory, links] of [
+      [proposers, this.peers],
+      [learners, this.learners],
+    ] as const)
+      directory.watch({
+        onMember: (id, address) => {
+          links.place(id, address);
+        },
+        answers: (id) => links.answers(id),
+      });
+  }
+
+  /** Connects to the acceptors of a later configuration (R17). Those of the one before must be closed. */
+  connect(configuration: Configuration): void {
+    if (this.#isClosed) return;
+    const header = headerIn(this.#ports.header, configuration);
+    const addresses = addressesOf(configuration, this.#directories.acceptors);
+    this.acceptors = new AcceptorLinks(addresses, { ...this.#ports, header });
+    this.acceptors.start();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#directories.proposers.stop();
+    this.#directories.learners.stop();
+    this.acceptors.close();
+    this.peers.close();
+    this.learners.close();
+  }
+
+  /** For `Status.links`. `heartbeatMs`: the interval to report for other proposers. Default: none. */
+  rows(heartbeatMs?: number): Link[] {
+    const intervalMs = heartbeatMs === undefined ? undefined : Math.ceil(heartbeatMs);
+    const peers = this.peers.links().map((link) => ({ ...link, intervalMs }));
+    return [...this.acceptors.links(), ...peers, ...this.learners.links()];
+  }
+
+  /** The other proposers, which should find this start; undefined while the directory has not been read yet. */
+  others(): readonly Asked[] | undefined {
+    return this.#directories.proposers.isAsked ? this.peers.others() : undefined;
+  }
+
+  addressOf(proposer: number): string | undefined {
+    return this.#directories.proposers.members.get(proposer);
+  }
+
+  /** What is wrong with the list of learners. */
+  get learnersTrouble(): string | undefined {
+    return this.#directories.learners.trouble;
+  }
+}

@@ -1,0 +1,398 @@
+/** A proposer as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
+import { isStoreLog } from '../../../shared/machine/stores.ts';
+import { everyMs } from '../../../shared/base/every.ts';
+import { proposalRooms, RefusedError } from '../intake.ts';
+import { ProposerNode } from '../node.ts';
+import type { ProposerNodeOptions } from '../node.ts';
+import { ProposerTrace } from '../trace.ts';
+import { hasBothQuorums, idsOf, isNewer, quorumOf } from '../../../shared/membership/configuration.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import { FAILED_PROBES_MAX } from '../../../shared/paxos/proposer/probe.ts';
+import { bitCount } from '../../../shared/paxos/quorum/quorum.ts';
+import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { newId, newIncarnation, realRandom, within } from '../../../shared/process/clock.ts';
+import { configurationId } from '../../../shared/host/configuration.ts';
+import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
+import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
+import { heapLimit } from '../../../shared/process/heap.ts';
+import { Host } from '../../../shared/host/host.ts';
+import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
+import type { Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { statusOf } from '../../../shared/wire/status.ts';
+import { silenceMsMax } from '../config.ts';
+import type { ProposerConfig } from '../config.ts';
+import { Links } from './links.ts';
+import { proposerMetrics } from '../metrics.ts';
+import type { ProposerMetrics } from '../metrics.ts';
+import { NewLogs } from './new-logs.ts';
+import { ProposeStreams } from './propose-stream.ts';
+import { Propose } from './propose.ts';
+import { proposerServices } from './service.ts';
+import { statusPage, sumsOf } from './status.ts';
+import type { StatusParts } from './status.ts';
+
+/** How often the acceptors are asked for the number of logs, and how long they have for an answer about logs. Milliseconds. */
+const LOGS_MS = 1_000;
+
+export interface RunningProposer extends RunningRole {
+  readonly host: Host;
+  readonly node: ProposerNode;
+  readonly links: Links;
+  readonly newLogs: NewLogs;
+  /** Why it cannot do its job now; empty when it can. */
+  notReady(): string[];
+  /** Ends at once: no log is handed over. */
+  abandon(): Promise<void>;
+}
+
+/** Starts a proposer. Throws SynodError when it cannot listen. */
+export async function startProposer(config: ProposerConfig, ports: RolePorts): Promise<RunningProposer> {
+  const proposer = new ProposerProcess(config, ports);
+  try {
+    await proposer.start();
+    return proposer;
+  } catch (error) {
+    await proposer.abandon();
+    throw error;
+  }
+}
+
+class ProposerProcess implements RunningProposer {
+  readonly host: Host;
+  readonly node: ProposerNode;
+  readonly links: Links;
+  readonly newLogs: NewLogs;
+  readonly #config: ProposerConfig;
+  readonly #metrics: ProposerMetrics;
+  readonly #trace: ProposerTrace;
+  readonly #hearsay: Hearsay;
+  readonly #propose: Propose;
+  readonly #streams: ProposeStreams;
+  #stopCounting = (): void => undefined;
+
+  constructor(config: ProposerConfig, ports: RolePorts) {
+    const { cluster, id, acceptors } = config;
+    const acceptorIds = [...acceptors.keys()];
+    const quorum = quorumSystem(config.quorum, acceptorIds);
+    const configuration = configurationId(cluster, acceptorIds, quorum.setting);
+    const incarnation = newIncarnation();
+    const header = { cluster, configuration, role: 'proposer', id, incarnation } as const;
+    const host = new Host({ header, quorum, config, ports });
+    const metrics = proposerMetrics(host.metrics, acceptorIds);
+    this.host = host;
+    this.#config = config;
+    this.#metrics = metrics;
+    this.#trace = new ProposerTrace(host.tracer, acceptorIds);
+    this.#hearsay = new Hearsay(host, acceptors, (newest) => {
+      this.#reconfigure(newest);
+    });
+    this.links = this.#makeLinks();
+    this.node = this.#makeNode({ proposer: id, incarnation }, quorum, ports);
+    const knowsLog = (log: string, ms: number): Promise<boolean | undefined> =>
+      this.links.acceptors.knows(log, this.#quorum.isPhase1, ms);
+    this.newLogs = new NewLogs({
+      callerMax: config['logs.caller.max'],
+      now: () => host.clock.now(),
+      isLed: (log) => this.node.machine.leaderOf(log) !== undefined,
+      exists: (log) => knowsLog(log, LOGS_MS),
+    });
+    const clients = {
+      expected: host.header,
+      self: id,
+      intake: this.node.intake,
+      log: this.host.log,
+      roomFor: proposalRooms(config['proposals.in-flight.max']),
+      newLogs: this.newLogs,
+      addressOf: (proposer: number) => this.links.addressOf(proposer),
+      leaderOf: (log: string) => this.node.machine.leaderOf(log),
+      acceptorAt: (position: number) => this.links.acceptors.ids[position] ?? 0,
+      timeoutMs: config['call.deadline'],
+    };
+    this.#propose = new Propose({
+      ...clients,
+      ownSessions: this.node.ownSessions,
+      livePeers: () => this.node.livePeers(),
+      knowsLog,
+    });
+    this.#streams = new ProposeStreams({
+      ...clients,
+      leaderOf: (log) => this.#leaderForClients(log),
+      open: (log, client, origin, ms) => this.#propose.open(log, client, origin, ms),
+      queueBytesMax: config['stream.queue.bytes'],
+    });
+    this.#exposeGauges(metrics);
+  }
+
+  get address(): string {
+    return this.host.address;
+  }
+
+  get http(): string {
+    return this.host.http;
+  }
+
+  get #quorum(): QuorumSystem {
+    return this.node.machine.quorum;
+  }
+
+  notReady(): string[] {
+    return this.host.notReady();
+  }
+
+  async start(): Promise<void> {
+    await this.host.servePages({ ...this.#readiness(), status: () => statusPage(this.#status()) });
+    await this.host.serve({
+      services: proposerServices({
+        host: this.host,
+        node: this.node,
+        peers: this.links.peers,
+        propose: this.#propose,
+        streams: this.#streams,
+        status: () => this.#status(),
+        listed: this.#config.acceptors,
+      }),
+      // Clients and proposers use the same port. Limits for clients would also cut the long streams of proposers.
+      facing: 'roles',
+      cluster: this.#config.cluster,
+      toStatus: (error) => statusOf(error, error instanceof RefusedError ? error.leader : undefined),
+    });
+    this.links.start();
+    this.node.start();
+    this.#stopCounting = everyMs(this.host.clock, LOGS_MS, () => {
+      void this.links.acceptors.countLogs(LOGS_MS).then((count) => {
+        if (count !== undefined) this.newLogs.onCount(count);
+      });
+    });
+    this.host.checkOwnAddress('proposer', () => this.links.addressOf(this.#config.id));
+    this.host.started();
+  }
+
+  /** Half of the time goes to answers and to the hand-over of logs. Calls that are still open later end with outcome unknown. */
+  async stop(graceMs: number): Promise<void> {
+    await this.host.stop({
+      drain: () => within(this.host.clock, graceMs / 2, this.node.drain()),
+      callsMs: graceMs / 4,
+      close: () => {
+        this.#close();
+      },
+    });
+  }
+
+  /** Also ends what a failed start had begun. */
+  async abandon(): Promise<void> {
+    await this.host.stop({
+      callsMs: 0,
+      close: () => {
+        this.#close();
+      },
+    });
+  }
+
+  #close(): void {
+    this.#stopCounting();
+    this.node.stop();
+    this.links.close();
+  }
+
+  /** R17: goes on with the acceptors of a newer configuration. */
+  #reconfigure(newest: Configuration): void {
+    const { host, links } = this;
+    if (!isNewer(newest, host.later)) return;
+    const acceptors = idsOf(newest);
+    host.log.info({ number: newest.number, configuration: newest.id, acceptors }, 'a new configuration');
+    host.adopt(newest);
+    links.acceptors.close();
+    this.node.reconfigure(quorumOf(newest), () => {
+      this.#metrics.reconfigure(acceptors);
+      this.#trace.acceptors = acceptors;
+      // Otherwise the machine is about to take a still newer one, and must hear nothing of this.
+      if (host.later === newest) links.connect(newest);
+    });
+  }
+
+  #makeLinks(): Links {
+    const { host } = this;
+    const config = this.#config;
+    return new Links(
+      {
+        acceptors: config.acceptors,
+        proposers: directoryOf(config.proposers, 'proposer', config, host.log),
+        learners: directoryOf(config.learners, 'learner', config, host.log),
+      },
+      {
+        header: host.header,
+        log: host.log,
+        clock: host.clock,
+        faults: host.faults,
+        membership: host.membership,
+        post: (event) => {
+          this.node.post(event);
+        },
+        slotReaders: () => this.node.machine.slotReaders(),
+        queueBytesMax: config['stream.queue.bytes'],
+        onConfiguration: (newest) => {
+          this.#reconfigure(newest);
+        },
+        onHearsay: (told) => {
+          if (isNewer(told, host.later)) void this.#hearsay.check(told);
+        },
+      },
+    );
+  }
+
+  #makeNode(self: ProposerNodeOptions['self'], quorum: QuorumSystem, ports: RolePorts): ProposerNode {
+    const { host, links } = this;
+    const config = this.#config;
+    const options: ProposerNodeOptions = {
+      self,
+      quorum,
+      proposers: links.peers.known,
+      machine: machineOptions(config),
+      openMs: config['call.deadline'],
+      queueBytes: config['stream.queue.bytes'],
+      busyLogsMax: config['proposals.logs.max'],
+      history: {
+        proposalsMax: config['history.proposals'],
+        bytesMax: config['history.bytes'],
+        wallNow: Date.now,
+        steadyNow: () => host.clock.now(),
+      },
+    };
+    return new ProposerNode(options, {
+      clock: host.clock,
+      random: ports.random ?? realRandom,
+      log: host.log,
+      soon: setImmediate,
+      newId,
+      toAcceptor: (acceptor, message) => {
+        links.acceptors.send(acceptor, message);
+      },
+      toPeer: (proposer, message) => {
+        links.peers.send(proposer, message);
+      },
+      loadSessions: (log, slot) => {
+        links.learners.loadSessions(log, slot);
+      },
+      readSlot: (log, slot, timeoutMs, caller) => {
+        links.learners.readSlot(log, slot, timeoutMs, caller);
+      },
+      stoppedBecause: (log) => links.learners.stoppedBecause(log),
+      onTurnEnd: () => {
+        links.acceptors.flush();
+        this.#streams.flush();
+      },
+      note: this.#metrics.note,
+      trace: this.#trace,
+      onFatal: (error) => {
+        ports.onFatal('the proposer broke an invariant', error);
+      },
+    });
+  }
+
+  #status(): StatusParts {
+    return {
+      header: this.host.header,
+      machine: this.node.machine,
+      process: this.host.process(),
+      queues: [...this.#queues(), ...this.host.queues()],
+      links: this.links.rows(this.#config['heartbeat.interval']),
+    };
+  }
+
+  #queues(): Queue[] {
+    const limit = this.#config['proposals.in-flight.max'];
+    const { machine, ownSessions, busyLogs } = this.node;
+    return [
+      { name: 'proposals.in-flight.max', length: machine.pending + busyLogs.waiting, limit, refused: 0 },
+      { name: 'session.waiting', length: ownSessions.waiting, limit, refused: 0 },
+      { name: 'logs.waiting', length: busyLogs.waiting, limit, refused: 0 },
+    ];
+  }
+
+  /** True, or why not. */
+  #reachesAcceptors(): true | string {
+    const { links } = this;
+    const { machine } = this.node;
+    const isLed = (): boolean => machine.ledCount > 0 || machine.peers().some((peer) => peer.alive && peer.led > 0);
+    const { connected } = links.acceptors;
+    const { quorum } = machine;
+    // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need not go elsewhere.
+    if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
+    // Without connections the probes fail as well, but only the connections say why.
+    if (!hasBothQuorums(quorum, connected))
+      return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
+    if (machine.failedProbes < FAILED_PROBES_MAX) return true;
+    return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})`;
+  }
+
+  /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */
+  #leaderForClients(log: string): number | undefined {
+    const { machine } = this.node;
+    const leader = machine.leaderOf(log);
+    if (leader !== this.#config.id) return leader;
+    return this.#reachesAcceptors() === true && machine.quorum.isPhase2(this.links.acceptors.heard)
+      ? leader
+      : undefined;
+  }
+
+  #readiness(): Omit<RolePages, 'status'> {
+    const { links, node } = this;
+    const { machine } = node;
+    return {
+      checks: {
+        running: () => (machine.isDraining ? 'it is stopping' : true),
+        acceptors: () => this.#reachesAcceptors(),
+        learners: () => {
+          if (links.learners.reachable > 0) return true;
+          const trouble = links.learnersTrouble;
+          return `no learner answers (--learners)${trouble === undefined ? '' : `; ${trouble}`}`;
+        },
+      },
+      others: () => links.others(),
+      reaches: (role, id) => links.rows().find((row) => row.role === role && row.id === id)?.connected,
+    };
+  }
+
+  #exposeGauges(metrics: ProposerMetrics): void {
+    const { links, node } = this;
+    const { machine } = node;
+    metrics.gauges({
+      ended: (protocol, outcome) => node.history.countOf(protocol, outcome),
+      logsRefused: () => this.newLogs.refused,
+      inFlight: () => sumsOf(machine).inFlight,
+      queued: () => sumsOf(machine).queued,
+      pending: () => machine.pending + node.busyLogs.waiting,
+      pendingMax: () => this.#config['proposals.in-flight.max'],
+      leaderless: () => sumsOf(machine).leaderless,
+      waiting: () => node.ownSessions.waiting,
+      waitingForLogs: () => node.busyLogs.waiting,
+      led: () => machine.ledCount,
+      peersAlive: () => node.livePeers().length,
+      acceptorsConnected: () => bitCount(links.acceptors.connected),
+      isConnected: (position) => (links.acceptors.connected & (1 << position)) !== 0,
+      hasQuorum: (phase) => machine.quorum[phase === 'prepare' ? 'isPhase1' : 'isPhase2'](links.acceptors.connected),
+      stoppedLogs: () => machine.stopped.size,
+      learnersReachable: () => links.learners.reachable,
+    });
+  }
+}
+
+function machineOptions(config: ProposerConfig): ProposerNodeOptions['machine'] {
+  return {
+    heartbeatMs: config['heartbeat.interval'],
+    silenceMsMin: config['peer.silence.min'],
+    silenceMsMax: silenceMsMax(config),
+    timeoutMs: config['round.timeout'],
+    fastMs: config['fast.timeout'],
+    fastRecovery: config['fast.recovery'],
+    fastCollisionsMax: config['fast.collisions.max'],
+    fastWaitMsMin: config['fast.wait.min'],
+    fastWaitMsMax: config['fast.wait.max'],
+    pipeline: config.pipeline,
+    hasReserve: isStoreLog,
+    tableBytesMax: heapLimit() / 2,
+    inFlightMax: config['proposals.in-flight.max'],
+    probeMs: config['probe.interval'],
+  };
+}

@@ -1,0 +1,29 @@
+import type { Log } from '../../base/log.ts';
+import { realClock } from '../../process/clock.ts';
+import { isFixed } from '../../process/config/values.ts';
+import type { HostPort, MemberList } from '../../process/config/values.ts';
+import { DnsDirectory, FixedDirectory } from './directory.ts';
+import type { Directory } from './directory.ts';
+import { DnsLookup } from './dns-lookup.ts';
+import { listens, responds } from '../../rpc/listens.ts';
+
+/** The settings of discovery, as roles have them. */
+export interface DiscoveryConfig {
+  readonly 'discovery.interval': number;
+  readonly 'discovery.forget': number;
+  readonly 'discovery.server': HostPort | undefined;
+}
+
+/** The directory of a setting. `role`, for the log, says whose members they are. */
+export function directoryOf(list: MemberList, role: string, config: DiscoveryConfig, log: Log): Directory {
+  if (isFixed(list)) return new FixedDirectory(list);
+  return new DnsDirectory(list, role, {
+    intervalMs: config['discovery.interval'],
+    forgetMs: config['discovery.forget'],
+    lookup: new DnsLookup({ server: config['discovery.server'] }),
+    listens: (address) => listens(address, 1_000),
+    responds: (address) => responds(address, 1_000),
+    clock: realClock,
+    log,
+  });
+}

@@ -1,0 +1,110 @@
+/** How every role's program starts: its `main.ts` names the settings and the role, and the rest is here. */
+import { fileURLToPath } from 'node:url';
+import type { z } from 'zod';
+import { SynodError, messageOf } from '../base/errors.ts';
+import { isDenied } from '../base/disk.ts';
+import type { commonSettings } from './settings.ts';
+import { loadConfig } from '../process/config/load.ts';
+import type { Loaded } from '../process/config/load.ts';
+import type { RolePorts, RunningRole } from './host.ts';
+import { leaveReason } from '../process/last-words.ts';
+import { EXIT, Lifecycle, exitProcess } from '../process/lifecycle.ts';
+import { createLogger } from '../process/telemetry/logger.ts';
+import { queueDirectWrites, standardError, standardOutput } from '../process/telemetry/output.ts';
+
+type RoleSettings = z.ZodObject<typeof commonSettings>;
+
+/** A role as a program. */
+export interface RoleProgram<S extends RoleSettings> {
+  readonly role: 'acceptor' | 'proposer' | 'learner';
+  /** One sentence for `--help`. */
+  readonly summary: string;
+  readonly settings: S;
+  readonly start: (config: z.output<S>, ports: RolePorts) => Promise<RunningRole>;
+}
+
+/** Reads the configuration, starts the role, and ends it in order when the process is asked to end. */
+export function runRole<S extends RoleSettings>({ role, summary, settings, start }: RoleProgram<S>): void {
+  runMain(async () => {
+    const { config, shown, warnings } = configure(settings, `synod-${role}`, summary);
+    const common: z.output<RoleSettings> = config;
+    const log = createLogger({ role, id: common.id, level: common['log.level'] });
+    const graceMs = common['stop.grace'];
+    const lifecycle = new Lifecycle({ log, graceMs });
+    lifecycle.install();
+    for (const warning of warnings) log.warn({}, warning);
+    log.info({ settings: shown }, 'starting');
+    const running = await start(config, {
+      log,
+      onFatal: (reason, error) => {
+        lifecycle.die(reason, error);
+      },
+      onRefused: (reason) => {
+        lifecycle.refuse(reason);
+      },
+      ...reflection(common),
+    });
+    lifecycle.onStop(role, () => running.stop(graceMs));
+  });
+}
+
+export type Configured<T> = Extract<Loaded<T>, { kind: 'config' }>;
+
+/** Loads the configuration from this process's arguments and environment; prints help or every fault, and exits, when it must. */
+export function configure<S extends z.ZodObject>(schema: S, name: string, summary: string): Configured<z.output<S>> {
+  try {
+    const loaded = loadConfig(schema, { name, summary, argv: process.argv.slice(2), env: process.env });
+    if (loaded.kind === 'config') return loaded;
+    standardOutput().write(loaded.text);
+    process.exit(EXIT.ok);
+  } catch (error) {
+    if (!(error instanceof SynodError)) throw error;
+    end(error.message, EXIT.refused);
+  }
+}
+
+/** The descriptors of the protocol. Written by the build, beside the compiled rooms. */
+const DESCRIPTORS = new URL('../../synod.binpb', import.meta.url);
+
+/** What a role's ports need to serve gRPC reflection, where its configuration asks for that. */
+export function reflection(config: { readonly reflection: boolean }): { readonly reflectionFile?: string } {
+  return config.reflection ? { reflectionFile: fileURLToPath(DESCRIPTORS) } : {};
+}
+
+/** What a later start may not meet again. */
+const MAY_PASS: readonly string[] = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'INTERNAL'];
+
+/** Runs a role's start. An error that is written for people ends the process with its text, another with its stack. */
+export function runMain(main: () => Promise<void>): void {
+  // Node's warnings and modules of state machines print directly. From here on, a write that fails or stalls stops nothing.
+  queueDirectWrites();
+  const onIdle = (): void => {
+    end(
+      'the start waits for something that can never happen, such as an `await` at the top of a module (--machines)',
+      EXIT.refused,
+    );
+  };
+  process.once('beforeExit', onIdle);
+  main().then(
+    () => process.off('beforeExit', onIdle),
+    (thrown: unknown) => {
+      const error = isDenied(thrown)
+        ? new SynodError(
+            'FAILED_PRECONDITION',
+            `permission was denied at the start: ${messageOf(thrown)}. Check the owner and mode of the files that this process uses`,
+          )
+        : thrown;
+      const refused = error instanceof SynodError && !MAY_PASS.includes(error.code);
+      const text =
+        error instanceof SynodError ? error.message : error instanceof Error ? String(error.stack) : messageOf(error);
+      end(text, refused ? EXIT.refused : EXIT.failed);
+    },
+  );
+}
+
+function end(why: string, code: number): never {
+  standardError().expectEnd();
+  standardError().write(`${why}\n`);
+  leaveReason(why);
+  return exitProcess(code);
+}

@@ -1,0 +1,133 @@
+/** The settings that several roles share, so that they read the same everywhere. */
+import { messageOf } from '../base/errors.ts';
+import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../paxos/quorum/setting.ts';
+import { ID_MAX } from '../process/config/values.ts';
+import { isSecret } from '../rpc/membership-secret.ts';
+import { callerSettings } from './caller-settings.ts';
+import { tlsSettings } from './tls-settings.ts';
+import type { HostPort } from '../process/config/values.ts';
+import {
+  choice,
+  duration,
+  endpoints,
+  hostPort,
+  integer,
+  ipPort,
+  members,
+  optional,
+  setting,
+  text,
+  yesNo,
+} from '../process/config/values.ts';
+
+/** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
+export const commonSettings = {
+  cluster: text({
+    describe: 'the id of the cluster; the same for all roles',
+    pattern: /^[A-Za-z0-9._-]{1,64}$/,
+    must: '1 to 64 letters, digits, dots, dashes or underscores',
+  }),
+  id: integer({ describe: 'the number of this process within its role', min: 1, max: ID_MAX }),
+  listen: hostPort({ describe: 'the address for gRPC' }),
+  http: optional(
+    hostPort({ describe: 'the address for metrics and health (default: the gRPC host, and the gRPC port + 1000)' }),
+  ),
+  secret: optional(
+    setting(
+      'TEXT',
+      {
+        describe: 'without TLS, on loopback: what members and operators show; npm start and synodctl init generate it',
+        secret: true,
+      },
+      (given) =>
+        isSecret(given)
+          ? { value: given }
+          : { must: 'must be one secret of 16 to 256 printable characters, without spaces or commas' },
+    ),
+  ),
+  quorum: setting(
+    'SYSTEM',
+    {
+      describe:
+        'the quorum system; the same for all roles: majority, sizes:Q1,Q2[,QF], grid:RxC, weighted:… or sets:… (synodctl quorum --help)',
+      default: 'majority',
+    },
+    (given) => (isQuorumSetting(given) ? { value: given } : { must: `must be ${QUORUM_FORMS}` }),
+  ),
+  'log.level': choice(['debug', 'info', 'warn', 'error', 'silent'], {
+    describe: 'the lowest level that is logged; silent logs only why the process ends',
+    default: 'info',
+  }),
+  'calls.max': integer({
+    describe:
+      'the maximum number of concurrent unary calls; more are refused, and more than half of them from one caller',
+    default: '10000',
+    min: 1,
+    max: 1_000_000,
+  }),
+  'streams.max': integer({
+    describe: 'the maximum number of open streams; more are refused, and more than half of them from one caller',
+    default: '4000',
+    min: 1,
+    max: 100_000,
+  }),
+  ...tlsSettings,
+  ...callerSettings,
+  'call.deadline': duration({
+    describe: 'the deadline of calls that have none',
+    default: '5s',
+    min: 10,
+    max: 3_600_000,
+  }),
+  'stop.grace': duration({ describe: 'how long a graceful stop may take', default: '5s', max: 600_000 }),
+  faults: yesNo({ describe: 'allow synodctl fault to inject faults, for tests', default: 'false' }),
+  reflection: yesNo({ describe: 'serve gRPC reflection', default: 'false' }),
+};
+
+/** Where the others are. */
+export const addressBook = {
+  acceptors: endpoints({ describe: 'all acceptors of the cluster; the same ids for all roles' }),
+  proposers: members({ describe: 'all proposers, or their DNS name' }),
+  learners: members({ describe: 'all learners, or their DNS name' }),
+};
+
+/** How members are found whose list is `dns:…`. */
+export const discoverySettings = {
+  'discovery.interval': duration({
+    describe: 'how often DNS is queried for dns: lists',
+    default: '2s',
+    min: 100,
+    max: 60_000,
+  }),
+  'discovery.forget': duration({
+    describe: 'a member that does not respond, and that DNS does not list, is forgotten after this time',
+    default: '5m',
+    min: 100,
+  }),
+  'discovery.server': optional(
+    ipPort({ describe: 'the DNS server for dns: lists (default: the DNS servers of this machine)' }),
+  ),
+};
+
+/** What is wrong with a quorum system for these acceptors (R7), a sentence for a person; undefined when it is safe. */
+export function quorumFault(config: {
+  readonly quorum: string;
+  readonly acceptors: ReadonlyMap<number, string>;
+}): string | undefined {
+  try {
+    quorumSystem(config.quorum, [...config.acceptors.keys()]);
+    return undefined;
+  } catch (error) {
+    return `--quorum with --acceptors: ${messageOf(error)}`;
+  }
+}
+
+/** The folder of a role that keeps something. */
+export const dataFolder = text({ describe: 'the data folder of this process; created if it is missing', form: 'DIR' });
+
+/** The HTTP address of a process: as set, or its gRPC host and port + 1000 (port 0 stays 0: any free one). */
+export function httpAddress(config: { readonly listen: HostPort; readonly http: HostPort | undefined }): HostPort {
+  if (config.http !== undefined) return config.http;
+  const { host, port } = config.listen;
+  return { host, port: port === 0 ? 0 : (port + 1_000) % 65_536 };
+}

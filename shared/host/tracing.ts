@@ -1,0 +1,167 @@
+/**
+ * TraceService of a role: its tracer, and one stream for each follower. Events are collected for a moment and sent together, outside of the
+ * turns in which they happened. If a follower does not read, its queue fills up, and the role goes on.
+ */
+import type { ServerWritableStream } from '@grpc/grpc-js';
+import { SynodError } from '../base/errors.ts';
+import { Shares } from '../base/shares.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Log } from '../base/log.ts';
+import { Tracer } from '../trace/tracer.ts';
+import type { TraceQueue } from '../trace/tracer.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, writeRole } from '../wire/codec/header.ts';
+import type { Header } from '../wire/codec/header.ts';
+import { TRACE_LIMITS, readFollow, writeTraceEvent } from '../wire/codec/trace.ts';
+import { TraceServiceService } from '../wire/gen/synod/v1/trace_service.ts';
+import type { TraceServiceFollowRequest, TraceServiceFollowResponse } from '../wire/gen/synod/v1/trace_service.ts';
+import { served } from '../wire/raw.ts';
+import { realClock } from '../process/clock.ts';
+import type { StreamContext } from '../rpc/context.ts';
+import { service } from '../rpc/methods.ts';
+import type { ServedService } from '../rpc/methods.ts';
+import type { Metrics } from '../process/telemetry/metrics.ts';
+import { isOperator } from '../wire/rights.ts';
+
+export interface TracingOptions {
+  readonly self: Header;
+  readonly log: Log;
+  readonly metrics?: Metrics;
+  readonly clock?: Clock;
+}
+
+type Stream = ServerWritableStream<unknown, TraceServiceFollowResponse>;
+
+/** How long events are collected before they are sent. Milliseconds. */
+const GATHER_MS = 20;
+/** The same while the follower is above its budget: fewer messages, but still soon enough for readers to put events in order. */
+const BUSY_GATHER_MS = 100;
+/** Events in one message. */
+const FRAME_EVENTS = 256;
+
+export class Tracing {
+  readonly tracer: Tracer;
+  readonly #options: TracingOptions;
+  readonly #clock: Clock;
+  readonly #places = new Shares(TRACE_LIMITS.followersMax);
+
+  constructor(options: TracingOptions) {
+    const { clock = realClock, metrics, self } = options;
+    this.#options = options;
+    this.#clock = clock;
+    const tracer = new Tracer(() => clock.now(), TRACE_LIMITS.budget);
+    this.tracer = tracer;
+    const prefix = `synod_${self.role}_trace`;
+    metrics?.gaugeOf(`${prefix}_followers`, "Followers of this role's trace", () => tracer.followers);
+    metrics?.gaugeOf(
+      `${prefix}_dropped`,
+      'Trace events dropped because a follower was too slow or had used up its budget',
+      () => tracer.dropped,
+    );
+  }
+
+  get service(): ServedService {
+    return service(served(TraceServiceService), {
+      follow: (request, stream, context) => {
+        this.#follow(request, stream, context);
+      },
+    });
+  }
+
+  #follow(request: TraceServiceFollowRequest, stream: Stream, context: StreamContext): void {
+    const { self, log } = this.#options;
+    checkHeader(readClientHeader(request.header), self, ANY_ROLE, context);
+    const filter = { ...readFollow(request), storeValues: isOperator(context) };
+    const { followers } = this.tracer;
+    const { source } = context;
+    if (!this.#places.take(source))
+      throw new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `${String(followers)} callers follow the trace of ${self.role} ${String(self.id)} already, and the limit is ${String(TRACE_LIMITS.followersMax)}, half of it for one caller: end one of them`,
+      );
+    const queue = this.tracer.follow(filter, () => {
+      outlet.gather();
+    });
+    const outlet = new Outlet(stream, queue, this.#clock, self);
+    log.info({ peer: context.peer, log: filter.log }, 'a client follows the trace');
+    let isGone = false;
+    const gone = (): void => {
+      if (isGone) return;
+      isGone = true;
+      this.#places.giveBack(source);
+      outlet.close();
+      this.tracer.unfollow(queue);
+      log.info({ peer: context.peer, dropped: queue.dropped }, 'a client no longer follows the trace');
+    };
+    stream.once('close', gone).once('cancelled', gone).once('error', gone).once('finish', gone);
+    outlet.greet();
+  }
+}
+
+/** Writes one follower's queue to its stream. */
+class Outlet {
+  readonly #stream: Stream;
+  readonly #queue: TraceQueue;
+  readonly #clock: Clock;
+  readonly #self: Header;
+  #cancel: (() => void) | undefined;
+  #isClosed = false;
+  /** The transport is full: events stay in the queue until it has drained. */
+  #isFull = false;
+
+  constructor(stream: Stream, queue: TraceQueue, clock: Clock, self: Header) {
+    this.#stream = stream;
+    this.#queue = queue;
+    this.#clock = clock;
+    this.#self = self;
+    stream.on('drain', () => {
+      this.#isFull = false;
+      if (this.#queue.length > 0) this.gather();
+    });
+  }
+
+  /** Says which role this is. The follower misses no event from now on. */
+  greet(): void {
+    this.#write([]);
+  }
+
+  gather(): void {
+    if (this.#cancel !== undefined || this.#isFull || this.#isClosed) return;
+    const ms = this.#queue.hasBudget ? GATHER_MS : BUSY_GATHER_MS;
+    this.#cancel = this.#clock.after(ms, () => {
+      this.#cancel = undefined;
+      this.#flush();
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel?.();
+  }
+
+  #flush(): void {
+    if (this.#isClosed || this.#isFull) return;
+    const events = this.#queue.take(FRAME_EVENTS);
+    if (events.length === 0) return;
+    this.#write(events.map(writeTraceEvent));
+    if (this.#queue.length === 0) return;
+    // The rest follows after other work had its turn.
+    this.#cancel = this.#clock.after(0, () => {
+      this.#cancel = undefined;
+      this.#flush();
+    });
+  }
+
+  #write(events: TraceServiceFollowResponse['events']): void {
+    const { role, id } = this.#self;
+    const nowMs = this.#clock.now();
+    const taken = this.#stream.write({
+      role: writeRole(role),
+      id,
+      timeUs: Math.round(nowMs * 1_000),
+      wallUs: Math.round((performance.timeOrigin + nowMs) * 1_000),
+      events,
+      dropped: this.#queue.dropped,
+    });
+    this.#isFull = !taken;
+  }
+}

@@ -1,0 +1,506 @@
+/**
+ * Whether an acceptor may speak: the roster of disks, and starts (R5).
+ *
+ * An acceptor never makes a roster {acceptor → disk}: init hands it to the first disks, or a restore writes it. It is stored *pending*
+ * at all, and an acceptor calls it *complete* only when it saw the same roster stored at all, so that no two rosters can both be
+ * complete. From then on a disk that is not on it is refused, and an acceptor needs one other to start: the one that remembers its start.
+ * It also needs a majority of the learners that have followed it: only they hear of its position with every vote.
+ *
+ *   init                 1                              2                              3
+ *   │ ── roster ───────▶ │ persist pending{1,2,3}       │ the same                     │ the same
+ *                        │ ── ask{pending} ───────────▶ │ persist the start of 1       │
+ *                        │ ◀── {pending, remembers 1} ─ │                              │
+ *                        │ ── ask{pending} ──────────────────────────────────────────▶ │ the same
+ *                        │ persist complete, then speak │
+ *
+ * Each step can be repeated after a crash: a stored roster is told as it is stored, and never replaced. Questions are
+ * answered whatever this acceptor's own standing, or a cluster that starts all at once would wait for itself.
+ */
+import { assert, assertNever } from '../base/assert.ts';
+import type { Disks, Introduction, IntroductionAnswer, Remembered, Roster, RosterState } from './introduction.ts';
+import { contradiction, contradictionOfPast, remember, sameDisks, sameStart, withStart } from './introduction.ts';
+import * as refusals from './refusals.ts';
+import type { Machine, Moment } from '../base/step.ts';
+
+/** Interval between questions to an acceptor while this one is not ready. Milliseconds. */
+export const ASK_EVERY_MS = 250;
+/** Interval between questions to an acceptor without a record of this start, once this one is ready. Milliseconds. */
+export const MISSING_EVERY_MS = 1_000;
+/** Interval between reports of start and position to an acceptor that has a record of this start. Milliseconds. */
+export const ANNOUNCE_EVERY_MS = 10_000;
+/** Time for the other acceptors to object after the first one has recorded this start. It only improves detection. Milliseconds. */
+export const OBJECTION_MS = 500;
+
+export interface RosterSettings {
+  readonly acceptor: number;
+  /** Generated when this disk was first used. */
+  readonly disk: string;
+  /** The acceptor ids of the configuration, this one included. */
+  readonly acceptors: readonly number[];
+}
+
+export type RosterEvent =
+  /** The first event, sent once. `position`: the newest journal position on the disk. `learners`: those on record there. */
+  | {
+      readonly kind: 'started';
+      readonly state: RosterState;
+      readonly position: number;
+      readonly learners?: readonly number[];
+    }
+  /** Init hands over the first roster. It is taken only by a disk that has none, and that it names. */
+  | { readonly kind: 'initialise'; readonly disks: Disks }
+  | { readonly kind: 'answered'; readonly from: number; readonly answer: IntroductionAnswer }
+  | { readonly kind: 'asked'; readonly introduction: Introduction; readonly token: number }
+  /** The asker may not be who it says. It is told what is stored, which may stop it, and nothing is taken from it. */
+  | { readonly kind: 'asked-in-doubt'; readonly introduction: Introduction; readonly token: number }
+  /** The state of the `persist` effect with this token is durable. */
+  | { readonly kind: 'persisted'; readonly token: number }
+  /** At least every 250 ms. `position`: the newest synced journal position. */
+  | { readonly kind: 'tick'; readonly position: number }
+  /** Report start and position to all acceptors now, for example before the process ends. */
+  | { readonly kind: 'announce'; readonly position: number }
+  /** A learner connects. */
+  | ({ readonly kind: 'learner' } & Greeting)
+  /** An operator has this start go on without a learner. */
+  | { readonly kind: 'excuse'; readonly learner: number }
+  /** The configuration is closed (R17). Learners go on to the next one and drop their records, so none is waited for. */
+  | { readonly kind: 'closed' };
+
+/** What a learner says when it connects. */
+export interface Greeting {
+  readonly learner: number;
+  /** Its record of this acceptor. */
+  readonly remembered: Remembered | undefined;
+  /** The roster that it has learned from. */
+  readonly roster: Disks | undefined;
+}
+
+/** What a refusal has found. `behind`: a record names entries or a start that this disk lacks. That stays true, but further starts would hide it. */
+export type Finding = 'empty' | 'behind';
+
+export type RosterEffect =
+  | { readonly kind: 'ask'; readonly to: number; readonly introduction: Introduction }
+  /** The reply to the question with this token. */
+  | { readonly kind: 'reply'; readonly token: number; readonly answer: IntroductionAnswer }
+  /** Replace the stored state, then send `persisted`. The next `persist` follows only after that. */
+  | { readonly kind: 'persist'; readonly token: number; readonly state: RosterState }
+  /** From now on, this acceptor may promise, vote and answer reads. Sent once. */
+  | { readonly kind: 'speak' }
+  /**
+   * The process must end with this text, after the replies before it. Nothing follows. `empty`: the disk is empty, and a complete
+   * roster has another one in its place. The process may then wait to become a member of a later configuration (R17).
+   */
+  | { readonly kind: 'refuse'; readonly reason: string; readonly finding?: Finding }
+  | { readonly kind: 'note'; readonly note: RosterNote };
+
+export type RosterNote =
+  | { readonly kind: 'roster-pending'; readonly disks: Disks }
+  | { readonly kind: 'roster-complete'; readonly disks: Disks }
+  | { readonly kind: 'start-remembered'; readonly by: number; readonly start: number }
+  /** An acceptor introduced itself with a disk or a roster that does not belong here. It is ignored. */
+  | { readonly kind: 'stranger'; readonly acceptor: number; readonly disk: string };
+
+export type Standing =
+  | { readonly kind: 'waiting'; readonly why: string }
+  | { readonly kind: 'speaking' }
+  | { readonly kind: 'refused'; readonly reason: string };
+
+interface Held {
+  readonly token: number;
+  readonly asker: Introduction;
+  readonly version: number;
+}
+
+/** One acceptor's part in R5. After `refuse` it does nothing more. */
+export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
+  readonly #own: RosterSettings;
+  readonly #others: readonly number[];
+
+  /** The state to be stored, and the state that is stored; only the latter is ever reported (R3). Versions count changes. */
+  #wanted: RosterState | undefined;
+  #durable: RosterState | undefined;
+  #version = 0;
+  #durableVersion = 0;
+  #writing: { readonly state: RosterState; readonly version: number } | undefined;
+
+  #draw = 0;
+  #positionAtStart = -1;
+  #position = -1;
+  /** The disk had no roster when this start began. */
+  #cameBare = false;
+  /** The learners that were on record when this start began, and those that have told it their records. */
+  readonly #awaited = new Set<number>();
+  readonly #greeted = new Set<number>();
+
+  /** Acceptors that had no roster when they last replied. */
+  readonly #bare = new Set<number>();
+  /** Acceptors that have stored the same roster, pending or complete. */
+  readonly #holders = new Set<number>();
+  /** Another acceptor calls the same roster complete, so all have stored it. */
+  #proven = false;
+  /** Acceptors with a different roster. */
+  readonly #strangers = new Set<number>();
+  readonly #answered = new Set<number>();
+  /** Acceptors with a durable record of this start, and the time of the first such reply; before it, that of the start. */
+  readonly #witnesses = new Set<number>();
+  #witnessedAt = 0;
+  readonly #askAt = new Map<number, number>();
+  #held: Held[] = [];
+  #speaking = false;
+  #refused: string | undefined;
+
+  constructor(settings: RosterSettings) {
+    assert(settings.acceptors.includes(settings.acceptor), 'R5', () => 'an acceptor belongs to its own configuration');
+    this.#own = settings;
+    this.#others = settings.acceptors.filter((id) => id !== settings.acceptor);
+  }
+
+  /** For readiness and status: whether this acceptor takes part, and if not, what it waits for. */
+  get standing(): Standing {
+    if (this.#refused !== undefined) return { kind: 'refused', reason: this.#refused };
+    return this.#speaking ? { kind: 'speaking' } : { kind: 'waiting', why: this.#waitsFor() };
+  }
+
+  /** The learners that this start waits for. None once a majority of those on record has answered (R5). */
+  get missingLearners(): number[] {
+    const missing = [...this.#awaited].filter((learner) => !this.#greeted.has(learner));
+    return this.#speaking || 2 * missing.length < this.#awaited.size ? [] : missing;
+  }
+
+  /** How this start introduces itself. Only after `started`. */
+  get present(): Introduction {
+    return this.#introduction(this.#position);
+  }
+
+  /** What others should remember if this start reports `position`. Only after `started`. */
+  recordAt(position: number): Remembered {
+    return { ...this.#self(), position };
+  }
+
+  step(event: RosterEvent, moment: Moment): RosterEffect[] {
+    if (this.#refused !== undefined) return [];
+    const out: RosterEffect[] = [];
+    this.#handle(event, moment, out);
+    if (!this.#isRefused()) this.#advance(moment, out);
+    if (!this.#isRefused()) {
+      this.#flush(out);
+      this.#askAll(moment.now, out);
+    }
+    return out;
+  }
+
+  #handle(event: RosterEvent, moment: Moment, out: RosterEffect[]): void {
+    switch (event.kind) {
+      case 'started':
+        for (const learner of event.learners ?? []) this.#awaited.add(learner);
+        return this.#onStarted(event.state, event.position, moment, out);
+      case 'initialise':
+        return this.#onInitialise(event.disks);
+      case 'asked':
+        return this.#onAsked(event.introduction, event.token, out);
+      case 'asked-in-doubt':
+        this.#held.push({ token: event.token, asker: event.introduction, version: this.#version });
+        return this.#release(out);
+      case 'answered':
+        return this.#onAnswered(event.from, event.answer, moment, out);
+      case 'persisted':
+        return this.#onPersisted(event.token, out);
+      case 'announce':
+        this.#askAt.clear();
+        this.#position = Math.max(this.#position, event.position);
+        return;
+      case 'tick':
+        this.#position = Math.max(this.#position, event.position);
+        return;
+      case 'learner':
+        return this.#onLearner(event, out);
+      case 'excuse':
+        return void this.#awaited.delete(event.learner);
+      case 'closed':
+        return this.#awaited.clear();
+      default:
+        assertNever(event);
+    }
+  }
+
+  #onStarted(state: RosterState, position: number, moment: Moment, out: RosterEffect[]): void {
+    assert(this.#wanted === undefined, 'R5', () => 'an acceptor starts once in a process');
+    const { roster } = state;
+    this.#positionAtStart = this.#position = position;
+    this.#draw = Math.floor(moment.random * 2 ** 48);
+    this.#cameBare = roster.kind === 'none';
+    this.#durable = state;
+    this.#witnessedAt = moment.now;
+    this.#want(withStart(state, this.#draw, position));
+    if (roster.kind === 'none') return;
+    if (roster.disks.get(this.#own.acceptor) !== this.#own.disk)
+      return this.#refuse(refusals.otherAcceptorsDisk(this.#own, roster.disks), out);
+    if (!this.#isOfConfiguration(roster.disks))
+      this.#refuse(refusals.wrongConfiguration(this.#own, roster.disks, this.#own.acceptors), out);
+  }
+
+  #onInitialise(disks: Disks): void {
+    const state = this.#state();
+    const isOwn = disks.get(this.#own.acceptor) === this.#own.disk && this.#isOfConfiguration(disks);
+    if (state.roster.kind === 'none' && isOwn) this.#want({ ...state, roster: { kind: 'pending', disks } });
+  }
+
+  /** Another acceptor introduces itself. It always gets a reply, but its message may also end this process. */
+  #onAsked(asker: Introduction, token: number, out: RosterEffect[]): void {
+    const objection = asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker) : this.#learnFrom(asker, out);
+    if (objection === undefined) {
+      this.#rememberAsker(asker);
+      // R3: the reply contains only durable state, and waits for what this question has changed.
+      this.#held.push({ token, asker, version: this.#version });
+      return this.#release(out);
+    }
+    // The other acceptor must learn of the disagreement; otherwise only one of the two would stop.
+    if (this.#durableVersion > 0) this.#reply(token, asker, out);
+    this.#refuse(objection, out, this.#isReplacement(asker) ? 'empty' : undefined);
+  }
+
+  /** Whether this is an empty disk in a cluster that has formed with another one. */
+  #isReplacement({ roster }: Introduction): boolean {
+    const isFormed = roster.kind === 'complete' && roster.disks.get(this.#own.acceptor) !== this.#own.disk;
+    return isFormed && this.#state().roster.kind === 'none';
+  }
+
+  #onAnswered(from: number, answer: IntroductionAnswer, moment: Moment, out: RosterEffect[]): void {
+    const { introduction, remembered } = answer;
+    // Not an acceptor of this configuration, or reached at another one's address: its message is ignored.
+    if (introduction.acceptor !== from || !this.#others.includes(from)) return;
+    this.#answered.add(from);
+    if (remembered !== undefined) this.#object(`acceptor ${String(from)}`, remembered, out);
+    if (this.#isRefused()) return;
+    const objection = this.#learnFrom(introduction, out);
+    if (objection !== undefined)
+      return this.#refuse(objection, out, this.#isReplacement(introduction) ? 'empty' : undefined);
+    if (introduction.roster.kind === 'none') this.#bare.add(from);
+    else this.#bare.delete(from);
+    if (remembered === undefined || !sameStart(remembered, this.#self()) || !this.#isOnRoster(introduction)) return;
+    if (this.#witnesses.has(from)) return;
+    if (this.#witnesses.size === 0) this.#witnessedAt = moment.now;
+    this.#witnesses.add(from);
+    out.push({ kind: 'note', note: { kind: 'start-remembered', by: from, start: remembered.start } });
+  }
+
+  #onPersisted(token: number, out: RosterEffect[]): void {
+    const writing = this.#writing;
+    assert(writing?.version === token, 'R3', () => `persisted ${String(token)} was not being written`);
+    const before = this.#durable?.roster.kind;
+    this.#durable = writing.state;
+    this.#durableVersion = token;
+    this.#writing = undefined;
+    const { roster } = writing.state;
+    if (roster.kind !== before) {
+      // Other acceptors wait for this change, so they are told without waiting for the next interval.
+      this.#askAt.clear();
+      if (roster.kind !== 'none')
+        out.push({
+          kind: 'note',
+          note: { kind: roster.kind === 'pending' ? 'roster-pending' : 'roster-complete', disks: roster.disks },
+        });
+    }
+    this.#release(out);
+  }
+
+  /** Handles what an acceptor reports about its roster. Returns why this process must end, if it must. */
+  #learnFrom(told: Introduction, out: RosterEffect[]): string | undefined {
+    const mine = this.#state().roster;
+    const theirs = told.roster;
+    if (mine.kind === 'none') return this.#learnWithoutRoster(told);
+    if (theirs.kind === 'none' || sameDisks(mine.disks, theirs.disks)) {
+      this.#strangers.delete(told.acceptor);
+      // A disk that is not on the roster is refused by its own process, which learns of the roster from the reply.
+      if (mine.disks.get(told.acceptor) !== told.disk) this.#noteStranger(told, out);
+      else if (theirs.kind !== 'none') this.#holders.add(told.acceptor);
+      if (theirs.kind === 'complete') this.#proven = true;
+      return undefined;
+    }
+    // R5: a stored roster is never replaced. If a pending one meets another, neither can ever be stored by all.
+    if (mine.kind === 'pending') return refusals.rostersDiffer(this.#own, told, mine.disks, theirs.disks);
+    // A complete roster is not abandoned because of one foreign acceptor. More than half of all acceptors are no accident.
+    this.#strangers.add(told.acceptor);
+    this.#noteStranger(told, out);
+    if (this.#strangers.size * 2 <= this.#own.acceptors.length) return undefined;
+    return refusals.outnumbered(this.#own, [...this.#strangers], mine.disks);
+  }
+
+  #learnWithoutRoster(told: Introduction): string | undefined {
+    const theirs = told.roster;
+    if (theirs.kind === 'none') return undefined;
+    if (theirs.disks.get(this.#own.acceptor) !== this.#own.disk)
+      return refusals.notOnRoster(this.#own, told, theirs.disks);
+    if (!this.#isOfConfiguration(theirs.disks))
+      return refusals.wrongConfiguration(this.#own, theirs.disks, this.#own.acceptors);
+    // Complete means that every disk has stored it, including this one, which must have lost it since.
+    if (theirs.kind === 'complete')
+      return refusals.lostRoster(this.#own, `acceptor ${String(told.acceptor)}`, undefined);
+    // Init has bound this disk, and may have been cut off before it came here.
+    this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
+    if (theirs.disks.get(told.acceptor) === told.disk) this.#holders.add(told.acceptor);
+    return undefined;
+  }
+
+  /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
+  #meetNamesake(asker: Introduction): string | undefined {
+    if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
+    const why = `says that it is start ${String(asker.start)} of the same disk, and this is start ${String(this.#self().start)}`;
+    return refusals.olderThanItWas(this.#own, 'another process', why);
+  }
+
+  #rememberAsker(asker: Introduction): void {
+    const state = this.#state();
+    // Records are useful only for disks that can take part, and those have stored the roster. Therefore a record also proves that.
+    if (!this.#isOnRoster(asker) || asker.acceptor === this.#own.acceptor) return;
+    const before = state.remembered.get(asker.acceptor);
+    const after = remember(before, asker);
+    if (after !== before) this.#want({ ...state, remembered: new Map(state.remembered).set(asker.acceptor, after) });
+  }
+
+  /** Ends this process if a record shows that the disk was once further than it is now (R5). */
+  #object(who: string, remembered: Remembered, out: RosterEffect[], isOfOtherDisk = false): void {
+    const own = { ...this.#self(), position: this.#positionAtStart };
+    const isBare = this.#state().roster.kind === 'none';
+    // Only starts with the roster are recorded. An earlier start had stored it, but this disk came without it.
+    const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
+    const why = this.contradiction(own, remembered);
+    const finding = isOfOtherDisk && isBare ? 'empty' : undefined;
+    if (hasLostRoster) this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out, finding);
+    else if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, 'behind');
+  }
+
+  /** A learner answers by its id, also with a new disk: what its lost one knew cannot be had by waiting. */
+  #onLearner({ learner, remembered, roster }: Greeting, out: RosterEffect[]): void {
+    const isOfOtherDisk = roster !== undefined && roster.get(this.#own.acceptor) !== this.#own.disk;
+    if (remembered !== undefined) this.#object(`learner ${String(learner)}`, remembered, out, isOfOtherDisk);
+    this.#greeted.add(learner);
+  }
+
+  #advance(moment: Moment, out: RosterEffect[]): void {
+    const state = this.#state();
+    const stored = this.#durable?.roster.kind;
+    // R3: no decision before the start itself is durable.
+    if (this.#durableVersion === 0) return;
+    if (state.roster.kind === 'none') return;
+    if (state.roster.kind === 'pending') {
+      // R5: complete only after all disks, including this one, are known to have stored the same roster.
+      if (stored !== 'pending' || !(this.#proven || this.heldByAll(this.#holders.size, this.#others.length))) return;
+      return this.#want({ ...state, roster: { kind: 'complete', disks: state.roster.disks } });
+    }
+    if (stored !== 'complete' || this.#speaking || !this.#isWitnessed(moment.now)) return;
+    this.#speaking = true;
+    out.push({ kind: 'speak' });
+  }
+
+  /** R5: at least one other acceptor has recorded this start, most learners have answered, and acceptors that can be reached had time to object. */
+  #isWitnessed(now: number): boolean {
+    if (this.#others.length > 0 && this.#witnesses.size === 0) return false;
+    // Acceptors hear of the position only now and then. Learners hear of it with every vote.
+    if (this.missingLearners.length > 0) return false;
+    return this.#others.every((id) => this.#answered.has(id)) || now - this.#witnessedAt >= OBJECTION_MS;
+  }
+
+  #flush(out: RosterEffect[]): void {
+    if (this.#writing !== undefined || this.#version === this.#durableVersion) return;
+    this.#writing = { state: this.#state(), version: this.#version };
+    out.push({ kind: 'persist', token: this.#version, state: this.#writing.state });
+  }
+
+  #askAll(now: number, out: RosterEffect[]): void {
+    if (this.#durableVersion === 0) return;
+    for (const to of this.#others) {
+      if (now < (this.#askAt.get(to) ?? now)) continue;
+      const witness = this.#witnesses.has(to);
+      this.#askAt.set(to, now + (!this.#speaking ? ASK_EVERY_MS : witness ? ANNOUNCE_EVERY_MS : MISSING_EVERY_MS));
+      // An acceptor without a record of this start is told the position at which the disk started, to compare it with its record.
+      out.push({ kind: 'ask', to, introduction: this.#introduction(witness ? this.#position : this.#positionAtStart) });
+    }
+  }
+
+  #release(out: RosterEffect[]): void {
+    const ready = this.#held.filter((held) => held.version <= this.#durableVersion);
+    this.#held = this.#held.filter((held) => held.version > this.#durableVersion);
+    for (const held of ready) this.#reply(held.token, held.asker, out);
+  }
+
+  #reply(token: number, asker: Introduction, out: RosterEffect[]): void {
+    const namesake = asker.acceptor === this.#own.acceptor && asker.disk === this.#own.disk;
+    // A record is about the disk on the roster. A disk that is not on it is refused because of the roster in this reply.
+    const roster = this.#durable?.roster;
+    const isOnRoster =
+      roster !== undefined && roster.kind !== 'none' && roster.disks.get(asker.acceptor) === asker.disk;
+    const known = isOnRoster ? this.#durable?.remembered.get(asker.acceptor) : undefined;
+    const remembered = namesake ? this.recordAt(this.#position) : known;
+    out.push({ kind: 'reply', token, answer: { introduction: this.#introduction(this.#position), remembered } });
+  }
+
+  #introduction(position: number): Introduction {
+    const roster: Roster = this.#durable?.roster ?? { kind: 'none' };
+    return { acceptor: this.#own.acceptor, disk: this.#own.disk, roster, ...this.recordAt(position) };
+  }
+
+  #self(): Remembered {
+    return { start: this.#state().start, draw: this.#draw, position: this.#position };
+  }
+
+  #state(): RosterState {
+    assert(this.#wanted !== undefined, 'R5', () => 'an acceptor reads its disk before anything else');
+    return this.#wanted;
+  }
+
+  #want(state: RosterState): void {
+    this.#wanted = state;
+    this.#version++;
+  }
+
+  #isOnRoster(told: Introduction): boolean {
+    const mine = this.#state().roster;
+    if (mine.kind === 'none' || told.roster.kind === 'none') return false;
+    return mine.disks.get(told.acceptor) === told.disk && sameDisks(mine.disks, told.roster.disks);
+  }
+
+  #isOfConfiguration(disks: Disks): boolean {
+    return disks.size === this.#own.acceptors.length && this.#own.acceptors.every((id) => disks.has(id));
+  }
+
+  #noteStranger(told: Introduction, out: RosterEffect[]): void {
+    out.push({ kind: 'note', note: { kind: 'stranger', acceptor: told.acceptor, disk: told.disk } });
+  }
+
+  #refuse(reason: string, out: RosterEffect[], finding?: Finding): void {
+    this.#refused = reason;
+    this.#speaking = false;
+    out.push({ kind: 'refuse', reason, ...(finding === undefined ? {} : { finding }) });
+  }
+
+  #isRefused(): boolean {
+    return this.#refused !== undefined;
+  }
+
+  #waitsFor(): string {
+    if (this.#durableVersion === 0) return 'the number of this start is being written';
+    const missing = (seen: { has(id: number): boolean }): string =>
+      this.#others.filter((id) => !seen.has(id)).join(', ');
+    const roster = this.#state().roster.kind;
+    if (roster === 'none') return refusals.emptyDisk(missing(this.#bare));
+    if (roster === 'pending')
+      return missing(this.#holders) === ''
+        ? 'roster pending: it is being written'
+        : `roster pending: waiting until acceptors ${missing(this.#holders)} have stored it`;
+    if (this.#witnesses.size === 0 && this.#others.length > 0)
+      return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${String(this.#self().start)}`;
+    if (this.missingLearners.length > 0) return refusals.tooFewLearners([...this.#awaited], this.missingLearners);
+    return 'waiting a moment for acceptors that may object to this start';
+  }
+
+  /** The rule that makes a roster complete. Tests replace it to check that the fault is found. */
+  protected heldByAll(holders: number, others: number): boolean {
+    return holders === others;
+  }
+
+  /** The rule that detects an older disk. Tests replace it to check that the fault is found. */
+  protected contradiction(own: Remembered, remembered: Remembered): string | undefined {
+    return contradiction(own, remembered) ?? contradictionOfPast(this.#state(), remembered);
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * The successor of a configuration is one decree, which its acceptors choose by Basic Paxos (R17). The promise and the vote are stored
+ * beside the journal, not in a log. So no proposer can fill the place with a no-op, and a full journal does not stand in the way.
+ */
+import { BALLOT_ZERO, compareBallots } from '../paxos/ballot.ts';
+import type { Ballot } from '../paxos/ballot.ts';
+import { HISTORY_MAX } from './configuration.ts';
+import type { Configuration } from './configuration.ts';
+
+/** One acceptor's part in the decree. */
+export interface Register {
+  readonly promised: Ballot;
+  readonly vote: { readonly ballot: Ballot; readonly successor: Configuration } | undefined;
+}
+
+/** What an acceptor's disk keeps about configurations. */
+export interface ConfigurationState {
+  /** The newest last. Empty before the first change, unless a spare has changed its cluster. Every configuration but the newest is closed. */
+  readonly history: readonly Configuration[];
+  /** The journals on this disk, by the number of their configuration. Without a history there is only that of the first. */
+  readonly journals: readonly { readonly number: number; readonly isComplete: boolean }[];
+  /** About the successor of the newest configuration. */
+  readonly register: Register;
+}
+
+export const NO_CHANGE: ConfigurationState = {
+  history: [],
+  journals: [],
+  register: { promised: BALLOT_ZERO, vote: undefined },
+};
+
+/** Phase 1 without a successor, phase 2 with one. The request is granted if its ballot is the promise afterwards. */
+export function grant(register: Register, ballot: Ballot, successor: Configuration | undefined): Register {
+  if (compareBallots(ballot, register.promised) < 0) return register;
+  return { promised: ballot, vote: successor === undefined ? register.vote : { ballot, successor } };
+}
+
+/** R8: the value of the highest vote in these promises; undefined if any value may be proposed. */
+export function highestVote(promises: readonly Register[]): Configuration | undefined {
+  const votes = promises.flatMap(({ vote }) => vote ?? []);
+  return votes.sort((a, b) => compareBallots(b.ballot, a.ballot))[0]?.successor;
+}
+
+/**
+ * The state of an acceptor that hears of newer configurations. Of its journals it keeps that of the configuration before the newest. Older
+ * ones are not needed: only complete acceptors vote on a successor, so a phase-2 quorum has inherited from them.
+ */
+export function withNewer(state: ConfigurationState, told: readonly Configuration[]): ConfigurationState {
+  const oldest = told[0]?.number ?? Infinity;
+  const newest = told.at(-1)?.number ?? 0;
+  return {
+    history: [...state.history.filter(({ number }) => number < oldest), ...told].slice(-HISTORY_MAX),
+    journals: state.journals.filter(({ number }) => number === newest - 1),
+    register: NO_CHANGE.register,
+  };
+}

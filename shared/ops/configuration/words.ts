@@ -1,0 +1,277 @@
+/** A change of the acceptors, for people: before it, while it goes on, and when it is done. */
+import { join } from 'node:path';
+import { START } from '../../client/local-ports.ts';
+import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../membership/configuration.ts';
+import type { Configuration } from '../../membership/configuration.ts';
+import { changeText, differencesOf } from '../../membership/differences.ts';
+import { bitCount } from '../../paxos/quorum/quorum.ts';
+import { table } from '../table.ts';
+import type { Plan } from './acceptors.ts';
+import { previousOf } from './progress.ts';
+import type { MemberProgress, Progress, View } from './progress.ts';
+
+/** After so long without progress, the reasons are shown. Milliseconds. */
+const STALLED_MS = 5_000;
+
+/** How many acceptors can be lost, whichever they are, besides the silent ones, with elections and writes going on. −1: no quorum. */
+export function lossesOf(configuration: Configuration, silent: readonly number[] = []): number {
+  const quorum = quorumOf(configuration);
+  const up = idsOf(configuration).reduce((set, id, at) => (silent.includes(id) ? set : set | (1 << at)), 0);
+  const fatal = Array.from({ length: up + 1 }, (_, lost) => lost).filter((lost) => !hasBothQuorums(quorum, up & ~lost));
+  return Math.min(...fatal.map(bitCount)) - 1;
+}
+
+/** The present members that do not vote. */
+export function outNow({ present, silentNow, cutOff = [] }: Plan): number[] {
+  return idsOf(present).filter((id) => silentNow.includes(id) || cutOff.includes(id));
+}
+
+/** The members of the successor that would not vote in it. */
+export function outThen(plan: Plan): number[] {
+  const out = [...plan.silentThen, ...plan.fullThen, ...cutOffThen(plan)];
+  return idsOf(plan.successor).filter((id) => out.includes(id));
+}
+
+/** The members that are cut off, and stay on their disks. */
+export function cutOffThen({ present, successor, cutOff = [] }: Plan): number[] {
+  return idsOf({
+    members: successor.members.filter((each) => cutOff.includes(each.acceptor) && positionIn(present, each) >= 0),
+  });
+}
+
+export function planLines(plan: Plan): string[] {
+  const { present, successor } = plan;
+  const row = (when: string, each: Configuration, silent: readonly number[]): string[] => [
+    when,
+    idsOf(each).join(', '),
+    quorumOf(each).name,
+    lossText(lossesOf(each)),
+    silent.length === 0 ? 'all answer' : outText(silent, lossesOf(each, silent)),
+  ];
+  return [
+    `Configuration ${String(successor.number)} would follow: ${changeText([present], successor)}.`,
+    ...differencesOf(present, successor).map(({ text }) => `  ${text}`),
+    '',
+    ...table(
+      ['', 'acceptors', 'quorums', 'survives', 'right now'],
+      [row('before', present, outNow(plan)), row('after', successor, outThen(plan))],
+    ),
+    '',
+    ...warningsOf(plan).map((warning) => `Warning: ${warning}`),
+    'Every log elects its leader anew. Each member copies the votes into a new journal, and needs space for both meanwhile.',
+    'Once it is agreed, there is no way back but a further change. Until it is done, keep all acceptors that answer running,',
+    'and delete no disk: a value may be on the old disks only.',
+  ];
+}
+
+/** A sentence about a plan, and what it is about, for those who say it in another language. */
+export interface Remark<Kind> {
+  readonly kind: Kind;
+  readonly text: string;
+  readonly acceptor?: number;
+}
+
+const RISKS = {
+  noLearner:
+    'no learner is connected to the acceptor that was asked. New leaders need a learner, so afterwards logs take no values until one runs.',
+  noQuorumNow:
+    'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
+  noQuorumThen: 'too few of the later acceptors can take part, so the change will be refused.',
+  unlearned:
+    'afterwards, no proposer and learner that answer would hear quorums with an acceptor in common, so nothing could be learned.',
+  noReserve: 'afterwards, the loss of one more acceptor can stop the cluster.',
+  weaker: 'afterwards, the cluster survives fewer losses.',
+  noGain: 'the cluster gets more acceptors, and survives no more losses than before.',
+} as const;
+
+export type Risk = keyof typeof RISKS | 'full' | 'stops' | 'unreached' | 'unchecked';
+
+export function warningsOf(plan: Plan): string[] {
+  return risksOf(plan).map(({ text }) => text);
+}
+
+export function risksOf(plan: Plan): Remark<Risk>[] {
+  const { present, successor, silentNow, fullThen, noLearner } = plan;
+  const [before, after] = [lossesOf(present), lossesOf(successor)];
+  const [now, then] = [lossesOf(present, silentNow), lossesOf(successor, outThen(plan))];
+  // Acceptors that are cut off from the proposers still agree to a change.
+  const isRefused = lossesOf(successor, outThen({ ...plan, cutOff: [] })) < 0;
+  const stops = `this change would stop the cluster: ${names(cutOffThen(plan))} cannot vote now, and the others are not a quorum afterwards.`;
+  const holds: readonly (readonly [keyof typeof RISKS, boolean])[] = [
+    ['noLearner', noLearner],
+    ['noQuorumNow', now < 0],
+    ['noQuorumThen', isRefused],
+    ['unlearned', plan.isUnlearned === true && then >= 0],
+    ['noReserve', then === 0],
+    ['weaker', then > 0 && after < before],
+    ['noGain', successor.members.length > present.members.length && after === before],
+  ];
+  return [
+    ...fullThen.map((acceptor) => ({
+      kind: 'full' as const,
+      acceptor,
+      text: `the disk of acceptor ${String(acceptor)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
+    })),
+    ...reachRisks(plan),
+    // A cluster that stands still already is not stopped by the change.
+    ...(then < 0 && !isRefused && lossesOf(present, outNow(plan)) >= 0
+      ? [{ kind: 'stops' as const, text: stops }]
+      : []),
+    ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
+  ];
+}
+
+function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {
+  const risks = [...new Set(unreached.map(({ acceptor }) => acceptor))].map((acceptor): Remark<Risk> => {
+    const who = unreached.filter((each) => each.acceptor === acceptor).map(({ by, why }) => `${by} (${why})`);
+    const text = `acceptor ${String(acceptor)} is not reached by ${who.join(', ')}. A role that reaches no quorum afterwards stops working. Open the network first.`;
+    return { kind: 'unreached', acceptor, text };
+  });
+  const text = `it is not known whether these reach the new acceptors: ${unchecked.join(', ')}.`;
+  return unchecked.length === 0 ? risks : [...risks, { kind: 'unchecked', text }];
+}
+
+function lossText(losses: number): string {
+  if (losses < 0) return 'no quorum';
+  return losses === 0 ? 'no loss' : `any ${String(losses)} ${losses === 1 ? 'loss' : 'losses'}`;
+}
+
+/** `acceptor 3 is out; survives no further loss` */
+function outText(silent: readonly number[], losses: number): string {
+  const rest = losses < 0 ? lossText(losses) : `survives ${lossText(losses).replace('loss', 'further loss')}`;
+  return `${names(silent)} ${silent.length === 1 ? 'is' : 'are'} out; ${rest}`;
+}
+
+/** What a change waits for before it is agreed. The acceptors say why only when they give up, so the likely causes come from the plan. */
+export function agreeingText({ successor, fullThen, silentNow, silentThen }: Plan): string {
+  // An id that stays may be silent now only because its old disk is gone.
+  const leaving = silentNow.filter((id) => !successor.members.some(({ acceptor }) => acceptor === id));
+  const silent = [...leaving, ...silentThen].sort((a, b) => a - b);
+  return [
+    'waiting for the acceptors to make their new journals and to agree, which can take a minute or more',
+    ...(fullThen.length === 0 ? [] : [`no space at ${names(fullThen)}`]),
+    ...(silent.length === 0 ? [] : [`no answer from ${names(silent)}`]),
+  ].join('; ');
+}
+
+/** Gives a short line for each report of one wait. While nothing moves, a line follows for each member that is not complete. */
+export function progressLines(): (members: readonly MemberProgress[], nowMs: number) => string[] {
+  let last = { mark: '', atMs: 0 };
+  return (members, nowMs) => {
+    const mark = JSON.stringify(members.map(({ state, copied, logs }) => [state, copied, logs]));
+    if (mark !== last.mark) last = { mark, atMs: nowMs };
+    if (members.length === 0) return ['no acceptor that answers has heard of the change yet'];
+    const open = members.filter(({ state }) => state !== 'complete');
+    const [slowest] = open
+      .filter(({ state, logs }) => state === 'copying' && logs > 0)
+      .sort((a, b) => a.copied / a.logs - b.copied / b.logs);
+    return [
+      `${String(members.length - open.length)} of ${String(members.length)} complete` +
+        (slowest === undefined ? '' : `; ${memberText({ ...slowest, trouble: '' })}`),
+      ...(nowMs - last.atMs < STALLED_MS ? [] : open.map((member) => `         ${memberText(member)}`)),
+    ];
+  };
+}
+
+/** `acceptors 1, 2 are complete; acceptor 3 has copied 10 of 200 logs` */
+export function membersText(members: readonly MemberProgress[]): string {
+  const complete = members.filter(({ state }) => state === 'complete').map(({ acceptor }) => acceptor);
+  if (complete.length === members.length) return 'all are complete';
+  const others = members.filter(({ state }) => state !== 'complete').map(memberText);
+  const who = complete.length === 1 ? `acceptor ${complete.join()} is` : `acceptors ${complete.join(', ')} are`;
+  return [...(complete.length === 0 ? [] : [`${who} complete`]), ...others].join('; ');
+}
+
+function memberText({ acceptor, state, copied, logs, trouble }: MemberProgress): string {
+  const doing =
+    state === 'copying'
+      ? copyingText(copied, logs)
+      : state === 'silent'
+        ? 'does not answer on its disk'
+        : 'does not take part yet';
+  return `acceptor ${String(acceptor)} ${doing}${trouble === '' ? '' : ` (${trouble})`}`;
+}
+
+function copyingText(copied: number, logs: number): string {
+  if (logs === 0) return 'is asking which logs to copy';
+  return `has copied ${String(copied)} of ${String(logs)} logs${copied === logs ? ' listed so far' : ''}`;
+}
+
+/** A cluster of `npm start`. */
+export interface Local {
+  /** Its data folder, if that is known. */
+  readonly data: string | undefined;
+}
+
+export function doneLines(chosen: Configuration, view: View, { members }: Progress, local?: Local): string[] {
+  const previous = previousOf(view, chosen);
+  // A later change may have brought an acceptor back.
+  const kept = [...idsOf(chosen), ...members.map(({ acceptor }) => acceptor)];
+  const left = (previous === undefined ? [] : idsOf(previous)).filter((id) => !kept.includes(id));
+  const hasDiskLeft = previous?.members.some((member) => positionIn(chosen, member) < 0) ?? true;
+  const keepsOne = mayLackFirst(view);
+  const done = `done     ${membersText(members)}.${hasDiskLeft && !keepsOne ? ' No disk that has left is needed any more.' : ''}`;
+  if (left.length === 0) return keepsOne && local === undefined ? [done, KEEP_ONE] : [done];
+  const first = view.history.find(({ number }) => number === 1);
+  if (local !== undefined && first !== undefined) return [done, ...leftLocally(left, idsOf(first), local)];
+  const stop = `stop ${names(left)} and delete ${left.length === 1 ? 'its' : 'their'} data.`;
+  if (!keepsOne) return [done, `You can ${stop}`];
+  return [done, KEEP_ONE, `${left.length === 1 ? 'If that is another one' : 'Apart from that one'}, you can ${stop}`];
+}
+
+const KEEP_ONE =
+  'Keep one of the acceptors in --acceptors running with its data, if only as a spare: a role that starts asks them where the members are, and an empty one cannot tell it.';
+
+/** Whether no member is at an address of the first configuration any more, or the history is too long to tell. */
+export function mayLackFirst({ history, present }: View): boolean {
+  const first = history.find(({ number }) => number === 1);
+  const isMember = ({ acceptor, address }: Configuration['members'][number]): boolean =>
+    present.members.some((member) => member.acceptor === acceptor && member.address === address);
+  return first?.members.some(isMember) !== true;
+}
+
+function leftLocally(left: readonly number[], first: readonly number[], { data }: Local): string[] {
+  const [staying, further] = [left.filter((id) => first.includes(id)), left.filter((id) => !first.includes(id))];
+  const folders = further.map((id) => join(data ?? '', `acceptor-${String(id)}`)).join(' and ');
+  return [
+    further.length > 0 &&
+      `You can delete ${folders}${data === undefined ? ' in the data folder' : ''}. ${START} then stops ${names(further)}.`,
+    staying.length > 0 &&
+      `${START} keeps ${names(staying)} running as ${staying.length === 1 ? 'a spare' : 'spares'}: it always runs the first acceptors.`,
+  ].filter((line) => line !== false);
+}
+
+/** The words that came with a change, in quotes; empty if they are those of `changeText`, in any order. */
+export function remarkText(history: readonly Configuration[], next: Configuration): string {
+  const stepsOf = (text: string): string => text.split(', ').sort().join();
+  return next.change === '' || stepsOf(next.change) === stepsOf(changeText(history, next))
+    ? ''
+    : JSON.stringify(next.change);
+}
+
+export function historyLines(history: readonly Configuration[]): string[] {
+  const hasRemarks = history.some((each) => remarkText(history, each) !== '');
+  return table(
+    ['number', 'when', 'by', 'change', 'acceptors', 'quorums', 'id', ...(hasRemarks ? ['remark (not checked)'] : [])],
+    history.map((each) => [
+      String(each.number),
+      whenOf(each) ?? '–',
+      each.by || '–',
+      changeText(history, each),
+      idsOf(each).join(', '),
+      each.quorum,
+      each.id,
+      ...(hasRemarks ? [remarkText(history, each)] : []),
+    ]),
+  );
+}
+
+/** Undefined for the first configuration. */
+export function whenOf({ atMs }: Configuration): string | undefined {
+  const when = new Date(atMs);
+  return atMs === 0 || Number.isNaN(when.getTime()) ? undefined : when.toISOString().replace(/\.\d+Z$/, 'Z');
+}
+
+export function names(ids: readonly number[], role = 'acceptor'): string {
+  return `${role}${ids.length === 1 ? '' : 's'} ${ids.join(', ')}`;
+}

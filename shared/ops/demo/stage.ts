@@ -1,0 +1,429 @@
+/** What a demonstration is played on: a running cluster, the events of its members, and faults that are healed at the end. */
+import { randomBytes } from 'node:crypto';
+import { faults } from '../../client/faults.ts';
+import { ClientError, connect } from '../../client/index.ts';
+import { memberShort, mergeTraces } from '../../client/trace.ts';
+import type { FaultAction, FaultDirection } from '../../client/faults.ts';
+import type { SynodClient } from '../../client/index.ts';
+import type { MergedTrace, Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
+import { sleep } from '../../client/retry.ts';
+import { realClock } from '../../process/clock.ts';
+import { gather } from '../gather.ts';
+import type { Member } from '../gather.ts';
+import type { Reach } from '../reach.ts';
+import type { Place, RoleName } from '../endpoints.ts';
+import { lanesOf, Rows } from '../trace/rows.ts';
+import type { Row } from '../trace/rows.ts';
+import { describe } from '../trace/words.ts';
+import { isTold, those } from './claims.ts';
+import type { Events, Verdict } from './claims.ts';
+import { Picture } from './picture.ts';
+import type { Band } from './picture.ts';
+import type { Teller, Words } from './teller.ts';
+
+/** Kills a proposer's process and waits until it is gone. Only possible for a cluster that ends with the demonstration. */
+export type Kill = (proposer: number) => Promise<void>;
+
+export interface StageOptions {
+  readonly demo: string;
+  /** Is called once for each stage, when its lanes are known. */
+  readonly teller: (stage: Stage) => Teller;
+  /** Interrupts the demonstration. */
+  readonly signal: AbortSignal;
+  /** How long the teller may hold up all scenes together. Faults and proposals last that much longer. Milliseconds, default 0. */
+  readonly heldMsMax?: number;
+  /** Roles with lanes. */
+  readonly drawn: readonly RoleName[];
+  /** Events that are not drawn, because others show the same. */
+  readonly omitted: readonly (TraceMessage | TraceKind)[];
+  readonly kill: Kill | undefined;
+}
+
+/** A demonstration that cannot go on, or whose text the events contradict. */
+export class DemoError extends Error {}
+
+/** This try shows neither that the text is right nor that it is wrong. Another one, with a new log, may. */
+export class InconclusiveError extends DemoError {}
+
+/** Something came too late between two messages. */
+export class TooLateError extends InconclusiveError {
+  constructor(what: string) {
+    super(`${what}: this machine is busy`);
+  }
+}
+
+/** If this process is killed, its faults end after this time. */
+const FAULT_MS = 180_000;
+/** Time limit for what must happen. Generous, because a busy machine is slow, not wrong. */
+const WAIT_MS = 30_000;
+/** Short, because some scenes react to what they see. */
+const SETTLE_MS = 60;
+const FLUSH_MS = 120;
+/** Time limit for hearing of what members have already done. */
+const TOLD_MS = 10_000;
+const PROPOSE_MS = 60_000;
+
+/** Housekeeping of the cluster, which says nothing about Paxos. */
+const HIDDEN: ReadonlySet<string> = new Set([
+  ...['synced', 'trimmed', 'peer', 'pause', 'lost', 'unfound'],
+  ...['ask', 'would-promise', 'tell', 'fetch', 'alive', 'heartbeat', 'finish'],
+]);
+
+export class Stage {
+  /** The events of the log, in one order. */
+  readonly events: Traced[] = [];
+  readonly picture: Picture;
+  /** The members of each role: `a1`, `a2`, … */
+  readonly acceptors: readonly string[];
+  readonly proposers: readonly string[];
+  readonly learners: readonly string[];
+  /** The members that are drawn. */
+  readonly lanes: readonly string[];
+  log = '';
+  readonly #reach: Reach;
+  readonly #options: StageOptions;
+  readonly #places: readonly Place[];
+  readonly #teller: Teller;
+  readonly #clients: SynodClient[] = [];
+  /** Where each fault is that is not known to be healed, by its id. */
+  readonly #faults = new Map<string, Place>();
+  readonly #began = performance.now();
+  /** The sending of each received message. */
+  readonly #sendings = new Map<Traced, Traced>();
+  readonly #waiting = new Rows(false);
+  /** What is drawn only once although it may repeat: requests for what is still missing. */
+  readonly #once = new Set<string>();
+  #merged: MergedTrace | undefined;
+  #stop = new AbortController();
+  /** Why a trace has a gap. */
+  #lost: string | undefined;
+  /** The member that was removed on purpose, so that its trace may end. */
+  #removed = '';
+  #drawn = 0;
+  #claims = 0;
+  #cancelFlush: (() => void) | undefined;
+
+  constructor(reach: Reach, options: StageOptions) {
+    this.#reach = reach;
+    this.#options = options;
+    this.#places = reach.endpoints.places;
+    const lanes = (...roles: readonly RoleName[]): string[] =>
+      lanesOf(this.#places.filter(({ role }) => roles.includes(role)));
+    this.acceptors = lanes('acceptor');
+    this.proposers = lanes('proposer');
+    this.learners = lanes('learner');
+    this.lanes = lanes(...options.drawn);
+    this.picture = new Picture(this.lanes);
+    this.#teller = options.teller(this);
+    // A proposal may wait for long. It fails when its client is closed.
+    options.signal.addEventListener('abort', this.#closeClients);
+  }
+
+  /** The number of acceptors in a majority. */
+  get quorum(): number {
+    return Math.floor(this.acceptors.length / 2) + 1;
+  }
+
+  /** The time after which a fault ends by itself. Milliseconds. */
+  get faultMs(): number {
+    return FAULT_MS + (this.#options.heldMsMax ?? 0);
+  }
+
+  /** After `close`: the members that did not answer when their faults were to be healed. */
+  get unhealed(): Place[] {
+    return [...new Set(this.#faults.values())];
+  }
+
+  /** Begins with a log that nobody has used, and forgets the events of the one before. */
+  async newLog(): Promise<void> {
+    if (this.#merged !== undefined) await this.settle();
+    this.#flush();
+    this.#stop.abort();
+    const stop = new AbortController();
+    this.#stop = stop;
+    this.log = `demo-${this.#options.demo}-${randomBytes(3).toString('hex')}`;
+    this.events.length = 0;
+    this.#sendings.clear();
+    this.#once.clear();
+    const merged = mergeTraces(
+      this.#places.map(({ address }) => address),
+      {
+        log: this.log,
+        tls: this.#reach.tls,
+        values: true,
+        settleMs: SETTLE_MS,
+        signal: stop.signal,
+        onChange: ({ address, change, why }) => {
+          const name = this.#places.filter((each) => each.address === address).map(memberShort)[0] ?? address;
+          if (change === 'lost' && name !== this.#removed) this.#lost ??= `the trace of ${name} has a gap: ${why}`;
+        },
+      },
+    );
+    this.#merged = merged;
+    await merged.ready;
+    void this.#follow(merged);
+  }
+
+  /** The sending of a received message, if it was seen. */
+  sendingOf(received: Traced): Traced | undefined {
+    return this.#sendings.get(received);
+  }
+
+  /** The present state of the members. */
+  members(): Promise<Member[]> {
+    return gather(this.#reach, { log: this.log, all: false, logsMax: 1 });
+  }
+
+  title(text: Words): void {
+    this.#teller.title(text);
+  }
+
+  /** `band`: what the picture shows of this scene. Without it, the scene is only told as text. */
+  async scene(text: Words, band?: Band): Promise<void> {
+    await this.settle();
+    this.#flush();
+    // What happens while the reader reads belongs to no scene.
+    this.picture.scene(undefined);
+    await this.#teller.before?.(text);
+    this.#flush();
+    this.picture.scene(band);
+    this.#teller.scene(text, band !== undefined);
+  }
+
+  /** A scene that cannot wait for the reader, because the cluster goes on by itself. It is not in the picture. */
+  async nextScene(text: Words): Promise<void> {
+    await this.settle();
+    this.#flush();
+    this.picture.scene(undefined);
+    this.#teller.scene(text, false);
+  }
+
+  say(text: Words): void {
+    this.#flush();
+    this.#teller.say(text);
+  }
+
+  /** States something that the events must confirm. Throws a DemoError if they do not, or if some are missing. */
+  claim(text: Words, check: Verdict): void {
+    this.#flush();
+    requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
+    this.#claims++;
+    this.#teller.claim(text, check);
+    if (!check.holds) throw contradiction(text.en, check);
+  }
+
+  end(): void {
+    this.#flush();
+    this.#teller.end(this.#claims, performance.now() - this.#began, this.log, this.#options.kill === undefined);
+  }
+
+  /** Waits until the events show something, and returns it. Throws a DemoError if that takes too long. */
+  async until<T>(what: string, find: (events: Events) => T | undefined | false, msMax = WAIT_MS): Promise<T> {
+    const found = await this.maybe(find, msMax);
+    if (found !== undefined) return found;
+    requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
+    throw new DemoError(`this did not happen within ${String(msMax / 1_000)} s: ${what}`);
+  }
+
+  /** Like `until`, for what need not happen: undefined if it did not in time. */
+  async maybe<T>(find: (events: Events) => T | undefined | false, msMax: number): Promise<T | undefined> {
+    for (const end = realClock.now() + msMax; ;) {
+      const found = find(this.events);
+      if (found !== undefined && found !== false) return found;
+      if (this.#options.signal.aborted) throw new DemoError('interrupted');
+      if (realClock.now() >= end) return undefined;
+      await this.#sleep(5);
+    }
+  }
+
+  /** Waits until these learners have applied a slot. */
+  async applied(slot: number, learners = this.learners): Promise<void> {
+    await this.until('the learners apply it', (events) =>
+      learners.every((by) => those(events, 'applied', { by, slot }).length > 0),
+    );
+  }
+
+  /**
+   * Waits until all events so far have arrived, and then for a short silence. Members are asked how far they are, because events can take
+   * long on a busy machine. The silence is limited: a cluster need not come to rest.
+   */
+  async settle(): Promise<void> {
+    const members = await this.members();
+    await this.maybe((events) => members.every((member) => isTold(events, member)), TOLD_MS);
+    for (let tries = 0; tries < 5; tries++) {
+      const drawn = this.#drawn;
+      await this.#sleep(2 * SETTLE_MS);
+      if (this.#drawn === drawn) return;
+    }
+  }
+
+  /** A client that knows all members or, of the role of `only`, just that one. */
+  client(only?: string): SynodClient {
+    const addresses = (role: RoleName): string[] => {
+      const all = this.#places.filter((each) => each.role === role);
+      const chosen = all.filter((each) => memberShort(each) === only);
+      return (chosen.length > 0 ? chosen : all).map(({ address }) => address);
+    };
+    const [proposers, learners] = [addresses('proposer'), addresses('learner')];
+    this.#options.signal.throwIfAborted();
+    const timeoutMs = PROPOSE_MS + (this.#options.heldMsMax ?? 0);
+    const client = connect({ proposers, learners, timeoutMs, tls: this.#reach.tls });
+    this.#clients.push(client);
+    return client;
+  }
+
+  /** The values in the log that took effect, in order; `learner`: only what that one has. */
+  async values(learner?: string): Promise<string[]> {
+    const { entries } = await this.client(learner).read(this.log, { linearizable: learner === undefined });
+    return entries.map(({ value }) => Buffer.from(value).toString());
+  }
+
+  /** Cuts members off from one another; `one`: only messages from the first to the second are lost. Returns what `heal` takes. */
+  async cut(left: readonly string[], right: readonly string[], way: 'both' | 'one' = 'both'): Promise<string[]> {
+    const [out, back]: FaultDirection[] = way === 'one' ? ['out', 'in'] : ['both', 'both'];
+    const made = [this.#make({ kind: 'cut' }, left, right, out), this.#make({ kind: 'cut' }, right, left, back)];
+    const ids = (await Promise.all(made)).flat();
+    this.picture.cut(left, right, ids, Date.now());
+    if (way === 'both') this.picture.cut(right, left, ids, Date.now());
+    return ids;
+  }
+
+  /** Cuts members off from all others. */
+  async isolate(names: readonly string[]): Promise<void> {
+    const others = [...this.proposers, ...this.acceptors, ...this.learners].filter((name) => !names.includes(name));
+    await this.cut(names, others);
+  }
+
+  /** Delays the messages from the first to the second. */
+  async hold(ms: number, left: readonly string[], right: readonly string[]): Promise<void> {
+    await this.#make({ kind: 'delay', ms, jitterMs: 0 }, left, right, 'out');
+  }
+
+  /** Ends these faults, by default all of this demonstration. Those of a member that does not answer are tried again at the end. */
+  async heal(ids: readonly string[] = [...this.#faults.keys()]): Promise<void> {
+    if (ids.length === 0) return;
+    this.picture.heal(ids, Date.now());
+    await Promise.all(
+      this.#places.map(async (place) => {
+        const own = ids.filter((id) => this.#faults.get(id) === place);
+        if (own.length === 0) return;
+        const isHealed = await faults.heal(place.address, own, this.#reach.timeoutMs, this.#reach.tls).then(
+          () => true,
+          // A member that is down has no faults any more.
+          (error: unknown) => error instanceof ClientError && error.refused,
+        );
+        if (isHealed) for (const id of own) this.#faults.delete(id);
+      }),
+    );
+  }
+
+  /** Removes a proposer: kills its process if possible, otherwise isolates it. Says which. */
+  async remove(proposer: string): Promise<Words> {
+    this.#removed = proposer;
+    const { kill } = this.#options;
+    await (kill === undefined ? this.isolate([proposer]) : kill(Number(proposer.slice(1))));
+    const how =
+      kill === undefined
+        ? { en: 'is cut off from everybody', zh: '与所有人的联系都被切断' }
+        : { en: 'is dead (SIGKILL)', zh: '已被杀死（SIGKILL）' };
+    if (kill !== undefined) this.picture.cut([proposer], this.acceptors, [], Date.now());
+    this.picture.mark(proposer, how.en, Date.now());
+    return how;
+  }
+
+  /** Heals all faults at once, and then waits until the reader has seen everything. */
+  async close(): Promise<void> {
+    this.#flush();
+    await this.heal();
+    this.#closeClients();
+    this.#options.signal.removeEventListener('abort', this.#closeClients);
+    this.#stop.abort();
+    await this.#teller.printed?.();
+  }
+
+  readonly #closeClients = (): void => {
+    for (const client of this.#clients.splice(0)) client.close();
+  };
+
+  async #make(
+    action: FaultAction,
+    at: readonly string[],
+    others: readonly string[],
+    direction: FaultDirection = 'both',
+  ): Promise<string[]> {
+    const placesOf = (names: readonly string[]): Place[] =>
+      this.#places.filter((each) => names.includes(memberShort(each)));
+    const peers = placesOf(others).map(({ role, id }) => ({ role, id }));
+    const { timeoutMs, tls } = this.#reach;
+    const made = placesOf(at).map(async (place) => {
+      const id = `demo-${randomBytes(3).toString('hex')}`;
+      this.#faults.set(id, place);
+      try {
+        await faults.add(place.address, { id, action, peers, direction, forMs: this.faultMs }, timeoutMs, tls);
+      } catch (error) {
+        if (error instanceof ClientError && error.outcome === 'none') this.#faults.delete(id);
+        throw error;
+      }
+      return id;
+    });
+    // After a failure, healing must not overtake the faults that are still on their way.
+    await Promise.allSettled(made);
+    return Promise.all(made);
+  }
+
+  async #follow(merged: MergedTrace): Promise<void> {
+    for await (const event of merged) {
+      // The trace of the log before may still return some events.
+      if (event.log !== this.log) continue;
+      this.events.push(event);
+      const sending = merged.sendingOf(event);
+      if (sending !== undefined) this.#sendings.set(event, sending);
+      this.#teller.event?.(event);
+      this.picture.event(event);
+      if (!this.#isDrawn(event)) continue;
+      this.#drawn++;
+      this.#waiting.push(event, sending);
+      this.#cancelFlush ??= realClock.after(FLUSH_MS, () => {
+        this.#flush();
+      });
+    }
+  }
+
+  #isDrawn(event: Traced): boolean {
+    const what = event.message ?? event.kind;
+    // A message is drawn where it is received.
+    if (event.kind === 'sent' || HIDDEN.has(what) || this.#options.omitted.includes(what)) return false;
+    if (what !== 'gap' && what !== 'votes') return true;
+    const peer = event.peer === undefined ? '' : memberShort(event.peer);
+    const key = `${memberShort(event.member)} ${peer} ${describe(event)}`;
+    const isNew = !this.#once.has(key);
+    this.#once.add(key);
+    return isNew;
+  }
+
+  #flush(): void {
+    this.#cancelFlush?.();
+    this.#cancelFlush = undefined;
+    for (const row of this.#waiting.flush()) for (const drawn of within(row, this.lanes)) this.#teller.row(drawn);
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return sleep(realClock, ms, this.#options.signal);
+  }
+}
+
+/** The part of a row that belongs to these lanes, if there is any. */
+function within(row: Row, lanes: readonly string[]): Row[] {
+  const to = row.to.filter((lane) => lanes.includes(lane));
+  return !lanes.includes(row.from) || (row.to.length > 0 && to.length === 0) ? [] : [{ ...row, to }];
+}
+
+/** Throws an InconclusiveError if events are missing: then nothing is confirmed, and nothing refuted. `lost`: why a trace has a gap. */
+export function requireAllEvents(dropped: number, lost: string | undefined): void {
+  const gap = dropped > 0 ? `${String(dropped)} events were lost on the way` : lost;
+  if (gap !== undefined) throw new InconclusiveError(gap);
+}
+
+export function contradiction(text: string, { because }: Verdict): DemoError {
+  return new DemoError(`the events contradict what is told: "${text}"; instead: ${because}`);
+}

@@ -1,0 +1,190 @@
+/** What all members say of themselves and of their logs, gathered at once; those that are down are part of the answer. */
+import { clientHeader } from '../client/client.ts';
+import { ClientError } from '../client/index.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { Connection } from '../rpc/connection.ts';
+import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
+import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import { openTo } from './reach.ts';
+import type { Reach } from './reach.ts';
+import { Endpoints } from './endpoints.ts';
+import type { Place } from './endpoints.ts';
+import { withConfigured } from './configured.ts';
+import { onceEach } from './identities.ts';
+import { laterOf, marked } from './later.ts';
+import type { Member, Said } from './member.ts';
+
+export type { Member, Said } from './member.ts';
+
+export interface Wanted {
+  /** Only this log. Default: all, page by page, up to `logsMax`. */
+  readonly log?: string;
+  readonly all: boolean;
+  readonly logsMax: number;
+}
+
+/** For questions that a command can do without. Milliseconds. */
+const BRIEF_MS = 2_000;
+/** What a member puts on one page, if it has so many. */
+const PAGE_LOGS = 1_000;
+
+/** Asks every member, and adds those that the others are configured with; never fails. `ask`: how one is asked. */
+export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
+  const { endpoints } = reach;
+  const asked = await Promise.all(endpoints.places.map((place) => ask(place, wanted, reach)));
+  const later = laterOf(asked);
+  const unasked = (endpoints.roles.includes('acceptor') ? (later?.members ?? []) : []).filter(
+    ({ acceptor, address }) =>
+      !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
+  );
+  const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
+  const found = await Promise.all(
+    unasked.map(({ acceptor: id, address }) => ask({ role: 'acceptor', id, address, listening: true }, wanted, brief)),
+  );
+  const answered = found.filter(({ said }) => typeof said !== 'string');
+  // One process can have two addresses, such as a name and its IP address. The one in the configuration counts.
+  const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
+  const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
+  // Those that were asked later may know a newer one, and `withConfigured` goes by that.
+  const believed = laterOf(all) ?? later;
+  return withConfigured(
+    all.map((member) => marked(member, believed)),
+    endpoints,
+  );
+}
+
+/**
+ * The same, with the acceptors as they are after changes (R17): under their own ids, with those that were added, and without those that
+ * were removed and are gone. `spares`: also with those that run and are no members.
+ */
+export async function withPresentAcceptors<R extends Reach>(reach: R, { spares }: { spares: boolean }): Promise<R> {
+  const { places, source, notFound, portBase } = reach.endpoints;
+  const endpoints = new Endpoints(reach.endpoints.of('acceptor'), source);
+  const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
+  const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
+  if (laterOf(members) === undefined && members.every(({ spare }) => spare === undefined)) return reach;
+  const acceptors = members
+    .filter(({ spare, said }) => spare !== 'unlisted' || (spares && typeof said !== 'string'))
+    .map(({ place, id, spare }) => ({ ...place, id, listening: place.listening && (spares || spare === undefined) }));
+  const all = [...acceptors, ...places.filter(({ role }) => role !== 'acceptor')];
+  return { ...reach, endpoints: new Endpoints(all, source, notFound, portBase) };
+}
+
+/**
+ * `reach` with one address for each process of these roles that answers, and with the ids that they tell in place of their positions. A silent
+ * address stays, with the id that the others have for it, or else a guess.
+ */
+export async function withOwnIds<R extends Reach>(reach: R, roles: readonly Place['role'][]): Promise<R> {
+  const { places, source, notFound, portBase } = reach.endpoints;
+  const endpoints = new Endpoints(
+    places.filter(({ role }) => roles.includes(role)),
+    source,
+  );
+  const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
+  const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
+  const kept = onceEach(members);
+  const own = places.flatMap((place) => {
+    const member = members.find((each) => each.place === place);
+    if (member === undefined) return place;
+    return kept.includes(member) ? { ...place, id: member.id } : [];
+  });
+  return { ...reach, endpoints: new Endpoints(own, source, notFound, portBase) };
+}
+
+function diskOf({ said }: Member): string | undefined {
+  const disk = typeof said !== 'string' && said.role === 'acceptor' ? said.status.introduction?.disk : undefined;
+  return disk === undefined || disk.length === 0 ? undefined : Buffer.from(disk).toString('hex');
+}
+
+function isMember({ place, id, said, spare }: Member, acceptor: number): boolean {
+  return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && spare === undefined;
+}
+
+/** What one member says, or why it says nothing; never fails. */
+export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Promise<Member> {
+  const { role, id, address, listening } = place;
+  if (!listening) return { place, id, said: 'down: nothing listens there' };
+  let connection: Connection | undefined;
+  try {
+    connection = await openTo(reach, role, address, reach.timeoutMs);
+    const said = await askMember(connection, place, wanted, reach.timeoutMs);
+    return { place, id: idOf(said) ?? id, said };
+  } catch (error) {
+    const why = messageOf(error);
+    const isOther = isUnimplemented(error);
+    const deniesCaller = error instanceof ClientError && error.code === 'PERMISSION_DENIED';
+    return { place, id, said: why, isOther, deniesCaller, ...(why.includes(NO_ADDRESS) ? { absent: 'missing' } : {}) };
+  } finally {
+    connection?.close();
+  }
+}
+
+function isUnimplemented(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
+}
+
+/** What gRPC says of a name that has no address, as that of a pod which was not started. */
+const NO_ADDRESS = 'Name resolution failed';
+
+async function askMember(connection: Connection, place: Place, wanted: Wanted, timeoutMs: number): Promise<Said> {
+  const header = clientHeader();
+  const call = { timeoutMs };
+  const page = (after: string): { header: typeof header; log: string; after: string; limit: number; all: boolean } => ({
+    header,
+    log: wanted.log ?? '',
+    after,
+    limit: Math.min(PAGE_LOGS, wanted.logsMax),
+    all: wanted.all,
+  });
+  switch (place.role) {
+    case 'acceptor': {
+      const status = await connection.unary(AcceptorServiceService.status, { header }, call);
+      // Until it may speak, it says why, and nothing about logs.
+      const logs = status.speaks
+        ? await pages(wanted, (after) => connection.unary(AcceptorServiceService.logs, page(after), call))
+        : [];
+      return { role: 'acceptor', status, logs };
+    }
+    case 'proposer': {
+      const status = await connection.unary(ProposerServiceService.status, { header }, call);
+      const logs = await pages(wanted, (after) =>
+        connection.unary(ProposerServiceService.logs, { ...page(after), led: false }, call),
+      );
+      return { role: 'proposer', status, logs };
+    }
+    case 'learner': {
+      const status = await connection.unary(LearnerServiceService.status, { header }, call);
+      const logs = await pages(wanted, (after) => connection.unary(LearnerServiceService.logs, page(after), call));
+      return { role: 'learner', status, logs };
+    }
+  }
+}
+
+async function pages<L extends { readonly log: string }>(
+  wanted: Wanted,
+  ask: (after: string) => Promise<{ readonly logs: readonly L[]; readonly more: boolean }>,
+): Promise<L[]> {
+  const found: L[] = [];
+  for (let after = ''; found.length < wanted.logsMax;) {
+    const { logs, more } = await ask(after).catch((error: unknown) => {
+      // A member in another language may tell its status and nothing more.
+      if (isUnimplemented(error)) return { logs: [], more: false };
+      throw error;
+    });
+    if (logs.length > PAGE_LOGS || logs.some(({ log }) => log.length > LIMITS.logNameBytesMax))
+      throw new SynodError('INTERNAL', 'its list of logs is not one that a member makes');
+    found.push(...logs);
+    // Only a full page has another one after it. Anybody may listen at a guessed address, and would be asked once for each log.
+    const last = logs[PAGE_LOGS - 1];
+    if (!more || last === undefined) break;
+    after = last.log;
+  }
+  return found.slice(0, wanted.logsMax);
+}
+
+function idOf(said: Said): number | undefined {
+  const id = said.role === 'acceptor' ? said.status.introduction?.acceptor : said.status.header?.id;
+  return id === 0 ? undefined : id;
+}

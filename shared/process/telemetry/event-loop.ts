@@ -1,0 +1,51 @@
+import { everyMs } from '../../base/every.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Metrics } from './metrics.ts';
+
+/** A shorter interval would cost an idle process more than its own work. */
+const TICK_MS = 100;
+
+/**
+ * Measures how long the event loop is blocked: a timer is due every 100 ms, and the time by which it is late is how long everything
+ * else in the process had to wait as well. A block that ends before the timer is due does not count, so the result is up to 100 ms too
+ * low. That is exact enough for what it is used for: `/livez`, `/readyz` of acceptors, and alerts on half a second and more.
+ */
+export class EventLoop {
+  readonly #clock: Clock;
+  readonly #stop: () => void;
+  #expected: number;
+  #worst = 0;
+  #last = 0;
+
+  constructor(clock: Clock, role: string, metrics: Metrics | undefined) {
+    this.#clock = clock;
+    this.#expected = clock.now() + TICK_MS;
+    this.#stop = everyMs(clock, TICK_MS, () => {
+      const now = clock.now();
+      this.#last = Math.max(0, now - this.#expected);
+      this.#worst = Math.max(this.#worst, this.#last);
+      this.#expected = now + TICK_MS;
+    });
+    metrics?.gaugeOf(
+      `synod_${role}_event_loop_lag_seconds`,
+      'Longest delay of a timer since the last scrape',
+      () => this.takeWorstMs() / 1_000,
+    );
+  }
+
+  /** By how many milliseconds the last timer was late, or the next one is late already. */
+  get lagMs(): number {
+    return Math.max(this.#last, this.#clock.now() - this.#expected, 0);
+  }
+
+  /** The greatest lag since the last call, in milliseconds. */
+  takeWorstMs(): number {
+    const worst = Math.max(this.#worst, this.lagMs);
+    this.#worst = 0;
+    return worst;
+  }
+
+  stop(): void {
+    this.#stop();
+  }
+}

@@ -1,0 +1,67 @@
+/** A process that goes on with a file that was removed or replaced loses what it writes, and no call fails. So it looks, and ends. */
+import { join } from 'node:path';
+import type { Disk } from '../base/disk.ts';
+import { inodeOf } from './whole-file.ts';
+
+const LOOK_MS = 250;
+
+type OnGone = (reason: string) => void;
+type Inodes = readonly (readonly [path: string, inode: string | undefined])[];
+
+/** Calls `onGone` once, if the name leads to another file than now, or to none. Returns the function that ends this. */
+export function watchFile(file: string, onGone: OnGone): () => void {
+  const inodes = [[file, inodeOf(file)]] as const;
+  return watch(() => inodes, onGone);
+}
+
+/** The same for the files with this ending that are written through the returned disk, until they are removed through it. */
+export function watchDisk(
+  disk: Disk,
+  folder: string,
+  ending: string,
+  onGone: OnGone,
+): { readonly disk: Disk; readonly unwatch: () => void } {
+  const inodes = new Map<string, string | undefined>();
+  const watched: Disk = {
+    list: () => disk.list(),
+    syncFolder: () => disk.syncFolder(),
+    freeBytes: disk.freeBytes,
+    async open(name, mode) {
+      const file = await disk.open(name, mode);
+      const path = join(folder, name);
+      if (mode !== 'read') inodes.set(path, inodeOf(path));
+      return file;
+    },
+    async rename(from, to) {
+      await disk.rename(from, to);
+      inodes.set(join(folder, to), inodes.get(join(folder, from)));
+      inodes.delete(join(folder, from));
+    },
+    remove(name) {
+      inodes.delete(join(folder, name));
+      return disk.remove(name);
+    },
+  };
+  return { disk: watched, unwatch: watch(() => [...inodes].filter(([path]) => path.endsWith(ending)), onGone) };
+}
+
+function watch(inodes: () => Inodes, onGone: OnGone): () => void {
+  const gone = (): string | undefined => {
+    try {
+      return inodes().find(([file, inode]) => inode === undefined || inodeOf(file) !== inode)?.[0];
+    } catch {
+      // If the disk fails, the next write says so.
+      return undefined;
+    }
+  };
+  const timer = setInterval(() => {
+    const file = gone();
+    if (file === undefined) return;
+    clearInterval(timer);
+    onGone(`${file} was removed or replaced while it was open`);
+  }, LOOK_MS);
+  timer.unref();
+  return () => {
+    clearInterval(timer);
+  };
+}

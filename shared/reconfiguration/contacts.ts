@@ -1,0 +1,151 @@
+/**
+ * Acceptors tell one another every second where they stand. That is how all hear of a new configuration (R17), and how an empty disk in
+ * the place of a member is noticed.
+ */
+import { holdBothQuorums, quorumOf } from '../membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
+import { withoutQuorum } from '../membership/refusals.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Standing } from '../wire/codec/succession.ts';
+import { gather, setOf } from './peer.ts';
+import type { Peer } from './peer.ts';
+
+/** An acceptor where it is expected, on whatever disk. */
+export type Place = Pick<ConfigurationMember, 'acceptor' | 'address' | 'isPinned'> & { readonly disk?: string };
+
+/** This acceptor, as its parts see it. */
+export interface Own {
+  readonly acceptor: number;
+  readonly disk: string;
+  /** The configurations that it knows, the newest last. */
+  readonly history: readonly Configuration[];
+  /** A successor that has its vote. */
+  readonly proposed: Configuration | undefined;
+  /** The acceptors in its settings. */
+  readonly listed: readonly Place[];
+  /** Where it reaches an acceptor. */
+  addressOf(place: Place): string;
+  peerOf(place: Place): Peer;
+  /** Takes note of configurations that are chosen. */
+  learn(history: readonly Configuration[]): void;
+}
+
+export interface Heard {
+  readonly standing: Standing;
+  /** Since when this disk has answered there, and when it did last. */
+  readonly since: number;
+  readonly at: number;
+}
+
+const EXCHANGE_MS = 1_000;
+/**
+ * Acceptors that are no members any more are asked less often. They may not know that yet, or have forgotten it with their disks; and to
+ * an acceptor that was away for long, they can name the present members. Milliseconds.
+ */
+const FORMER_MS = 5_000;
+
+export class Contacts {
+  readonly #own: Own;
+  readonly #clock: Clock;
+  /** By id and address. */
+  readonly #heard = new Map<string, Heard>();
+  #askedAt = -Infinity;
+  #formerAt = -Infinity;
+  /** Since when the members of the newest configuration are asked, and why they are too few. */
+  #asking: { readonly id: string; readonly since: number; trouble?: string | undefined } | undefined;
+
+  constructor(own: Own, clock: Clock) {
+    this.#own = own;
+    this.#clock = clock;
+  }
+
+  /** Who answered last at a place. */
+  heard(place: Place): Heard | undefined {
+    return this.#heard.get(this.#key(place));
+  }
+
+  /** For people: that too few members of the newest configuration have answered for a while, if that is a later one than the first. */
+  get withoutQuorum(): string | undefined {
+    return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
+  }
+
+  tick(): void {
+    const now = this.#clock.now();
+    if (now - this.#askedAt < EXCHANGE_MS) return;
+    this.#askedAt = now;
+    const { history, listed } = this.#own;
+    const newest = history.at(-1);
+    const former = now - this.#formerAt < FORMER_MS ? [] : [...this.#needed(), ...listed];
+    if (former.length > 0) this.#formerAt = now;
+    void this.ask([...(newest?.members ?? listed), ...former]);
+    for (const [key, { at }] of this.#heard) if (now - at > 100 * FORMER_MS) this.#heard.delete(key);
+    if (newest !== undefined && newest.number > 1) this.#count(newest, now);
+    else this.#asking = undefined;
+  }
+
+  #count(newest: Configuration, now: number): void {
+    const { id, members } = newest;
+    if (this.#asking?.id !== id) this.#asking = { id, since: now };
+    if (now - this.#asking.since < FORMER_MS) return;
+    const isThere = this.#hasAnswered.bind(this);
+    const silent = members.flatMap((member) => (isThere(member) ? [] : member.acceptor));
+    this.#asking.trouble = holdBothQuorums(newest, isThere)
+      ? undefined
+      : withoutQuorum(this.#own.history, newest, silent);
+  }
+
+  #hasAnswered(member: ConfigurationMember): boolean {
+    const heard = this.heard(member);
+    return heard?.standing.disk === member.disk && this.#clock.now() - heard.at <= FORMER_MS;
+  }
+
+  /** Tells and asks the members, and those before them while the change is not done. Resolves with the answers that came. */
+  askAll(): Promise<readonly Standing[]> {
+    return this.ask([...this.#needed(), ...(this.#own.history.at(-1)?.members ?? [])]);
+  }
+
+  /** The members before, until the change is done. Then their addresses may be given away, and calls carry the secret. */
+  #needed(): readonly ConfigurationMember[] {
+    const [newest, previous] = [-1, -2].map((at) => this.#own.history.at(at));
+    if (newest === undefined || previous === undefined) return [];
+    const complete = newest.members.flatMap((member, position) => {
+      const { number, disk, isComplete = false } = this.heard(member)?.standing ?? {};
+      return isComplete && number === newest.number && disk === member.disk ? position : [];
+    });
+    return quorumOf(newest).isPhase2(setOf(complete)) ? [] : previous.members;
+  }
+
+  /** Whether members of the newest configuration that hold both of its quorums answer now. */
+  async reachesQuorum(newest: Configuration): Promise<boolean> {
+    const disks = (await this.ask(newest.members)).map(({ disk }) => disk);
+    return holdBothQuorums(newest, ({ disk }) => disks.includes(disk));
+  }
+
+  /** The same for these places. */
+  async ask(places: readonly Place[]): Promise<readonly Standing[]> {
+    const each = new Map(places.map((place) => [this.#key(place), place]));
+    return (await gather([...each.values()].map((place) => [place.acceptor, this.exchange(place)]))).answers;
+  }
+
+  /** Rejects if nobody answers there. `reserve`: the acceptor is to make the journal for the next configuration. */
+  async exchange(place: Place, reserve = false): Promise<Standing> {
+    const own = this.#own;
+    const number = own.history.at(-1)?.number ?? 0;
+    const knows = !reserve && (this.heard(place)?.standing.number ?? 0) >= number;
+    const { standing, history } = await own
+      .peerOf(place)
+      .exchange({ number, history: knows ? [] : own.history, reserve });
+    const [before, at] = [this.heard(place), this.#clock.now()];
+    this.#heard.set(this.#key(place), {
+      standing,
+      since: before?.standing.disk === standing.disk ? before.since : at,
+      at,
+    });
+    own.learn(history);
+    return standing;
+  }
+
+  #key(place: Place): string {
+    return `${String(place.acceptor)}@${this.#own.addressOf(place)}`;
+  }
+}

@@ -1,0 +1,65 @@
+/** What acceptors ask one another in order to change the configuration (R17), and how their answers are gathered. */
+import { messageOf } from '../base/errors.ts';
+import type { Ballot } from '../paxos/ballot.ts';
+import type { Configuration } from '../membership/configuration.ts';
+import type { Introduction, IntroductionAnswer } from '../membership/introduction.ts';
+import type { Register } from '../membership/successor.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Exchange, Exchanged, HandedOver, Listed, Listing, Wanted } from '../wire/codec/succession.ts';
+
+/** A configuration as a header names it. */
+export type Named = Pick<Configuration, 'id' | 'number'>;
+
+/** Another acceptor, or this one. Every call ends within the time that `CALL_MS` gives it. */
+export interface Peer {
+  introduce(configuration: Named, introduction: Introduction): Promise<IntroductionAnswer>;
+  exchange(request: Exchange): Promise<Exchanged>;
+  /** Phase 1 on the successor of the configuration with this id; with a successor, phase 2. */
+  ballot(configuration: string, ballot: Ballot, successor?: Configuration): Promise<Register & { disk: string }>;
+  list(request: Listing): Promise<Listed>;
+  /** `number`: of the configuration in which the caller inherits. */
+  handOver(number: number, logs: readonly Wanted[]): Promise<HandedOver>;
+}
+
+/** How long calls may take. To reserve a journal is to write a whole segment. Milliseconds. */
+export const CALL_MS = { introduce: 1_000, exchange: 1_000, reserve: 20_000, ballot: 3_000, handOver: 10_000 } as const;
+
+export interface Gathered<T> {
+  readonly answers: readonly T[];
+  /** For people: who did not answer, and why. */
+  readonly failures: readonly string[];
+}
+
+/** Resolves when the answers are enough, or when all calls have ended. `calls`: each with the id of the acceptor that is asked. */
+export function gather<T>(
+  calls: readonly (readonly [acceptor: number, answer: Promise<T>])[],
+  isEnough: (answers: readonly T[]) => boolean = () => false,
+): Promise<Gathered<T>> {
+  return new Promise((resolve) => {
+    const answers: T[] = [];
+    const failures: string[] = [];
+    const look = (): void => {
+      if (answers.length + failures.length === calls.length || isEnough(answers))
+        resolve({ answers: [...answers], failures: [...failures] });
+    };
+    for (const [acceptor, call] of calls)
+      call
+        .then(
+          (answer) => answers.push(answer),
+          (error: unknown) => failures.push(`acceptor ${String(acceptor)}: ${messageOf(error)}`),
+        )
+        .then(look, look);
+    if (calls.length === 0) look();
+  });
+}
+
+/** A set of positions, as bits. */
+export function setOf(positions: Iterable<number>): number {
+  return [...positions].reduce((set, position) => set | (1 << position), 0);
+}
+
+export function pause(clock: Clock, ms: number): Promise<void> {
+  return new Promise((done) => {
+    clock.after(ms, done);
+  });
+}

@@ -1,0 +1,108 @@
+/** Turns what an operator wants into the configuration that would follow (R17). Nothing changes. */
+import { messageOf, SynodError } from '../base/errors.ts';
+import { idsOf, isSameChange, successorOf } from '../membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
+import { changeText } from '../membership/differences.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
+import type { Contacts, Place } from './contacts.ts';
+
+export interface Newcomer {
+  readonly acceptor: number;
+  /** Undefined: where the configuration or the settings have it. */
+  readonly address?: string | undefined;
+}
+
+export interface Wish {
+  /** Members that move to the disk that now answers at their address. */
+  readonly replace?: readonly Newcomer[];
+  readonly add?: readonly Newcomer[];
+  readonly remove?: readonly number[];
+  /** Undefined: the quorum system stays. */
+  readonly quorum?: string | undefined;
+}
+
+/** Rejects with what stands in the way. `listed`: the acceptors in the settings. */
+export async function plan(
+  present: Configuration,
+  wish: Wish,
+  listed: readonly Place[],
+  contacts: Pick<Contacts, 'exchange'>,
+  history: readonly Configuration[] = [present],
+): Promise<Configuration> {
+  const { replace = [], add = [], remove = [], quorum = present.quorum } = wish;
+  checkIds(present, idsOfAll(replace), idsOfAll(add), remove);
+  const before = [...listed, ...history.flatMap(({ members }) => members)];
+  const places = [
+    ...replace.map((newcomer) => placeOf(newcomer, present.members, before)),
+    ...add.map((newcomer) => placeOf(newcomer, listed, before)),
+  ];
+  const newcomers = await Promise.all(places.map((place) => memberAt(place, contacts)));
+  const staying = present.members.filter(({ acceptor }) => ![...remove, ...idsOfAll(replace)].includes(acceptor));
+  const successor = successorOf(present, { members: [...staying, ...newcomers], quorum, change: '', by: '', atMs: 0 });
+  if (!isSameChange(successor, successorOf(present, present)))
+    return successorOf(present, { ...successor, change: changeText([present], successor) });
+  const why =
+    replace.length > 0
+      ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data folder first. If you have done that, either the disk is replaced already (see synodctl status), or its old process still runs, and the members are connected to it: then stop that process`
+      : `configuration ${String(present.number)} has these acceptors and this quorum system`;
+  throw new SynodError('ALREADY_EXISTS', `nothing would change: ${why}`);
+}
+
+function idsOfAll(newcomers: readonly Newcomer[]): number[] {
+  return newcomers.map(({ acceptor }) => acceptor);
+}
+
+function checkIds(present: Configuration, replace: number[], add: number[], remove: readonly number[]): void {
+  const ids = idsOf(present);
+  const members = `configuration ${String(present.number)} has acceptors ${ids.join(', ')}`;
+  const named = [...replace, ...add, ...remove];
+  if (named.length > 2 * ACCEPTORS_MAX)
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `the change names ${String(named.length)} acceptors, and a cluster has at most ${String(ACCEPTORS_MAX)}: ${members}`,
+    );
+  const twice = named.find((id, at) => named.indexOf(id) !== at);
+  if (twice !== undefined) throw new SynodError('INVALID_ARGUMENT', `acceptor ${String(twice)} is named twice`);
+  const unknown = [...replace, ...remove].find((id) => !ids.includes(id));
+  if (unknown !== undefined) throw new SynodError('NOT_FOUND', `acceptor ${String(unknown)} is no member: ${members}`);
+  const known = add.find((id) => ids.includes(id));
+  if (known !== undefined) throw new SynodError('ALREADY_EXISTS', `acceptor ${String(known)} is a member: ${members}`);
+  const size = ids.length + add.length - remove.length;
+  if (size < ACCEPTORS_MIN || size > ACCEPTORS_MAX)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the cluster would have ${String(size)} acceptors, and it needs ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}: ${members}`,
+    );
+}
+
+/** An address overrides the settings of all roles only if those may still have another one for this id, from `before`. */
+function placeOf({ acceptor, address }: Newcomer, known: readonly Place[], before: readonly Place[]): Place {
+  const isPinned = before.some((each) => each.acceptor === acceptor && each.address !== address);
+  if (address !== undefined) return { acceptor, address, isPinned };
+  const place = known.find((each) => each.acceptor === acceptor);
+  if (place !== undefined) return { acceptor, address: place.address, isPinned: place.isPinned };
+  throw new SynodError(
+    'INVALID_ARGUMENT',
+    `the address of acceptor ${String(acceptor)} is not known: give it as HOST:PORT (--address of synodctl)`,
+  );
+}
+
+async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Promise<ConfigurationMember> {
+  try {
+    return { ...place, disk: (await contacts.exchange(place)).disk };
+  } catch (error) {
+    if (error instanceof SynodError && error.code === 'UNIMPLEMENTED')
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `what answers at ${place.address} is no acceptor: check the address of acceptor ${String(place.acceptor)}`,
+      );
+    const why = messageOf(error);
+    const advice = why.includes(' is revoked')
+      ? 'If its id is revoked, give the new acceptor another number; otherwise issue it a new certificate'
+      : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl); if it runs there, try again';
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `acceptor ${String(place.acceptor)} does not answer (${why}). ${advice}`,
+    );
+  }
+}

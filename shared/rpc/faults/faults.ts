@@ -1,0 +1,173 @@
+/**
+ * Faults on a running process, for tests: messages between it and others that vanish or come late, as a person or a program asks
+ * for it by gRPC. Only where the setting `faults` is on; where it is off, nothing here is on the way of any message.
+ */
+import { shortened } from '../../base/errors.ts';
+import { randomBytes } from 'node:crypto';
+import type { Interceptor } from '@grpc/grpc-js';
+import type { Clock, Random } from '../../base/clock.ts';
+import type { Route } from '../server/call.ts';
+import type { Log } from '../../base/log.ts';
+import { faultsAreOff, faultText, readFault, writeFault } from '../../wire/codec/fault.ts';
+import type { Fault } from '../../wire/codec/fault.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, writeHeader } from '../../wire/codec/header.ts';
+import type { Header, Role } from '../../wire/codec/header.ts';
+import type { Header as WireHeader } from '../../wire/gen/synod/v1/common.ts';
+import { FaultServiceService } from '../../wire/gen/synod/v1/fault_service.ts';
+import { served } from '../../wire/raw.ts';
+import { realClock, realRandom } from '../../process/clock.ts';
+import type { CallContext } from '../context.ts';
+import { service } from '../methods.ts';
+import type { ServedService } from '../methods.ts';
+import type { Metrics } from '../../process/telemetry/metrics.ts';
+import { ClientCall } from './client-call.ts';
+import type { CallPorts } from './judged-call.ts';
+import { judgedRoute } from './server-call.ts';
+import { FaultTable } from './table.ts';
+
+export interface FaultsOptions {
+  /** The setting `faults`. */
+  readonly on: boolean;
+  readonly self: Header;
+  readonly log: Log;
+  readonly metrics?: Metrics;
+  readonly clock?: Clock;
+  readonly random?: Random;
+}
+
+/** Calls that no fault may take: with them faults are healed, and a supervisor sees that the process lives. */
+const EXEMPT = /^\/(synod\.v1\.FaultService|grpc\.health\.v1\.Health|grpc\.reflection\.)/;
+
+export class Faults {
+  readonly #options: FaultsOptions;
+  readonly #table: FaultTable;
+  readonly #ports: CallPorts;
+  #dropped = 0;
+  #delayed = 0;
+
+  constructor(options: FaultsOptions) {
+    const { clock = realClock, random = realRandom, on, log } = options;
+    this.#options = options;
+    this.#table = new FaultTable(clock, random);
+    const counted = this.#register(options.metrics);
+    this.#ports = {
+      table: this.#table,
+      clock,
+      count: (what) => {
+        if (what === 'dropped') this.#dropped++;
+        else this.#delayed++;
+        counted(what);
+      },
+    };
+    if (!on) return;
+    log.warn(
+      {},
+      'faults are switched on (faults): messages may be lost or held on purpose; this process is under test',
+    );
+    this.#table.onChange(() => {
+      log.warn({ faults: this.lines() }, 'the faults that are made here on purpose have changed');
+    });
+  }
+
+  get on(): boolean {
+    return this.#options.on;
+  }
+
+  /** The faults in force, one line each. */
+  lines(): string[] {
+    return this.#table.list().map((fault) => shortened(faultText(fault)));
+  }
+
+  /** For the `process` part of a status. */
+  status(): { faultsOn: boolean; faults: string[] } {
+    return { faultsOn: this.on, faults: this.lines() };
+  }
+
+  /** What calls to a member pass through; nothing where faults are off. Give it to `connect`. */
+  towards(role: Role, id: number): { readonly interceptors?: Interceptor[] } {
+    if (!this.on) return {};
+    const interceptor: Interceptor = (options, nextCall) =>
+      // grpc-js needs no more of what comes back than the interface of the call that it gave, whatever its types say.
+      new ClientCall(
+        nextCall(options),
+        { role, id },
+        this.#ports,
+        options.deadline,
+      ) as unknown as ReturnType<Interceptor>;
+    return { interceptors: [interceptor] };
+  }
+
+  /** What calls to this process pass through; nothing where faults are off. Give it to `serve`. */
+  get served(): { readonly around?: (path: string, route: Route) => Route } {
+    if (!this.on) return {};
+    return { around: (path, route) => (EXEMPT.test(path) ? route : judgedRoute(path, route, this.#ports)) };
+  }
+
+  /** FaultService: served by every role, and refused where faults are off. */
+  get service(): ServedService {
+    const open = (request: { readonly header: WireHeader | undefined }, call: CallContext): void => {
+      const { self, on } = this.#options;
+      checkHeader(readClientHeader(request.header), self, ANY_ROLE, call);
+      if (!on) throw faultsAreOff(self.role, self.id);
+    };
+    return service(served(FaultServiceService), {
+      add: (request, call) => {
+        open(request, call);
+        return { fault: writeFault(this.add(readFault(request.fault, drawId))) };
+      },
+      list: (request, call) => {
+        open(request, call);
+        const faults = this.#table.list().map(writeFault);
+        const header = writeHeader(this.#options.self);
+        return { header, faults, messagesDropped: this.#dropped, messagesDelayed: this.#delayed };
+      },
+      heal: (request, call) => {
+        open(request, call);
+        const healed = this.heal(request.ids.length === 0 ? undefined : request.ids);
+        return { healed: healed.map(writeFault) };
+      },
+    });
+  }
+
+  /** Messages lost here on purpose, and held, since the start. */
+  get dropped(): number {
+    return this.#dropped;
+  }
+
+  get delayed(): number {
+    return this.#delayed;
+  }
+
+  /** Ends faults by their ids, or all. Returns those that were in force. */
+  heal(ids?: readonly string[]): Fault[] {
+    return this.#table.heal(ids);
+  }
+
+  /** Puts a fault in force. Throws RESOURCE_EXHAUSTED when there are too many. */
+  add(fault: Fault): Fault {
+    this.#table.add(fault);
+    return fault;
+  }
+
+  /** Ends everything that waits. */
+  stop(): void {
+    // What is held is lost. A call that began only now, on a connection that is closed, would wait for its deadline.
+    for (const fault of this.#table.list()) this.#table.add({ ...fault, action: { kind: 'cut' } });
+    this.#table.heal();
+  }
+
+  #register(metrics: Metrics | undefined): (what: 'dropped' | 'delayed') => void {
+    if (metrics === undefined) return () => undefined;
+    const prefix = `synod_${this.#options.self.role}_faults`;
+    metrics.gaugeOf(`${prefix}_active`, 'Active injected faults', () => this.#table.size);
+    const dropped = metrics.counter(`${prefix}_messages_dropped_total`, 'Messages dropped by injected faults', {});
+    const delayed = metrics.counter(`${prefix}_messages_delayed_total`, 'Messages delayed by injected faults', {});
+    return (what) => {
+      (what === 'dropped' ? dropped : delayed).inc({});
+    };
+  }
+}
+
+function drawId(): string {
+  return randomBytes(4).toString('hex');
+}

@@ -1,0 +1,84 @@
+/** How a role shows that it is a member, by its settings. */
+import { isIP } from 'node:net';
+import { SynodError } from '../base/errors.ts';
+import type { Log } from '../base/log.ts';
+import { ANONYMOUS } from '../wire/codec/header.ts';
+import type { Header } from '../wire/codec/header.ts';
+import { requireRight, RIGHTS } from '../wire/rights.ts';
+import { hostPortText, isFixed } from '../process/config/values.ts';
+import type { HostPort, MemberList } from '../process/config/values.ts';
+import { hostOf, isLoopback } from './loopback.ts';
+import type { Door, Membership } from './membership.ts';
+import { MembershipSecret } from './membership-secret.ts';
+import type { Metrics } from '../process/telemetry/metrics.ts';
+import { TlsMembership, usesTls } from './tls/membership.ts';
+import type { TlsConfig } from './tls/membership.ts';
+
+export interface MembershipConfig extends Partial<TlsConfig> {
+  readonly secret: string | undefined;
+  readonly listen: HostPort;
+  readonly http: HostPort | undefined;
+  readonly acceptors?: MemberList;
+  readonly proposers?: MemberList | undefined;
+  readonly learners?: MemberList | undefined;
+  readonly 'etcd.listen'?: HostPort | undefined;
+  readonly 'etcd.insecure'?: boolean;
+}
+
+const GET_CREDENTIAL =
+  'Run synodctl init, and start the member with the settings that it writes; or give it tls.cert, tls.key and tls.ca of your own (docs/security.md)';
+
+/** `onRenewed`: there are new certificates for new connections. Throws SynodError if the settings or the files cannot be used. */
+export function membershipOf(
+  config: MembershipConfig,
+  self: Header,
+  metrics: Metrics,
+  log: Log,
+  onRenewed: () => void,
+): Membership {
+  const tls = usesTls(config) ? new TlsMembership(config, { self, log, onRenewed }) : undefined;
+  exposeExpiry(metrics, () => tls?.certificates.expiresAt ?? 0);
+  if (tls !== undefined) return tls;
+  const beyond = beyondLoopback(config);
+  if (beyond !== undefined)
+    throw new SynodError('FAILED_PRECONDITION', `beyond loopback a member needs TLS, and ${beyond}. ${GET_CREDENTIAL}`);
+  if (config.secret === undefined)
+    throw new SynodError('FAILED_PRECONDITION', `this member has no credential. ${GET_CREDENTIAL}`);
+  return new MembershipSecret(config.secret);
+}
+
+/** The setting that reaches beyond this machine, if one does. The name of another member is judged at each connection, by its address. */
+function beyondLoopback(config: MembershipConfig): string | undefined {
+  for (const name of ['listen', 'http', 'etcd.listen'] as const) {
+    const at = config[name];
+    if (at === undefined || isLoopback(at.host)) continue;
+    if (name !== 'etcd.listen') return `${name} is ${hostPortText(at)}`;
+    if (config['etcd.insecure'] !== true) return `${name} is ${hostPortText(at)} without etcd.insecure`;
+  }
+  for (const name of ['acceptors', 'proposers', 'learners'] as const) {
+    const list = config[name];
+    const addresses = list !== undefined && isFixed(list) ? [...list.values()] : [];
+    const far = addresses.find((address) => isIP(hostOf(address)) !== 0 && !isLoopback(hostOf(address)));
+    if (far !== undefined) return `${name} has ${far}`;
+  }
+  return undefined;
+}
+
+/** How the ports of stores are served: as the role's own, or with `etcd.insecure` without TLS. */
+export function storeDoorOf(config: MembershipConfig, membership: Membership): Door {
+  if (config['etcd.insecure'] !== true || !usesTls(config)) return membership;
+  return {
+    ports: (listen) => [{ address: hostPortText(listen) }],
+    admit: (call, rights = RIGHTS) => requireRight(ANONYMOUS, call.getPath(), rights),
+    pages: undefined,
+  };
+}
+
+/** `expiresAt`: milliseconds since 1970. */
+export function exposeExpiry(metrics: Metrics, expiresAt: () => number): void {
+  metrics.gaugeOf(
+    `synod_${metrics.role}_certificate_expiry_timestamp_seconds`,
+    'When the certificate of this process, or an authority above it, expires, in seconds since 1970; 0 without TLS',
+    () => expiresAt() / 1_000,
+  );
+}

@@ -1,0 +1,71 @@
+/** A cluster without TLS, which runs on loopback. Whoever shows its generated secret is a member or an operator; everybody else is a client. */
+import { timingSafeEqual } from 'node:crypto';
+import { Metadata } from '@grpc/grpc-js';
+import { SynodError } from '../base/errors.ts';
+import { ANONYMOUS, SECRET_HOLDER } from '../wire/codec/header.ts';
+import type { Caller } from '../wire/codec/header.ts';
+import { requireRight, RIGHTS } from '../wire/rights.ts';
+import type { Rights } from '../wire/rights.ts';
+import { hostPortText } from '../process/config/values.ts';
+import type { HostPort } from '../process/config/values.ts';
+import type { CallHead } from './guard.ts';
+import { OPERATOR_HEADER, SECRET_HEADER } from './keyring.ts';
+import type { Membership, ServedPort } from './membership.ts';
+
+export function isSecret(text: string): boolean {
+  return /^[!-+--~]{16,256}$/.test(text);
+}
+
+export class MembershipSecret implements Membership {
+  readonly #secret: string;
+  readonly #bytes: Buffer;
+
+  constructor(secret: string) {
+    this.#secret = secret;
+    this.#bytes = Buffer.from(secret);
+  }
+
+  /** What this process sends with its calls to other members. */
+  towards(): { readonly metadata: () => Metadata; readonly isLoopbackOnly: true } {
+    return {
+      isLoopbackOnly: true,
+      metadata: () => {
+        const metadata = new Metadata();
+        metadata.set(SECRET_HEADER, this.#secret);
+        return metadata;
+      },
+    };
+  }
+
+  admit(call: CallHead, rights: Rights = RIGHTS): Caller {
+    const [given] = call.metadata.get(SECRET_HEADER);
+    if (given === undefined) return requireRight(ANONYMOUS, call.getPath(), rights);
+    if (this.#isRight(given.toString())) return SECRET_HOLDER;
+    throw new SynodError(
+      'PERMISSION_DENIED',
+      'the caller sent another secret than this member has: it is that of another cluster',
+    );
+  }
+
+  isMember(call: CallHead, caller: Caller | undefined): boolean {
+    return caller === SECRET_HOLDER && call.metadata.get(OPERATOR_HEADER).length === 0;
+  }
+
+  ports(listen: HostPort): readonly ServedPort[] {
+    // Members, who show the secret with their first call, always find a place.
+    const hasPlace: ServedPort['hasPlace'] = (by) => {
+      if (!('headers' in by) || by.headers.metadata.some(({ name }) => name === OPERATOR_HEADER)) return false;
+      const given = by.headers.metadata.find(({ name }) => name === SECRET_HEADER);
+      return given !== undefined && this.#isRight(given.value);
+    };
+    return [{ address: hostPortText(listen), hasPlace }];
+  }
+
+  readonly pages = undefined;
+
+  /** The time shows only the length, which is the same for all generated secrets. */
+  #isRight(given: string): boolean {
+    const bytes = Buffer.from(given);
+    return bytes.length === this.#bytes.length && timingSafeEqual(bytes, this.#bytes);
+  }
+}

@@ -1,0 +1,41 @@
+/** How members show one another who they are: with certificates, or on loopback with a generated secret. */
+import type { Caller, Role } from '../wire/codec/header.ts';
+import type { Rights } from '../wire/rights.ts';
+import type { SecuredPages } from './admin.ts';
+import type { HostPort } from '../process/config/values.ts';
+import type { ConnectOptions } from './connection.ts';
+import type { CallHead } from './guard.ts';
+import type { ServeOptions } from './serve.ts';
+
+/** A role that serves; a client is no member. */
+export type MemberRole = Exclude<Role, 'client'>;
+
+export interface Membership {
+  /** For connections to a member. Without `id`, every member of the role is right. */
+  readonly towards: (
+    role: MemberRole,
+    id: number | undefined,
+  ) => Pick<ConnectOptions, 'metadata' | 'secured' | 'isLoopbackOnly'>;
+  /**
+   * The caller, as far as its credential proves who it is. Throws PERMISSION_DENIED if it may not make this call. `rights`: default those of
+   * the roles' own services.
+   */
+  readonly admit: (call: CallHead, rights?: Rights) => Caller | undefined;
+  /** Whether the call proves that a member makes it. `caller`: who was admitted. */
+  readonly isMember: (call: CallHead, caller: Caller | undefined) => boolean;
+  /** Where a role is served whose gRPC address is this one. */
+  readonly ports: (listen: HostPort) => readonly ServedPort[];
+  /** TLS of the admin pages; undefined: none. */
+  readonly pages: SecuredPages | undefined;
+  /** The role ends. */
+  readonly close?: () => void;
+}
+
+/** What a port needs to be served, and to know its callers. */
+export type Door = Pick<Membership, 'ports' | 'admit' | 'pages'>;
+
+export type ServedPort = Pick<ServeOptions, 'secured' | 'hasPlace'> & {
+  readonly address: string;
+  /** Default: as the role says. */
+  readonly facing?: 'roles';
+};

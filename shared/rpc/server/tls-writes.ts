@@ -1,0 +1,76 @@
+/**
+ * Bounds what a connection with TLS keeps of its writes (R14). Node encrypts a whole write into one buffer outside the heap, and keeps
+ * that buffer until the connection closes. No limit sees it, so a large write is made in pieces, one after the other.
+ */
+import type { Writable } from 'node:stream';
+import { Shares } from '../../base/shares.ts';
+
+const PIECE_BYTES = 64 * 1024;
+/** Each piece takes a turn of the event loop, so small ones are slow in a busy process. */
+const LARGE_PIECE_BYTES = 1024 * 1024;
+/**
+ * So many connections of the process may have large pieces, besides those of members. The first that need them get them: up to half for
+ * one certificate, and up to half for all callers without one.
+ */
+export const LARGE_WRITERS_MAX = 32;
+
+const largeWriters = new Shares(LARGE_WRITERS_MAX);
+
+type Chunks = { chunk: Buffer | string; encoding: BufferEncoding }[];
+type Done = (error?: Error | null) => void;
+
+interface Reader {
+  /** What its certificate says; undefined without a valid one. */
+  readonly name: string | undefined;
+  /** A member always has large pieces, so that clients cannot slow it. */
+  readonly isMember?: boolean | undefined;
+}
+
+export function boundWrites(socket: Writable, { name = '', isMember = false }: Reader): void {
+  let isLarge = isMember;
+  const write = socket._write.bind(socket);
+  const writev = socket._writev?.bind(socket) as (chunks: Chunks, done: Done) => void;
+  const inPieces = (chunks: Chunks, done: Done): void => {
+    const rest = chunks
+      .map(({ chunk, encoding }) => (typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk))
+      .reverse();
+    const next: Done = (error) => {
+      if (error instanceof Error || rest.length === 0) {
+        done(error);
+        return;
+      }
+      isLarge ||= takePlace(socket, name);
+      writev(takePiece(rest, isLarge ? LARGE_PIECE_BYTES : PIECE_BYTES), next);
+    };
+    next();
+  };
+  socket._write = (chunk: Buffer | string, encoding, done) => {
+    if (chunk.length <= PIECE_BYTES) write(chunk, encoding, done);
+    else inPieces([{ chunk, encoding }], done);
+  };
+  socket._writev = (chunks: Chunks, done) => {
+    if (chunks.reduce((sum, { chunk }) => sum + chunk.length, 0) <= PIECE_BYTES) writev(chunks, done);
+    else inPieces(chunks, done);
+  };
+}
+
+/** The connection keeps its place until it closes, as Node keeps the buffer. */
+function takePlace(socket: Writable, name: string): boolean {
+  if (socket.destroyed || !largeWriters.take(name)) return false;
+  socket.once('close', () => {
+    largeWriters.giveBack(name);
+  });
+  return true;
+}
+
+/** Takes up to so many bytes from `rest`, which has its first chunk last: `shift` would copy all of a long array. */
+function takePiece(rest: Buffer[], bytes: number): Chunks {
+  const piece: Chunks = [];
+  for (let left = bytes; left > 0 && rest.length > 0;) {
+    const first = rest.pop() as Buffer;
+    if (first.length > left) rest.push(first.subarray(left));
+    piece.push({ chunk: first.subarray(0, left), encoding: 'binary' });
+    left -= first.length;
+  }
+  return piece;
+}

@@ -1,0 +1,260 @@
+/**
+ * Certificates in the place of the cluster's secret: they say which member, or which person, calls. Members have ports of their own, at which
+ * nobody else gets a connection.
+ */
+import type { X509Certificate } from 'node:crypto';
+import type { TLSSocket, TlsOptions } from 'node:tls';
+import { SynodError } from '../../base/errors.ts';
+import { FULL_HANDSHAKES } from '../server/handshakes.ts';
+import { peerOf } from '../server/peer.ts';
+import type { Log } from '../../base/log.ts';
+import { ANONYMOUS } from '../../wire/codec/header.ts';
+import type { Caller, Header } from '../../wire/codec/header.ts';
+import { allowedText, isOpen, requireRight, RIGHTS } from '../../wire/rights.ts';
+import type { Rights } from '../../wire/rights.ts';
+import type { SecuredPages } from '../admin.ts';
+import { hostPortText } from '../../process/config/values.ts';
+import type { HostPort } from '../../process/config/values.ts';
+import type { CallHead } from '../guard.ts';
+import type { ConnectOptions } from '../connection.ts';
+import type { Membership, MemberRole, ServedPort } from '../membership.ts';
+import { Certificates } from './certificates.ts';
+import { warnOfExpiry } from './expiry.ts';
+import { Identities, isMember } from './identity.ts';
+
+/** The port for members is this much above the one for clients. */
+export const MEMBERS_PORT = 300;
+
+/** The settings of a role that concern TLS. */
+export interface TlsConfig {
+  readonly 'tls.cert': string | undefined;
+  readonly 'tls.key': string | undefined;
+  readonly 'tls.ca': string | undefined;
+  readonly 'tls.clients.ca': string | undefined;
+  readonly 'tls.clients': 'certificate' | 'anybody';
+  readonly 'tls.id': string;
+}
+
+/** The caller at the other end of a connection, or why it is not known. */
+export type Known = { readonly caller: Caller } | { readonly unknown: string };
+
+const SHOWED_NONE = 'it showed no certificate';
+/** What OpenSSL says of a certificate from an authority that it does not know. */
+const FOREIGN = /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)|SELF_SIGNED_CERT_IN_CHAIN)$/;
+
+/** Whether a role is to use TLS. Throws INVALID_ARGUMENT where only some of its files are named. */
+export function usesTls(config: Partial<TlsConfig>): config is TlsConfig {
+  const files = (['tls.cert', 'tls.key', 'tls.ca'] as const).filter((name) => config[name] !== undefined);
+  if (files.length === 3) return true;
+  if (files.length === 0 && config['tls.clients.ca'] === undefined) return false;
+  throw new SynodError(
+    'INVALID_ARGUMENT',
+    `TLS needs tls.cert, tls.key and tls.ca, and only ${[...files, 'tls.clients.ca'].slice(0, Math.max(1, files.length)).join(' and ')} is set`,
+  );
+}
+
+export class TlsMembership implements Membership {
+  readonly certificates: Certificates;
+  readonly #identities: Identities;
+  readonly #self: Header;
+  readonly #mayBeAnybody: boolean;
+  readonly #log: Log;
+  /** Connections whose refusal is in the log. Those by HTTP are checked at each request. */
+  readonly #logged = new WeakSet<TLSSocket>();
+  readonly #stopWarning: () => void;
+
+  /** `onRenewed`: there are new certificates for new connections. Throws FAILED_PRECONDITION if the files cannot be used. */
+  constructor(config: TlsConfig, { self, log, onRenewed }: { self: Header; log: Log; onRenewed: () => void }) {
+    this.#self = self;
+    this.#log = log;
+    this.#identities = new Identities(self.cluster, config['tls.id']);
+    this.#mayBeAnybody = config['tls.clients'] === 'anybody';
+    this.certificates = new Certificates({
+      files: {
+        ca: config['tls.ca'],
+        cert: config['tls.cert'],
+        key: config['tls.key'],
+        clientsCa: config['tls.clients.ca'],
+      },
+      check: (certificate) => this.#checkOwn(certificate),
+      use: 'member',
+      onRenewed: () => {
+        const { expiresAt, revokedCount: revoked } = this.certificates;
+        log.info({ expires: new Date(expiresAt), revoked }, 'new certificates are in use');
+        this.#sayIfRevoked();
+        onRenewed();
+      },
+      onTrouble: (error) => {
+        log.error({ error }, 'new certificates cannot be used, and the old ones stay in use');
+      },
+    });
+    this.#sayIfRevoked();
+    this.#stopWarning = warnOfExpiry(this.certificates, "this member's", log);
+    void this.certificates.faultAtStart().then((error) => {
+      if (error !== undefined) log.warn({ error }, "others will probably refuse this member's certificate");
+    });
+  }
+
+  #sayIfRevoked(): void {
+    if (this.certificates.isOwnRevoked)
+      this.#log.error(
+        {},
+        "this member's certificate is revoked in the file of tls.ca: the others refuse it until it has another one",
+      );
+  }
+
+  towards(role: MemberRole, id: number | undefined): Pick<ConnectOptions, 'secured'> {
+    const credentials = this.certificates.credentials((certificate) => this.#checkMember(certificate, role, id));
+    return { secured: { credentials: () => credentials, portOffset: MEMBERS_PORT, readsAhead: true } };
+  }
+
+  ports(listen: HostPort): readonly ServedPort[] {
+    const { host, port } = listen;
+    return [
+      {
+        address: hostPortText(listen),
+        secured: { tls: () => this.#server('clients'), identify: (socket) => this.#client(socket), callerOf },
+      },
+      {
+        address: hostPortText({ host, port: port === 0 ? 0 : port + MEMBERS_PORT }),
+        facing: 'roles',
+        secured: { tls: () => this.#server('members'), identify: (socket) => this.#member(socket) },
+        // Nobody else gets a connection here.
+        hasPlace: () => true,
+      },
+    ];
+  }
+
+  get pages(): SecuredPages {
+    return {
+      tls: () => this.#server('clients'),
+      callerOf: (socket) => callerOf(this.#client(socket)),
+      whyNot: (socket) => {
+        const known = this.#client(socket);
+        return 'unknown' in known ? known.unknown : undefined;
+      },
+    };
+  }
+
+  #server(facing: 'members' | 'clients'): TlsOptions {
+    const { own, ca, clientsCa } = this.certificates;
+    return {
+      cert: own?.cert,
+      key: own?.key,
+      ca: facing === 'members' ? ca : clientsCa,
+      minVersion: 'TLSv1.3',
+      ...FULL_HANDSHAKES,
+      requestCert: true,
+      // So that we can say what is wrong with a certificate: a client hears it in the answer to its call.
+      rejectUnauthorized: false,
+    };
+  }
+
+  #known(socket: TLSSocket): Known {
+    const known = knownAt(socket, this.#identities);
+    if ('caller' in known && this.certificates.admits(socket)) return known;
+    return 'unknown' in known ? known : { unknown: `its certificate, of ${known.caller.name}, is revoked` };
+  }
+
+  /** At the port of members. Throws for everybody else. */
+  #member(socket: TLSSocket): Known {
+    const known = this.#known(socket);
+    if ('unknown' in known) throw new Error(known.unknown);
+    if (isMember(known.caller.role)) return known;
+    throw new Error(
+      `this port is for members, and the certificate is of ${known.caller.name}; others call at the port ${String(MEMBERS_PORT)} below`,
+    );
+  }
+
+  /** At the port of clients. */
+  #client(socket: TLSSocket): Known {
+    const known = this.#knownAsClient(socket);
+    // Probes show none.
+    if ('caller' in known || known.unknown === SHOWED_NONE || this.#logged.has(socket)) return known;
+    this.#logged.add(socket);
+    // Lines are limited by their message, and strangers must not hide the use of a stolen key.
+    const whose = socket.authorized ? 'a certificate of a trusted authority' : 'a certificate that is not valid';
+    this.#log.warn({ peer: peerOf(socket), why: known.unknown }, `${whose} was refused at a port for clients`);
+    return known;
+  }
+
+  #knownAsClient(socket: TLSSocket): Known {
+    if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: ANONYMOUS };
+    const known = this.#known(socket);
+    if ('unknown' in known || !isMember(known.caller.role)) return known;
+    return {
+      unknown: `members call at the port ${String(MEMBERS_PORT)} above this one, and its certificate is of ${known.caller.name}`,
+    };
+  }
+
+  admit(call: CallHead, rights: Rights = RIGHTS): Caller | undefined {
+    const path = call.getPath();
+    if (isOpen(path)) return undefined;
+    const known = call.identity as Known;
+    if ('caller' in known) return requireRight(known.caller, path, rights);
+    throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
+  }
+
+  isMember(_call: CallHead, caller: Caller | undefined): boolean {
+    return caller !== undefined && isMember(caller.role);
+  }
+
+  close(): void {
+    this.#stopWarning();
+    this.certificates.close();
+  }
+
+  #checkOwn({ subjectAltName }: X509Certificate): string | undefined {
+    const { role, id } = this.#self;
+    const caller = this.#identities.read(subjectAltName);
+    if (typeof caller === 'string') return caller;
+    if (caller.role === role && (caller.id ?? id) === id) return undefined;
+    return `it is of ${caller.name}, and this is ${role} ${String(id)}`;
+  }
+
+  /** Members are known by their ids, wherever they run. */
+  #checkMember(
+    { subjectaltname }: { readonly subjectaltname?: string },
+    role: MemberRole,
+    id: number | undefined,
+  ): Error | undefined {
+    const caller = this.#identities.read(subjectaltname);
+    if (typeof caller === 'string') return new Error(`the certificate of the other side names no member: ${caller}`);
+    if (caller.role === role && (id === undefined || caller.id === undefined || caller.id === id)) return undefined;
+    return new Error(
+      `${role} ${String(id ?? '')} was expected, and the certificate of the other side is of ${caller.name}`,
+    );
+  }
+}
+
+/** The owner of the certificate that the other side has shown. */
+export function knownAt(socket: TLSSocket, identities: Identities): Known {
+  if (!hasCertificate(socket)) return { unknown: SHOWED_NONE };
+  if (!socket.authorized) {
+    const code = String(socket.authorizationError);
+    const advice = FOREIGN.test(code) ? ' (its authority is not trusted here: get one from the authority in use)' : '';
+    return { unknown: `its certificate is not valid here: ${code}${advice}` };
+  }
+  const certificate = socket.getPeerCertificate();
+  // An HTTP connection is checked at each request, and may outlive the certificate.
+  if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
+  const caller = identities.read(certificate.subjectaltname);
+  return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
+}
+
+function callerOf(identity: unknown): string | undefined {
+  const known = identity as Known;
+  return 'unknown' in known || known.caller === ANONYMOUS ? undefined : known.caller.name;
+}
+
+/**
+ * Node must not convert what a stranger sent: in Node 20, `getPeerCertificate` ends the process on some certificates, and in 20 and 24
+ * `getPeerX509Certificate` never frees the rest of the chain. So the result of the check answers where it can.
+ */
+function hasCertificate(socket: TLSSocket): boolean {
+  // Without a certificate, only a resumed session would count as authorized, and none is resumed (`FULL_HANDSHAKES`).
+  if (socket.authorized) return Object.keys(socket.getPeerCertificate()).length > 0;
+  // Node says this of no certificate, and of one that is signed by an authority of ours whose root is missing.
+  if (String(socket.authorizationError) !== 'UNABLE_TO_GET_ISSUER_CERT') return true;
+  return socket.getPeerX509Certificate() !== undefined;
+}

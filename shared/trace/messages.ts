@@ -1,0 +1,116 @@
+/** What a trace says about each message, whoever sends or receives it. */
+import type { Batch } from '../base/batch.ts';
+import { isFast } from '../paxos/ballot.ts';
+import type { FromAcceptor, LearnerToAcceptor, ToAcceptor, ToLearner, VoteRange } from '../paxos/messages.ts';
+import type { Answer, PeerMessage } from '../paxos/peers.ts';
+import { TRACE_LIMITS } from '../wire/codec/trace.ts';
+import type { TracedVotes, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
+import { payloadOf, proposalOf } from './proposal-match.ts';
+import type { TraceDraft, Tracer } from './tracer.ts';
+
+export type Message = ToAcceptor | FromAcceptor | PeerMessage | ToLearner | LearnerToAcceptor;
+type MessageDraft = Omit<TraceDraft, 'kind'> & { readonly message: TraceMessage };
+
+/** Records that a message was sent or received; returns the number of the event, 0 if no follower wants it. */
+export function recordMessage(
+  tracer: Tracer,
+  kind: 'sent' | 'received',
+  peer: TraceMember,
+  message: Message,
+  more: Partial<TraceDraft> = {},
+): number {
+  const draft = messageDraft(message, tracer);
+  return draft === undefined ? 0 : tracer.record({ ...draft, ...more, kind, peer });
+}
+
+function messageDraft(message: Message, tracer: Tracer): MessageDraft | undefined {
+  switch (message.kind) {
+    case 'prepare': {
+      const { log, ballot, from: first, purpose: word, ask } = message;
+      return { message: ask ? 'ask' : 'prepare', log, ballot, first, word };
+    }
+    case 'promised': {
+      const { log, ballot, from: first, votes } = message;
+      const batches = () => votes.map((vote) => ({ first: vote.first, values: vote.batch.values() }));
+      return { message: 'promise', log, ballot, first, votes: votesOf(tracer, votes), batches };
+    }
+    case 'accept': {
+      const { log, ballot, first, batch } = message;
+      const batches = () => [{ first, values: batch.values() }];
+      return { message: 'accept', log, ballot, first, count: batch.count, value: firstValue(tracer, batch), batches };
+    }
+    case 'votes': {
+      const { log, ballot, first, count, batch } = message;
+      const batches = () => (batch === undefined ? [] : [{ first, values: batch.values() }]);
+      // At a classic ballot, the Accept has shown the value.
+      const value = isFast(ballot) ? firstValue(tracer, batch) : undefined;
+      return { message: 'votes', log, ballot, first, count, value, batches };
+    }
+    case 'accepted': {
+      const { log, ballot, first, count, voted } = message;
+      return { message: 'accepted', log, ballot, first, count, value: shown(tracer, voted) };
+    }
+    case 'rejected': {
+      const { log, ballot, first, reason: word, promised: higher, voted } = message;
+      const count = first === undefined ? 0 : 1;
+      return { message: 'reject', log, ballot, first, count, higher, word, value: shown(tracer, voted) };
+    }
+    case 'would-promise':
+    case 'resign':
+    case 'opened':
+      return { message: message.kind, log: message.log, ballot: message.ballot };
+    case 'any':
+      return { message: 'any', log: message.log, ballot: message.ballot, first: message.from };
+    case 'take-over':
+      return { message: 'take-over', log: message.log };
+    case 'fetch':
+    case 'finish':
+      return { message: message.kind, log: message.log, first: message.from, count: message.to - message.from };
+    case 'forward': {
+      const { log, id: number, entry } = message;
+      return { message: 'forward', log, number, proposal: tracer.wants.ids ? proposalOf(entry) : undefined };
+    }
+    case 'forwarded':
+      return { message: 'forwarded', number: message.id, ...answerDraft(message.answer) };
+    default:
+      return tracer.wants.idle ? idleDraft(message) : undefined;
+  }
+}
+
+/** Messages of an idle cluster. */
+function idleDraft(message: Message): MessageDraft | undefined {
+  switch (message.kind) {
+    case 'tell':
+      return { message: 'tell', log: message.log, first: message.watermark };
+    case 'alive':
+    case 'heartbeat':
+      return { message: message.kind };
+    default:
+      return undefined;
+  }
+}
+
+export function answerDraft(answer: Answer): Omit<TraceDraft, 'kind' | 'message'> {
+  if (answer.kind === 'refused')
+    return { word: 'refused', why: `${answer.code}, outcome ${answer.outcome}: ${answer.message}` };
+  return { word: 'chosen', first: answer.slot, count: 1, ballot: answer.ballot };
+}
+
+function votesOf(tracer: Tracer, votes: readonly VoteRange[]): TracedVotes[] {
+  return votes.slice(0, TRACE_LIMITS.votesMax).map(({ first, ballot, batch }) => ({
+    first,
+    count: batch.count,
+    ballot,
+    value: firstValue(tracer, batch),
+  }));
+}
+
+/** The beginning of the first payload in a batch, if any follower wants values. */
+export function firstValue(tracer: Tracer, batch: Batch | undefined): Uint8Array | undefined {
+  return tracer.wants.values ? shown(tracer, batch?.slice(0, 1).values()[0]) : undefined;
+}
+
+/** The beginning of an entry's payload, if any follower wants values. */
+function shown(tracer: Tracer, entry: Uint8Array | undefined): Uint8Array | undefined {
+  return tracer.wants.values && entry !== undefined ? payloadOf(entry, TRACE_LIMITS.valueBytes) : undefined;
+}

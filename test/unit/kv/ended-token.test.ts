@@ -1,0 +1,146 @@
+/**
+ * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
+ * between its check and the log. Also: strangers, large users and long passwords cost little.
+ */
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { authService } from '../../../services/learner/etcd/auth.ts';
+import { leaseService } from '../../../services/learner/etcd/lease.ts';
+import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
+import { makeToken } from '../../../services/learner/etcd/tokens.ts';
+import type { CallContext } from '../../../shared/rpc/context.ts';
+import { Permits, readRights, userOf } from '../../../shared/kv/rights.ts';
+import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { StoreLog } from '../../support/store-log.ts';
+import { TestStore, utf8 } from '../../support/store.ts';
+
+type Change = NonNullable<Request['request']>;
+
+const SETTINGS = { quotaBytes: 1e9, ttlMin: 1, progressMs: 1_000, answerBytesMax: 1e9 };
+const add = (name: string, hashedPassword: string): Change => ({
+  $case: 'userAdd',
+  value: { name, hashedPassword, password: '', options: undefined },
+});
+const makeRoot = (user: string): Change => ({ $case: 'userGrantRole', value: { user, role: 'root' } });
+const enable = (key: string): Change => ({ $case: 'authEnable', value: { tokenKey: utf8(key) } });
+const newPassword = (name: string): Change => ({
+  $case: 'userChangePassword',
+  value: { name, hashedPassword: 'new', password: '' },
+});
+const BEGINNING = [add('root', 'r'), makeRoot('root'), add('ann', 'a'), makeRoot('ann'), enable('key')];
+const DELETE: Change = { $case: 'userDelete', value: { name: 'ann' } };
+const OLD = 'revision of auth store is old';
+
+let stop = (): void => undefined;
+afterEach(() => {
+  stop();
+});
+
+/** Ann asks for something, and root's changes reach the log after her request was checked, and before it. */
+async function overtaken(request: Change, changes: readonly Change[], by = 'token'): Promise<unknown> {
+  const { node } = await new StoreLog(new ManualClock()).join(1);
+  stop = node.stop.bind(node);
+  const submit = node.submit.bind(node);
+  const asRoot = async (all: readonly Change[]): Promise<void> => {
+    for (const each of all)
+      await submit({ user: 'root', authRevision: BigInt(node.view(readRights).revision), request: each });
+  };
+  await asRoot([...BEGINNING, { $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }]);
+  node.submit = async (checked) => {
+    await asRoot(changes);
+    return submit(checked);
+  };
+  const token = node.view((rows) => makeToken(readRights(rows), 'ann', userOf(rows, 'ann')!));
+  const call = {
+    timeoutMs: 1_000,
+    source: 'ann',
+    caller: { name: 'client ann' },
+    metadata: () => (by === 'token' ? token : undefined),
+  } as unknown as CallContext;
+  return new ServedStore(node, { member: 1n, cluster: 1n }, SETTINGS).change(call, request);
+}
+
+test.each<[string, Change[], string]>([
+  ['its user got another password', [newPassword('ann')], OLD],
+  ['its user was deleted', [DELETE], 'user name not found'],
+  ['its user was deleted and made again', [DELETE, add('ann', 'b'), makeRoot('ann')], OLD],
+  ['users were switched off and on', [{ $case: 'authDisable', value: {} }, enable('other')], OLD],
+  ['its user lost the role', [{ $case: 'userRevokeRole', value: { name: 'ann', role: 'root' } }], 'permission denied'],
+])('a request to manage users is refused if meanwhile %s', async (_, changes, reason) => {
+  await expect(overtaken(add('eve', 'e'), changes)).rejects.toThrow(reason);
+});
+
+test.each<Change>([
+  { $case: 'leaseRevoke', value: { ID: 1n } },
+  { $case: 'compaction', value: { revision: 1n, physical: false } },
+  { $case: 'authDisable', value: {} },
+])('a token that ended meanwhile allows nothing else either (%#)', async (request) => {
+  await expect(overtaken(request, [newPassword('ann')])).rejects.toThrow(OLD);
+  await expect(overtaken(request, [])).resolves.toMatchObject({ error: '' });
+});
+
+test.each<[string, Change[], string]>([
+  ['other users were changed', [add('bob', 'b'), newPassword('root')], 'token'],
+  ['users were switched off', [newPassword('ann'), { $case: 'authDisable', value: {} }], 'token'],
+  ['a user who shows a certificate got another password', [newPassword('ann')], 'certificate'],
+])('control: it takes effect if meanwhile %s', async (_, changes, by) => {
+  await expect(overtaken(add('eve', 'e'), changes, by)).resolves.toMatchObject({ error: '' });
+});
+
+test('commands of version 2 keep their meaning: learners of that version do not look at the login', () => {
+  const store = new TestStore();
+  for (const change of BEGINNING) store.run(change);
+  const requests = [{ user: 'ann', authRevision: 1n, login: utf8('ended'), request: add('eve', 'e') }];
+  expect([3, 2].map((version) => store.apply({ version, requests })[0]?.error)).toEqual([OLD, '']);
+});
+
+test.each([
+  ['authenticate', { name: 'a', password: 'x'.repeat(2_049) }, 'request is too large'],
+  ['userGet', { name: 'x'.repeat(2_049) }, 'request is too large'],
+  ['roleGet', { role: 'x'.repeat(2_049) }, 'request is too large'],
+  // The control.
+  ['authenticate', { name: 'a', password: 'x'.repeat(2_048) }, 'it waits'],
+])('only a call with short texts waits for a quorum (R14): %s %#', async (method, request, outcome) => {
+  const wait = (): Promise<never> => Promise.reject(new Error('it waits'));
+  const { handlers } = authService({ look: wait, lookAsNobody: wait } as never);
+  const handler = handlers[method] as (request: object) => unknown;
+  await expect(Promise.resolve(request).then(handler)).rejects.toThrow(outcome);
+});
+
+test.each([
+  ['a stranger who asks for all leases is refused before they are read (R14)', undefined, 0],
+  ['a user has them read (control)', { name: 'client ann' }, 1],
+])('%s', async (_, caller, reads) => {
+  const { node } = await new StoreLog(new ManualClock()).join(1);
+  stop = node.stop.bind(node);
+  for (const request of BEGINNING) await node.submit({ request });
+  const store = new ServedStore(node, { member: 1n, cluster: 1n }, SETTINGS);
+  const answerable = jest.spyOn(store, 'answerable');
+  const { leaseLeases } = leaseService(store).handlers as { leaseLeases: (...given: unknown[]) => Promise<unknown> };
+  const [{ status }] = await Promise.allSettled([
+    leaseLeases({}, { timeoutMs: 1_000, source: 'a', caller, metadata: () => undefined }),
+  ]);
+  expect([status, answerable.mock.calls.length]).toEqual([reads === 0 ? 'rejected' : 'fulfilled', reads]);
+});
+
+test.each([
+  [
+    'a large user is not decoded for each lease of a transaction, which pauses while it reads that user (R14)',
+    1_000_000,
+    11,
+  ],
+  ['with a small one, it does not pause (control)', 10, 0],
+])('%s', (_, length, pauses) => {
+  const store = new TestStore();
+  store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } });
+  for (const request of [add('root', 'r'.repeat(length)), makeRoot('root'), enable('key')]) store.run(request);
+  const permits = new Permits(store.rows, { user: 'root', revision: readRights(store.rows).revision });
+  const put = { request: { $case: 'requestPut', value: { key: utf8('a'), lease: 1n } } } as const;
+  const decoded = jest.spyOn(User, 'decode');
+  expect([...permits.txn(TxnRequest.fromPartial({ success: Array<typeof put>(100).fill(put) }))]).toHaveLength(pauses);
+  // The other time is for its permissions.
+  expect(decoded).toHaveBeenCalledTimes(2);
+  decoded.mockRestore();
+});

@@ -1,0 +1,675 @@
+/**
+ * Goal: the first line of synodctl status is true: whether values can be chosen, by the quorum system in force; and every configured
+ * member has a row. Method: what members say is given, as pure data.
+ */
+import { describe, expect, test } from '@jest/globals';
+import { prospectOfSpares } from '../../../services/cli/commands/spares.ts';
+import { namedInStatus } from '../../../services/learner/grpc/status.ts';
+import { withConfigured } from '../../../shared/ops/configured.ts';
+import { decidingOf } from '../../../shared/ops/deciding.ts';
+import { gather } from '../../../shared/ops/gather.ts';
+import type { Member, Said } from '../../../shared/ops/gather.ts';
+import { marked } from '../../../shared/ops/later.ts';
+import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
+import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
+import type { Place, RoleName } from '../../../shared/ops/endpoints.ts';
+import { emptyDisk, whySpare } from '../../../shared/membership/refusals.ts';
+import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
+import { successorOf } from '../../../shared/membership/configuration.ts';
+import { diskOf, firstOf, memberOf } from '../acceptor/reconfiguration/support.ts';
+
+/** What a learner names of 2,001 lost logs. */
+const MANY = namedInStatus([...Array.from({ length: 2_000 }, (_, n) => `a${n}`), 'synod.machine.store.1']);
+
+const ROLE_NUMBERS = { proposer: 1, acceptor: 2, learner: 3 } as const;
+const UNANSWERED = 'acceptors: the last 3 probes were not answered by a quorum';
+
+interface World {
+  readonly acceptors?: number;
+  readonly setting?: string;
+  /** `a2`, `p1`: they answer nobody. */
+  readonly down?: readonly string[];
+  /** Logs that each proposer leads. */
+  readonly led?: number;
+  /** Those of them whose session tables it has. */
+  readonly ledWithTable?: number;
+  /** Members that no address here leads to. */
+  readonly unnamed?: readonly string[];
+  /** Acceptors whose journals take no votes, and learners that are not ready. */
+  readonly waiting?: readonly string[];
+  /** Why members are not ready, by their names. */
+  readonly notReady?: Readonly<Record<string, string>>;
+  /** Proposers hear no acceptor. */
+  readonly cut?: boolean;
+  /** Learners hear no acceptor. */
+  readonly deaf?: boolean;
+  /** Learners hear no other learner. */
+  readonly apart?: boolean;
+  /** Learners that can call no proposer. */
+  readonly cutOff?: readonly string[];
+  /** Logs of which a learner says that nobody can give what it lacks, by the names of the learners. */
+  readonly lost?: Readonly<Record<string, readonly string[]>>;
+  /** Logs of which a learner lacks what acceptors have dropped, likewise. */
+  readonly lacking?: Readonly<Record<string, readonly string[]>>;
+  readonly stopped?: Readonly<Record<string, readonly string[]>>;
+  /** Logs that have used their parts of the journals, by the names of the acceptors. */
+  readonly refused?: Readonly<Record<string, readonly string[]>>;
+}
+
+/** A cluster with two proposers and two learners, as `gather` asked it. */
+function cluster({
+  acceptors = 3,
+  setting = 'majority',
+  down = [],
+  led = 0,
+  ledWithTable = led,
+  unnamed = [],
+  waiting = [],
+  notReady = {},
+  cut = false,
+  deaf = false,
+  apart = false,
+  cutOff = [],
+  lost = {},
+  lacking = {},
+  stopped = {},
+  refused = {},
+}: World): Member[] {
+  const all = (
+    [
+      ['acceptor', acceptors],
+      ['proposer', 2],
+      ['learner', 2],
+    ] as const
+  ).flatMap(([role, count]) =>
+    Array.from({ length: count }, (_, at) => ({ role, id: at + 1, name: `${role[0]!}${at + 1}` })),
+  );
+  const address = ({ role, id }: { role: RoleName; id: number }): string => `${role}-${id}:7000`;
+  const asked = all
+    .filter(({ name }) => !unnamed.includes(name))
+    .map((each): Member => {
+      const place = { role: each.role, id: each.id, address: address(each), listening: true };
+      if (down.includes(each.name)) return { place, id: each.id, said: 'nobody answers' };
+      const links = all
+        .filter((other) => other !== each && (each.role === 'proposer' || other.role !== 'proposer'))
+        .map((other) => ({
+          role: ROLE_NUMBERS[other.role],
+          id: other.id,
+          address: address(other),
+          heardMsAgo: 1,
+          queuedBytes: 0,
+          connected:
+            !down.includes(other.name) &&
+            !(apart && each.role === 'learner' && other.role === 'learner') &&
+            !(other.role === 'acceptor' && (each.role === 'learner' ? deaf : each.role === 'proposer' && cut)),
+        }));
+      const isWaiting = waiting.includes(each.name);
+      const why = isWaiting ? 'its disk is full' : notReady[each.name];
+      const process = { quorum: '', quorumSetting: setting, notReady: why === undefined ? [] : [why] };
+      const journal = { hasRoom: !isWaiting, refusedLogs: refused[each.name] ?? [] };
+      return {
+        place,
+        id: each.id,
+        said: {
+          role: each.role,
+          status: {
+            process,
+            links,
+            led,
+            ledWithTable,
+            speaks: true,
+            lacksProposer: cutOff.includes(each.name),
+            journal,
+            lost: lost[each.name] ?? [],
+            lacking: lacking[each.name] ?? [],
+            stopped: (stopped[each.name] ?? []).map((log) => ({ log })),
+          },
+          logs: [],
+        } as unknown as Said,
+      };
+    });
+  return withConfigured(asked, { roles: ['acceptor', 'proposer', 'learner'], source: '--endpoints' });
+}
+
+describe('the first line of status', () => {
+  test.each<[string, World, boolean | null, string]>([
+    ['all are there', {}, true, 'OK: values can be chosen'],
+    ['a learner is not asked', { unnamed: ['l2'] }, true, 'OK: values can be chosen, although not all learners'],
+    [
+      'only acceptors are asked',
+      { unnamed: ['p1', 'p2', 'l1', 'l2'] },
+      true,
+      'OK: values can be chosen, although no proposer',
+    ],
+    [
+      'only acceptors are asked, and one is silent',
+      { unnamed: ['p1', 'p2', 'l1', 'l2'], down: ['a3'] },
+      true,
+      'OK: values can be chosen, although 1 of 3 acceptors is silent and no proposer was asked',
+    ],
+    [
+      'only one acceptor is asked',
+      { unnamed: ['a2', 'a3', 'p1', 'p2', 'l1', 'l2'] },
+      null,
+      'UNKNOWN: not all acceptors were asked',
+    ],
+    [
+      'the list of stores is lost',
+      { lost: { l1: ['synod.machine.stores'], l2: ['synod.machine.stores'] } },
+      true,
+      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, so those values cannot be read, and nothing can be written there. Put back the data folder of a learner that had it, or see docs/salvage.md. Also, the list of stores is stopped or lost at learner 1 and 2',
+    ],
+    ['a minority is silent', { down: ['a3'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is silent'],
+    [
+      'a majority is silent',
+      { down: ['a2', 'a3'], led: 1 },
+      false,
+      'NO QUORUM: 2 of 3 acceptors are silent; nothing can be chosen',
+    ],
+    [
+      'no proposer answers',
+      { down: ['p1', 'p2'] },
+      false,
+      'NO PROPOSER: 2 of 2 proposers are silent; nothing can be proposed',
+    ],
+    [
+      'no learner answers',
+      { down: ['l1', 'l2'] },
+      false,
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and a log that has values may take no more',
+    ],
+    [
+      'no learner has space on its disk',
+      { waiting: ['l1', 'l2'] },
+      true,
+      'OK: values can be chosen, although 2 of 2 learners are not ready',
+    ],
+    [
+      'one learner hears no acceptor and one is gone',
+      { waiting: ['l1'], deaf: true, down: ['l2'] },
+      false,
+      'NO LEARNER: 1 of 2 learners is silent and 1 of 2 learners is not ready',
+    ],
+    [
+      'learners are ready, and hear no acceptor',
+      { deaf: true },
+      false,
+      'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a log that has values may take no more',
+    ],
+    [
+      'leaders were elected while no learner ran',
+      { down: ['l1', 'l2'], led: 1, ledWithTable: 0 },
+      false,
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and no leader has the session table that it needs to take values',
+    ],
+    [
+      'some leaders are from before the learners stopped',
+      { down: ['l1', 'l2'], led: 3, ledWithTable: 1 },
+      true,
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and only 2 of 6 logs with a leader take values',
+    ],
+    [
+      'a leader that nobody can follow waits for a learner',
+      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2', 'l1', 'l2'], led: 1, ledWithTable: 0 },
+      false,
+      'NO LEARNER',
+    ],
+    [
+      'one journal is full, and no learner serves a log',
+      { waiting: ['a1'], stopped: { l1: ['x'], l2: ['x'] } },
+      true,
+      'OK: values can be chosen, although no learner serves log x and 1 of 3 acceptors is full',
+    ],
+    [
+      'learners are cut off from one another',
+      { apart: true },
+      true,
+      'OK: values can be chosen, although too few learners can call one another',
+    ],
+    [
+      'learners are cut off from one another, and a proposer is down',
+      { apart: true, down: ['p2'] },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is silent and too few learners can call one another',
+    ],
+    [
+      'a log is stopped at a learner, and a proposer is down',
+      { stopped: { l1: ['x'] }, down: ['p2'] },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is silent and learner 1 does not serve log x',
+    ],
+    [
+      'one proposer reaches no learner',
+      { notReady: { p1: 'learners: none answers' } },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is not ready',
+    ],
+    [
+      'the only proposer that is asked is cut off',
+      { cut: true, unnamed: ['p2'] },
+      null,
+      'UNKNOWN: no proposer that was asked',
+    ],
+    [
+      'a learner can call no proposer',
+      { cutOff: ['l2'] },
+      true,
+      'OK: values can be chosen, although learner 2 can call no proposer',
+    ],
+    ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is full'],
+    [
+      'one journal is full and another acceptor is down',
+      { waiting: ['a3'], down: ['a1'] },
+      false,
+      'NO ROOM: 1 of 3 acceptors is full and 1 of 3 acceptors is silent; nothing can be chosen',
+    ],
+    [
+      'too many journals are full',
+      { waiting: ['a1', 'a3'], led: 1 },
+      false,
+      'NO ROOM: 2 of 3 acceptors are full; nothing can be chosen',
+    ],
+    [
+      'too many acceptors refuse a log',
+      { refused: { a1: ['x', 'y'], a2: ['y'] } },
+      true,
+      'LOGS REFUSED: log y has used its part of too many journals',
+    ],
+    ['one that a quorum needs refuses a log', { refused: { a1: ['x'] }, down: ['a2'] }, true, 'LOGS REFUSED: log x'],
+    [
+      'the others take a log that one refuses',
+      { refused: { a1: ['x'] } },
+      true,
+      'OK: values can be chosen, although acceptor 1 refuses new values for log x',
+    ],
+    [
+      'more logs are lost than a status names',
+      { lost: { l1: MANY, l2: MANY } },
+      true,
+      'VALUES MISSING: no learner has what was dropped or damaged in at least 1000 logs (among them synod.machine.store.1)',
+    ],
+    [
+      'only probes are lost',
+      { lost: { l1: ['synod.probe.1'], l2: ['synod.probe.1'] } },
+      true,
+      'OK: values can be chosen',
+    ],
+    ['no learner has what was dropped', { lost: { l1: ['x'], l2: ['x'] } }, true, 'VALUES MISSING: no learner has'],
+    [
+      'one learner has not noticed that the other has it again',
+      { lost: { l1: ['x'] } },
+      true,
+      'OK: values can be chosen, although learner 1 does not serve log x',
+    ],
+    [
+      'the learner that may have it is away',
+      { lacking: { l1: ['x'] }, down: ['l2'] },
+      true,
+      'VALUES MISSING: no learner that answers has what was dropped or damaged in log x, so those values cannot be read, and nothing can be written there. Start learner 2 with its data folder',
+    ],
+    [
+      'a learner names it only as lost, and the other is away',
+      { lost: { l1: ['x'] }, down: ['l2'] },
+      true,
+      'VALUES MISSING: no learner that answers',
+    ],
+    [
+      'all lack it, and wait for a learner that is not listed',
+      { lacking: { l1: ['x'], l2: ['x'] } },
+      true,
+      'VALUES MISSING: no learner that answers',
+    ],
+    [
+      'each learner copies another log',
+      { lacking: { l1: ['x'], l2: ['y'] } },
+      true,
+      'OK: values can be chosen, although learner 1 does not serve log x, and learner 2 does not serve log y',
+    ],
+    [
+      'a log is stopped at all learners',
+      { stopped: { l1: ['x', 'y'], l2: ['y'] } },
+      true,
+      'OK: values can be chosen, although no learner serves log y, and learner 1 does not serve log x',
+    ],
+    [
+      'one learner lacks a log that the other has, and has stopped',
+      { stopped: { l1: ['x'] }, lacking: { l2: ['x'] } },
+      true,
+      'OK: values can be chosen, although no learner serves log x',
+    ],
+    [
+      'a log is stopped at one learner',
+      { stopped: { l1: ['x'] } },
+      true,
+      'OK: values can be chosen, although learner 1 does not serve log x',
+    ],
+    [
+      'it is copied from a learner that was not asked',
+      { lacking: { l1: ['x'] }, unnamed: ['l2'] },
+      true,
+      'OK: values can be chosen',
+    ],
+    ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
+    [
+      'connected acceptors answer no proposer',
+      { notReady: { p1: UNANSWERED, p2: UNANSWERED }, led: 1 },
+      false,
+      'NO QUORUM: no proposer gets answers',
+    ],
+    [
+      'they do not answer the proposer that is left',
+      { notReady: { p1: UNANSWERED }, down: ['p2'] },
+      false,
+      'NO QUORUM: no proposer gets answers',
+    ],
+    [
+      'they answer one of two proposers',
+      { notReady: { p1: UNANSWERED } },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is not ready',
+    ],
+    [
+      'no proposer is ready, for other reasons',
+      { notReady: { p1: 'learners: no learner answers', p2: 'running: it is stopping' } },
+      null,
+      'NOT READY: no proposer is ready',
+    ],
+    // Two choose, three elect: with two lost a leader goes on, and nobody can follow it.
+    [
+      'a leader goes on',
+      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 },
+      true,
+      'NO ELECTIONS: 2 of 4 acceptors are silent',
+    ],
+    [
+      'nobody leads',
+      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'] },
+      false,
+      'NO QUORUM: 2 of 4 acceptors are silent, and no log has a leader',
+    ],
+    ['a majority would be too few', { acceptors: 4, down: ['a1', 'a2'], led: 1 }, false, 'NO QUORUM: 2 of 4'],
+  ])('%s', (_, world, canDecide, summary) => {
+    const deciding = decidingOf(cluster(world));
+    expect([deciding.canDecide, deciding.summary.slice(0, summary.length)]).toEqual([canDecide, summary]);
+  });
+
+  test.each([
+    [[], '', '3 of 3 acceptors have empty disks'],
+    [['a2', 'a3'], '2, 3', '2 of 3 acceptors are silent and 1 of 3 acceptors has an empty disk'],
+  ])('tells acceptors with empty disks from silent ones: %j are down', (down, others, text) => {
+    const members = cluster({ down }).map((member): Member => {
+      const { said } = member;
+      if (typeof said === 'string' || said.role !== 'acceptor') return member;
+      const status = { ...said.status, speaks: false, silentBecause: emptyDisk(others) };
+      return { ...member, said: { ...said, status } };
+    });
+    expect(decidingOf(members).summary).toBe(`NO QUORUM: ${text}; nothing can be chosen`);
+  });
+
+  test('tells an acceptor that has lost its disk from a silent one', () => {
+    const silentBecause = whySpare({ acceptor: 3, disk: 'new' }, undefined, 'It is empty.');
+    const summary = (world: World): string =>
+      decidingOf(
+        cluster(world).map((member): Member => {
+          if (member.place.address !== 'acceptor-3:7000') return member;
+          const said = member.said as Said;
+          return { ...member, spare: 'lost', said: { ...said, status: { ...said.status, silentBecause } } as Said };
+        }),
+      ).summary;
+    expect(summary({})).toBe('OK: values can be chosen, although acceptor 3 has lost its disk');
+    expect(summary({ down: ['a1'] })).toMatch(
+      /^NO QUORUM: 1 of 3 acceptors is silent and acceptor 3 has lost its disk;/,
+    );
+  });
+
+  test.each([
+    ['a retired acceptor whose id is used elsewhere is no lost disk', 'elsewhere:1', '1 of 3 acceptors is silent', 4],
+    ['control: another disk at the address of the member is one', 'acceptor-3:7000', 'acceptor 3 has lost its disk', 3],
+  ])('%s', (_, address, trouble, rows) => {
+    const members = [memberOf(1), memberOf(2), { ...memberOf(3, 33), address, isPinned: true }];
+    const later = successorOf(firstOf(), { ...firstOf(), members });
+    const asked = cluster({}).flatMap(({ place, id, said }) => {
+      if (place.role !== 'acceptor') return [];
+      const status = {
+        ...(said as Said).status,
+        links: [],
+        introduction: { disk: Buffer.from(diskOf(id), 'hex') },
+        process: { notReady: [], configuration: writeConfiguration(later) },
+        speaks: id !== 3,
+        silentBecause: id === 3 ? whySpare({ acceptor: 3, disk: diskOf(3) }, later) : '',
+      };
+      return marked({ place, id, said: { role: 'acceptor', status, logs: [] } as unknown as Said }, later);
+    });
+    const all = withConfigured(asked, { roles: ['acceptor'], source: '--endpoints' });
+    expect(decidingOf(all).summary).toContain(trouble);
+    expect(all).toHaveLength(rows);
+    expect(all.at(-1)?.place.address).toBe(address);
+    expect(JSON.stringify(all).includes('acceptor replace 3')).toBe(rows === 3);
+  });
+
+  test('a spare that answers at two addresses has one row, and has not moved', async () => {
+    const members = [memberOf(1), memberOf(2), { ...memberOf(3, 33), address: 'its-name:7000', isPinned: true }];
+    const later = successorOf(firstOf(), { ...firstOf(), members });
+    const acceptors = cluster({}).filter(({ place }) => place.role === 'acceptor');
+    const ask = (place: Place): Promise<Member> => {
+      const status = {
+        ...(acceptors[place.id - 1]!.said as Said).status,
+        links: [],
+        introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
+        process: { notReady: [], configuration: writeConfiguration(later) },
+      };
+      return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
+    };
+    const endpoints = new Endpoints(
+      acceptors.map(({ place }) => place),
+      '--endpoints',
+    );
+    const all = await gather({ endpoints, timeoutMs: 1 }, { all: false, logsMax: 0 }, ask);
+    expect(all.filter(({ id }) => id === 3)).toMatchObject([{ place: { address: 'its-name:7000' }, spare: 'lost' }]);
+  });
+
+  test('an acceptor that is added between two rounds of questions has one row', async () => {
+    const before = successorOf(firstOf(), { ...firstOf(), members: [1, 2, 3].map((id) => memberOf(id)) });
+    const after = successorOf(before, { ...before, members: [1, 2, 3, 4].map((id) => memberOf(id)) });
+    const ask = (place: Place): Promise<Member> => {
+      const status = {
+        links: [],
+        introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
+        // Acceptor 3 is not among the endpoints, so it is asked later.
+        process: { notReady: [], configuration: writeConfiguration(place.id === 3 ? after : before) },
+      };
+      return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
+    };
+    const places = [1, 2, 4].map((id): Place => ({ role: 'acceptor', id, address: `ip-${id}:1`, listening: true }));
+    const all = await gather(
+      { endpoints: new Endpoints(places, 'DNS'), timeoutMs: 1 },
+      { all: false, logsMax: 0 },
+      ask,
+    );
+    expect(all.filter(({ id }) => id === 4).map(({ spare, absent }) => spare ?? absent)).toEqual([undefined]);
+  });
+
+  test('says that it is not known where nobody tells of quorums', () => {
+    expect(decidingOf(cluster({ setting: '' }))).toMatchObject({ canDecide: null });
+    expect(decidingOf([])).toMatchObject({ canDecide: null, summary: 'UNKNOWN: no member answers' });
+  });
+});
+
+describe('members that others are configured with', () => {
+  const states = (members: readonly Member[]): string[] =>
+    members
+      .filter(({ place }) => place.role === 'acceptor')
+      .map(({ id, said, absent }) => `${id} ${absent ?? (typeof said === 'string' ? 'down' : 'answers')}`);
+
+  test('have a row where no address leads to them, and count as silent', () => {
+    const members = cluster({ unnamed: ['a2'], down: ['a2', 'a3'] });
+    expect(states(members)).toEqual(['1 answers', '2 missing', '3 down']);
+    expect(decidingOf(members).summary).toContain('2 of 3 acceptors are silent');
+  });
+
+  test('are not called missing where another member hears them', () => {
+    const members = cluster({ unnamed: ['a2'], down: ['a3'] });
+    expect(states(members)).toEqual(['1 answers', '2 not asked', '3 down']);
+    expect(decidingOf(members).canDecide).toBe(true);
+  });
+
+  test.each([
+    ['DNS', 'acceptor-2.synod:7101', ['1 ok', '2 ok', '3 down']],
+    ['a list', undefined, ['1 ok', '2 ok', '2 stray', '3 down']],
+  ])('an old address of one acceptor in %s does not take the id of another that is down', (_, lasting, expected) => {
+    const members = cluster({ down: ['a3'] });
+    const place = {
+      role: 'acceptor',
+      id: 2,
+      address: '10.0.0.9:7101',
+      listening: true,
+      ...(lasting && { lasting }),
+    } as const;
+    const all = withConfigured([{ place, id: 2, said: 'down' }, ...members], { roles: ['acceptor'], source: '' });
+    const rows = all.flatMap(({ place: { role }, id, said, spare }) =>
+      role === 'acceptor' ? `${String(id)} ${spare ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
+    );
+    expect(rows.sort()).toEqual(expected);
+  });
+
+  test('a port that was only guessed has no row where nobody is configured there', () => {
+    const members = cluster({});
+    const place = { role: 'acceptor', id: 4, address: '127.0.0.1:7104', listening: false } as const;
+    const guessed: Member = { place, id: 4, said: 'down: nothing listens there' };
+    const roles = ['acceptor', 'proposer', 'learner'] as const;
+    expect(states(withConfigured([...members, guessed], { roles, source: '' }))).toHaveLength(3);
+    // Control: where nobody answers, it may belong to somebody.
+    expect(states(withConfigured([guessed], { roles, source: '' }))).toEqual(['4 down']);
+  });
+});
+
+test.each([
+  ['proposer', (byte: number) => ({ header: { incarnation: Buffer.alloc(8, byte) } })],
+  ['learner', (byte: number) => ({ disk: Buffer.alloc(16), header: { incarnation: Buffer.alloc(8, byte) } })],
+  ['acceptor', (byte: number) => ({ introduction: { disk: Buffer.alloc(16, byte) } })],
+])('two %ss with one id are named, and one that answers at two addresses is not', (role, identity) => {
+  const members = cluster({});
+  const first = members.find(({ place }) => place.role === role)!;
+  const said = first.said as Said;
+  const at = (address: string, byte: number): Member => ({
+    ...first,
+    place: { ...first.place, address },
+    said: { ...said, status: { ...said.status, ...identity(byte) } } as unknown as Said,
+  });
+  const others = members.filter((member) => member !== first);
+  expect(decidingOf([...others, at('a:1', 1), at('b:1', 2)])).toMatchObject({
+    canDecide: true,
+    code: 'SAME ID',
+    summary: `SAME ID: ${role} 1 runs at a:1 and at b:1; stop the second, or give it its own --id. OK: values can be chosen`,
+  });
+  expect(decidingOf([...others, at('a:1', 1), at('b:1', 1)]).summary).toBe('OK: values can be chosen');
+});
+
+test.each([
+  ['proposer', false, 'NO PROPOSER: its name has no record'],
+  ['learner', null, 'NO LEARNER: its name has no record'],
+] as const)('all is not well if the name of the %ss leads to none', (role, canDecide, summary) => {
+  const members = cluster({}).filter(({ place }) => place.role !== role);
+  expect(decidingOf(members, new Map([[role, new Error('its name has no record')]]))).toMatchObject({
+    canDecide,
+    summary,
+  });
+  expect(decidingOf(members).canDecide).toBe(true);
+});
+
+test.each(['proposer', 'learner'] as const)('a silent DNS does not show that there is no %s', async (role) => {
+  const members = cluster({}).filter(({ place }) => place.role !== role);
+  const lookup = { find: () => Promise.reject(new NoAnswer('UNAVAILABLE', 'DNS is silent')) };
+  const io = { env: {}, listens: () => Promise.resolve(false), lookup };
+  const { notFound } = await findEndpoints({ endpoints: `${role}=dns:members.test:1` }, io);
+  expect(decidingOf(members, notFound)).toMatchObject({ canDecide: null, code: 'UNKNOWN' });
+});
+
+test('members of two clusters are not taken for one', () => {
+  const members = cluster({}).map((member) => {
+    const said = member.said as Said;
+    const header = { cluster: member.place.role === 'learner' ? 'b' : 'a' };
+    return { ...member, said: { ...said, status: { ...said.status, header } } as Said };
+  });
+  expect(decidingOf(members)).toMatchObject({
+    canDecide: null,
+    summary: expect.stringMatching(
+      /^CLUSTERS DIFFER: cluster a answers at acceptor-1:7000, .*; cluster b answers at learner-1:7000, learner-2:7000\./,
+    ),
+  });
+});
+
+test.each([
+  [
+    'synod.machine.stores',
+    /^OK: .*, although the list of stores is stopped or lost at learner 1, so created stores may not/,
+  ],
+  ['orders', /^OK: values can be chosen, although learner 1 does not serve log orders$/],
+])('the first line of status says whether other logs depend on the stopped log %s', (log, summary) => {
+  expect(decidingOf(cluster({ stopped: { l1: [log] } })).summary).toMatch(summary);
+});
+
+describe('a member that does not answer', () => {
+  const ALL = { roles: ['acceptor', 'proposer', 'learner'], source: '--endpoints' } as const;
+
+  test.each<[World, string]>([
+    [{ down: ['a3'] }, ', although 1 of 3 acceptors is silent'],
+    [{ unnamed: ['a3'] }, ''],
+  ])('has not lost its disk just because a spare with its id runs at another address: %j', (world, flaw) => {
+    const members = cluster(world).filter(({ absent }) => absent === undefined);
+    const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
+    const sound = members[0]!.said as Said;
+    const status = { ...sound.status, speaks: false, silentBecause: 'make this one a member in its place' };
+    const all = withConfigured([...members, { place, id: 3, said: { ...sound, status } as Said, spare: 'lost' }], ALL);
+    expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.spare).toBeUndefined();
+    expect(decidingOf(all).summary).toBe(`OK: values can be chosen${flaw}`);
+  });
+
+  test.each([
+    [1, 'not asked'],
+    [60_000, 'missing'],
+  ])('and was last heard %i ms ago, on connections that stand, is %s', (heardMsAgo, absent) => {
+    const members = cluster({ unnamed: ['l2'] }).filter(({ said }) => typeof said !== 'string');
+    for (const { said } of members) {
+      const { status } = said as Said;
+      Object.assign(status, {
+        logs: 1,
+        unappliedLogs: 0,
+        links: status.links.map((link) => ({ ...link, heardMsAgo })),
+      });
+    }
+    expect(withConfigured(members, ALL).at(-1)).toMatchObject({ id: 2, absent });
+  });
+});
+
+test('only acceptors know that they are full, so an OK says if none was asked', () => {
+  const members = cluster({ waiting: ['a1', 'a2'] }).filter(({ place }) => place.role !== 'acceptor');
+  expect(decidingOf(members).summary).toMatch(/^OK: .*although no acceptor was asked/);
+});
+
+test.each([
+  [true, 'UNKNOWN'],
+  [false, 'NO PROPOSER'],
+])('the only proposer that is named is down; an acceptor hears another: %s', (connected, code) => {
+  const members = cluster({ unnamed: ['p2'], down: ['p1'] });
+  const { links } = (members[0]!.said as Said).status;
+  links.push({ ...links[0]!, role: ROLE_NUMBERS.proposer, id: 2, connected });
+  expect(decidingOf(members).code).toBe(code);
+});
+
+test.each<[string, World, string, string | undefined]>([
+  ['only proposers are cut off', { cut: true }, 'NO QUORUM', 'can join'],
+  ['all proposers are down', { down: ['p1', 'p2'] }, 'NO PROPOSER', 'can join'],
+  ['two of three are down', { down: ['a1', 'a2'] }, 'NO QUORUM', 'no quorum'],
+  [
+    'only a leader goes on',
+    { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 },
+    'NO ELECTIONS',
+    'no quorum',
+  ],
+  ['journals are full', { waiting: ['a1', 'a2'] }, 'NO ROOM', undefined],
+])('what status says of spares if %s', (_, world, code, prospect) => {
+  const members = cluster(world);
+  const deciding = decidingOf(members);
+  expect([deciding.code, prospectOfSpares(members, deciding)]).toEqual([code, prospect]);
+});

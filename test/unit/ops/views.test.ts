@@ -1,0 +1,426 @@
+/**
+ * Goal: what is kept for long does not keep the large message or row that it came in (R14). A view of a few bytes keeps all of its buffer, and
+ * a closure keeps whatever its neighbours use.
+ * Method: large buffers are given away, and the garbage collector says which of them are still in use.
+ */
+import { EventEmitter } from 'node:events';
+import { setImmediate as turn } from 'node:timers/promises';
+import { Metadata } from '@grpc/grpc-js';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { followLeases } from '../../../services/console/server/store/leases.ts';
+import { electionService } from '../../../services/learner/etcd/election.ts';
+import { gateway } from '../../../services/learner/etcd/gateway.ts';
+import { leaseService } from '../../../services/learner/etcd/lease.ts';
+import { lockService } from '../../../services/learner/etcd/lock.ts';
+import { pagesOf } from '../../../services/learner/etcd/pages.ts';
+import { streamRange } from '../../../services/learner/etcd/range-stream.ts';
+import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
+import { watchService } from '../../../services/learner/etcd/watch.ts';
+import { Subscriptions } from '../../../services/learner/grpc/subscriptions.ts';
+import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
+import { Batch } from '../../../shared/base/batch.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { Shares } from '../../../shared/base/shares.ts';
+import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
+import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import { Agreement } from '../../../services/learner/agreement.ts';
+import type { Caller } from '../../../services/proposer/intake.ts';
+import { payloadOf } from '../../../shared/trace/proposal-match.ts';
+import { StreamContext } from '../../../shared/rpc/context.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
+import { range } from '../../../shared/kv/range.ts';
+import { atOnce } from '../../../shared/kv/steps.ts';
+import type { Steps } from '../../../shared/kv/steps.ts';
+import { ballotText } from '../../../shared/ops/log-rows.ts';
+import { PutRequest, RangeRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Proposals, ProposeStreamHello } from '../../../shared/wire/gen/synod/v1/proposer.ts';
+import { ProposeStreamRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { LocalStore } from '../../etcd/local-store.ts';
+import { collectGarbage } from '../../support/garbage.ts';
+import { TestStore, utf8 } from '../../support/store.ts';
+import { until } from '../../support/until.ts';
+import { AcceptorRig, accept, classic, prepare } from '../paxos/support.ts';
+
+const LARGE = 16 * 1024;
+const CLIENT = '1'.repeat(32);
+
+let given: WeakRef<object>[];
+beforeEach(() => {
+  given = [];
+});
+
+function followed<T extends Uint8Array>(bytes: T): T {
+  if (bytes.buffer.byteLength >= LARGE) given.push(new WeakRef(bytes.buffer));
+  return bytes;
+}
+
+/** The same bytes, as a part of a large Buffer. Its `slice` copies nothing. */
+function inLarge(bytes: Uint8Array): Buffer {
+  const large = followed(Buffer.alloc(LARGE));
+  large.set(bytes);
+  return large.subarray(0, bytes.length);
+}
+
+async function stillKept(): Promise<number> {
+  expect(given).not.toHaveLength(0);
+  // A weak reference holds until the end of the turn that made it.
+  await turn();
+  collectGarbage();
+  return given.filter((each) => each.deref() !== undefined).length;
+}
+
+function raise(error: unknown): never {
+  throw error;
+}
+
+/** Its caller takes nothing. */
+class Stream extends EventEmitter {
+  readonly metadata = new Metadata();
+  /** Work that keeps the place of the stream. */
+  holds = 0;
+  readonly hold = (): (() => void) => {
+    this.holds++;
+    return () => this.holds--;
+  };
+  readonly call = new StreamContext(this as never, Infinity, undefined, raise, this.hold);
+  /** What is to be called when each message has left. */
+  readonly written: unknown[] = [];
+  cancelled = false;
+
+  getPeer(): string {
+    return 'somebody';
+  }
+
+  write(_message: unknown, onSent: unknown): boolean {
+    this.written.push(onSent);
+    return true;
+  }
+
+  leave(): void {
+    this.cancelled = true;
+    this.emit('cancelled');
+    this.emit('close');
+  }
+}
+
+test('a streamed range does not keep the keys of a part that waits for its reader', async () => {
+  const stream = new Stream();
+  const read = (): Promise<unknown> =>
+    Promise.resolve({ kvs: [{ key: inLarge(utf8('a')), value: utf8('') }], more: true });
+  const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z') });
+  const ended = streamRange({ read } as never, request, stream as never, stream.call);
+  expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
+  stream.leave();
+  await ended;
+});
+
+test('a page of health keeps neither its query while it waits, nor a request whose caller has left', async () => {
+  let answer: (why: string) => void;
+  const store = { whyUnhealthy: () => new Promise((resolve) => (answer = resolve)) };
+  const pages = pagesOf(store as never, undefined as never);
+  const health = (query: URLSearchParams): Promise<unknown> => {
+    given.push(new WeakRef(query));
+    return pages['/health']!(query);
+  };
+  const ask = (): void => {
+    const response = new EventEmitter();
+    given.push(new WeakRef(response));
+    const request = { headers: {}, socket: {}, url: '/health?a=b' };
+    gateway(new Map(), { '/health': health as never }, () => undefined)(
+      request as never,
+      response as never,
+      undefined,
+      {} as never,
+    );
+    response.emit('close');
+  };
+  ask();
+  expect([given.length, await stillKept()]).toEqual([2, 0]);
+  answer!('');
+});
+
+test('the console keeps no keys of a lease while it waits for other leases', async () => {
+  let answer: (lease: object) => void;
+  const client = {
+    ask: (_: unknown, { ID }: { ID: bigint }) =>
+      ID === 1n
+        ? Promise.resolve({ ID, TTL: 1n, grantedTTL: 1n, keys: [inLarge(utf8('a'))] })
+        : new Promise((resolve) => (answer = resolve)),
+  };
+  const ids = { of: () => Promise.resolve(BigUint64Array.of(1n, 2n)) };
+  const feed = followLeases(client as never, { store: '', from: '' }, new AbortController().signal, ids as never);
+  const page = feed[Symbol.asyncIterator]().next();
+  await turn();
+  expect(await stillKept()).toBe(0);
+  answer!({ TTL: -1n });
+  expect((await page).value).toMatchObject({ rows: [{ keys: ['a'], keyCount: 1 }] });
+});
+
+test('a traced value does not keep its frame', () => {
+  const entry = inLarge(encodeEntry({ kind: 'decree', client: CLIENT, payload: utf8('value') }));
+  expect(payloadOf(entry, 3)?.buffer.byteLength).toBe(3);
+});
+
+test('a vote does not keep the frame that it came in', () => {
+  const acceptor = new AcceptorRig();
+  const batch = Batch.from(inLarge(Batch.of([new Uint8Array(100)]).bytes), 1);
+  acceptor.ask({ ...accept(classic(1), 0, 'x'), batch });
+  const [vote] = acceptor.promise(prepare(classic(2))).votes;
+  expect([vote?.batch.equals(batch), vote?.batch.bytes.buffer.byteLength]).toEqual([true, batch.bytes.length]);
+});
+
+test('a digest that differs does not keep its message', async () => {
+  const agreement = new Agreement(3);
+  for (const learner of [2, 3]) agreement.compare(learner, 'x', 256, new Uint8Array(32), inLarge(utf8('other')));
+  expect([await stillKept(), agreement.isDisputed()]).toEqual([0, true]);
+});
+
+test('a stream of proposals keeps none of its messages while its session opens', async () => {
+  const stream = new Stream();
+  const payloads: string[] = [];
+  let opened = (_chosen: { slot: number }): void => undefined;
+  const ports = {
+    expected: { cluster: 'test', configuration: '' },
+    open: () => new Promise((resolve) => (opened = resolve)),
+    roomFor: () => ({ take: () => undefined }),
+    leaderOf: () => undefined,
+    intake: {
+      submit: ({ entry }: { entry: Uint8Array }) => {
+        const decoded = decodeEntry(entry);
+        return payloads.push('payload' in decoded ? Buffer.from(decoded.payload).toString() : '');
+      },
+    },
+    queueBytesMax: LARGE,
+  };
+  new ProposeStreams(ports as never).open(stream as never, stream.call);
+  const send = (message: Partial<ProposeStreamRequest>): void => {
+    const bytes = ProposeStreamRequest.encode({ hello: undefined, proposals: [], ...message }).finish();
+    stream.emit('data', ProposeStreamRequest.decode(inLarge(bytes)));
+  };
+  send({ hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a', client: new Uint8Array(32).fill(7) } });
+  send({ proposals: [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }] });
+  expect(await stillKept()).toBe(0);
+  opened({ slot: 0 });
+  await turn();
+  expect(payloads).toEqual(['one', 'two']);
+});
+
+test('a stream of proposals keeps its place while its session opens, and until its last proposal is answered', async () => {
+  const stream = new Stream();
+  const callers: Caller[] = [];
+  const ports = {
+    expected: { cluster: 'test', configuration: '' },
+    open: () => Promise.resolve({ slot: 0 }),
+    roomFor: () => ({ take: () => undefined, giveBack: () => undefined }),
+    leaderOf: () => undefined,
+    intake: { submit: (_: unknown, caller: Caller) => callers.push(caller) },
+    queueBytesMax: LARGE,
+  };
+  new ProposeStreams(ports as never).open(stream as never, stream.call);
+  const proposals = [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }];
+  stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals });
+  const holds = [stream.holds];
+  await turn();
+  stream.leave();
+  for (const [at, caller] of callers.entries()) {
+    holds.push(stream.holds);
+    caller.onAnswer(at + 1, { kind: 'chosen' } as never);
+  }
+  expect([...holds, stream.holds]).toEqual([1, 1, 1, 0]);
+});
+
+test('a stream of renewals keeps its place until its renewal has ended', async () => {
+  const stream = Object.assign(new Stream(), { pause: () => undefined, isPaused: () => false });
+  const store = {
+    led: { add: () => undefined },
+    renewals: new Shares(10),
+    node: { ready: () => Promise.resolve() },
+    header: () => undefined,
+    renewing: () => Promise.resolve({}),
+  };
+  const { handlers } = leaseService(store as never);
+  (handlers as { leaseKeepAlive: (stream: Stream, call: StreamContext) => void }).leaseKeepAlive(stream, stream.call);
+  stream.emit('data', { ID: 1n });
+  stream.leave();
+  const before = stream.holds;
+  await turn();
+  expect([before, stream.holds]).toEqual([1, 0]);
+});
+
+test('streams of proposals that take no answers share one limit, and one that has left does not count', async () => {
+  const ports = {
+    expected: { cluster: 'test', configuration: '' },
+    open: () => Promise.resolve({ slot: 0 }),
+    roomFor: () => ({
+      take: () => {
+        throw new SynodError('RESOURCE_EXHAUSTED', 'x'.repeat(900));
+      },
+    }),
+    leaderOf: () => undefined,
+    queueBytesMax: 1_200_000,
+  };
+  const streams = new ProposeStreams(ports as never);
+  const errors: string[] = [];
+  const proposals = Array(110).fill({ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('a')] });
+  const stall = async (): Promise<Stream> => {
+    const stream = new Stream();
+    streams.open(
+      stream as never,
+      new StreamContext(stream as never, Infinity, undefined, (error) => errors.push(String(error)), stream.hold),
+    );
+    // The first answers fill the window, and the others wait.
+    stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals: [] });
+    for (let i = 0; i < 5; i++) stream.emit('data', { proposals });
+    await turn();
+    for (let i = 0; i < 5; i++) stream.emit('data', { proposals });
+    return stream;
+  };
+  Object.assign(await stall(), { destroyed: true }).leave();
+  for (let i = 0; i < 4; i++) await stall();
+  expect(errors).toEqual([]);
+  await stall();
+  expect(errors).toEqual([expect.stringContaining('wait for all clients together')]);
+});
+
+test('a snapshot reads only a few thousand keys at a time, however short they are', async () => {
+  const store = new TestStore();
+  for (let i = 0; i < 4_200; i++) store.put(String(i), '');
+  let reads = 0;
+  const served = {
+    look: () => undefined,
+    header: () => undefined,
+    snapshots: new Shares(1),
+    node: { now: 0 },
+    read: (_call: unknown, _serializable: boolean, work: (...values: unknown[]) => Steps<unknown>) => {
+      reads++;
+      return atOnce(work(store.rows, store.head, { manage: () => undefined }));
+    },
+  };
+  const write = (_message: unknown, onSent: () => void): void => {
+    onSent();
+  };
+  const stream = Object.assign(new Stream(), { write, end: () => undefined });
+  await sendSnapshot(served as never, stream as never, stream.call);
+  // The beginning, and two parts.
+  expect(reads).toBe(3);
+});
+
+test('a count at an earlier revision keeps only the keys of the later events, and these count for its answer', async () => {
+  const store = new TestStore();
+  for (let i = 0; i < 70; i++) store.put(`k${i % 60}`, 'x'.repeat(LARGE));
+  let gets = 0;
+  const rows: ReadableRows = {
+    get: (key) => {
+      gets++;
+      return store.rows.get(key);
+    },
+    *range(from, below) {
+      for (const { key, value } of store.rows.range(from, below)) yield { key, value: followed(value) };
+    },
+    pass: (from, below) => ({ count: [...store.rows.range(from, below)].length, next: undefined }),
+  };
+  let held = 0;
+  const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), revision: 1n, countOnly: true });
+  const steps = range(rows, store.head, request, { ...rows, hold: () => held++ });
+  while (gets === 0) expect(steps.next().done).toBe(false);
+  expect([await stillKept(), held, atOnce(steps).count]).toEqual([0, 60, 0n]);
+});
+
+test('a subscriber that takes nothing does not keep the records of its entries', async () => {
+  const read = (): unknown[] => {
+    const bytes = inLarge(encodeEntry({ kind: 'decree', client: CLIENT, payload: utf8('value') }));
+    const ballot = { round: 1, proposer: 1, incarnation: '0'.repeat(16), kind: 0 };
+    return [{ slot: 1, ballot, bytes, entry: decodeEntry(bytes), applied: { kind: 'decree' } }];
+  };
+  const node = {
+    store: { read, progress: () => ({ first: 0, next: 2 }) },
+    waiting: { listen: () => () => undefined },
+    stopped: { of: () => undefined },
+  };
+  const stream = new Stream();
+  const request = { log: 'a', from: 1, all: true };
+  const served = new Subscriptions(node as never, 10).serve(request as never, stream as never, 'somebody');
+  await until(() => stream.written.length > 0);
+  expect(await stillKept()).toBe(0);
+  stream.leave();
+  await served;
+});
+
+describe('in a store', () => {
+  let store: LocalStore;
+  let stream: Stream;
+  beforeEach(async () => {
+    store = await LocalStore.start();
+    stream = new Stream();
+    const { served } = store;
+    const [read, change] = [served.read.bind(served), served.change.bind(served)];
+    // Each read from a disk makes new buffers.
+    const follow = ({ kvs }: RangeResponse): void => {
+      for (const kv of kvs) kv.value = followed(new Uint8Array(kv.value));
+    };
+    served.read = async (...values) => {
+      const answer = await read(...values);
+      follow(answer as RangeResponse);
+      return answer;
+    };
+    served.change = async (...values) => {
+      const result = await change(...values);
+      const first = result.response?.$case === 'txn' ? result.response.value.responses[0]?.response : undefined;
+      if (first?.$case === 'responseRange') follow(first.value);
+      return result;
+    };
+    for (const ID of [1n, 2n]) {
+      await store.node.submit({ request: { $case: 'leaseGrant', value: { ID, TTL: 60n } } });
+      const value = PutRequest.fromPartial({ key: utf8(`line/${ID}`), value: Buffer.alloc(LARGE), lease: ID });
+      await store.node.submit({ request: { $case: 'put', value } });
+    }
+  });
+  afterEach(async () => {
+    stream.leave();
+    await turn();
+    await store.stop();
+  });
+
+  const call = ({ handlers }: ServedService, method: string, ...values: unknown[]): Promise<unknown> =>
+    (handlers[method] as (...all: unknown[]) => Promise<unknown>)(...values, stream.call).catch(() => undefined);
+
+  test('a watch does not keep the request that made it', async () => {
+    await call(watchService(store.served), 'watch', stream);
+    const create = (): void => {
+      const requestUnion = { $case: 'createRequest', value: { key: utf8('a'), rangeEnd: utf8('b') } } as const;
+      const bytes = WatchRequest.encode(WatchRequest.fromPartial({ requestUnion })).finish();
+      stream.emit('data', WatchRequest.decode(inLarge(bytes)));
+    };
+    create();
+    expect([await stillKept(), store.node.watches.length]).toEqual([0, 1]);
+  });
+
+  test('whoever waits in line keeps neither its own value nor that of the one ahead', async () => {
+    void call(lockService(store.served), 'lock', { name: utf8('line'), lease: 2n });
+    await until(() => store.node.watches.length === 1);
+    expect(await stillKept()).toBe(0);
+  });
+
+  test('whoever waits in line keeps nothing for those ahead that have left', async () => {
+    const locked = call(lockService(store.served), 'lock', { name: utf8('line'), lease: 2n });
+    await until(() => store.node.watches.length === 1);
+    await store.node.submit({ request: { $case: 'leaseRevoke', value: { ID: 1n } } });
+    expect(await locked).toBeDefined();
+    expect(stream.listenerCount('cancelled')).toBe(0);
+  });
+
+  test('an observer does not keep what the leader said', async () => {
+    void call(electionService(store.served), 'observe', { name: utf8('line') }, stream);
+    await until(() => store.node.watches.length === 1);
+    expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
+  });
+});
+
+test('a malformed ballot of a member is shown as such, and fails no view', () => {
+  const ballot = { round: 99, proposer: 1, incarnation: Buffer.alloc(8, 0xab) };
+  expect([ballotText({ ...ballot, kind: 2 }), ballotText({ ...ballot, kind: 0 })]).toEqual([
+    '99.p1.abababab',
+    'malformed',
+  ]);
+});
