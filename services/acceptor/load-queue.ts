@@ -2,7 +2,7 @@
  * Limits how many old votes are read at a time (R14). Senders take turns. A load leaves the queue when its sender has given up: otherwise
  * the queue fills with requests that were repeated since, and those that somebody waits for are late as well.
  */
-import { FairQueue } from '../../shared/base/shares.ts';
+import { FairQueue } from '../../shared/base/fair-queue.ts';
 import type { AcceptorEffect } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { VoteRange } from '../../shared/paxos/messages.ts';
 import type { Load } from './loads.ts';

@@ -8,7 +8,7 @@
 import { assert } from '../../shared/base/assert.ts';
 import { SESSION_OVER } from '../../shared/base/errors.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../shared/base/limits.ts';
-import { FairQueue } from '../../shared/base/shares.ts';
+import { FairQueue } from '../../shared/base/fair-queue.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
 import type { Answer, Refused } from '../../shared/paxos/peers.ts';

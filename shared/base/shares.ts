@@ -36,66 +36,6 @@ export class Shares {
   }
 }
 
-/** A queue in which callers take turns. The items of one caller keep their order. */
-export class FairQueue<T> {
-  /** The one first whose turn is next. None is empty. */
-  readonly #byCaller = new Map<string | undefined, Fifo<T>>();
-  #length = 0;
-
-  get length(): number {
-    return this.#length;
-  }
-
-  push(caller: string | undefined, item: T): void {
-    const own = this.#byCaller.get(caller) ?? new Fifo<T>();
-    own.push(item);
-    this.#byCaller.set(caller, own);
-    this.#length++;
-  }
-
-  /** The item whose turn is next, which stays in the queue. */
-  peek(): T | undefined {
-    const [own] = this.#byCaller.values();
-    return own?.peek();
-  }
-
-  /** Takes that item. Its caller goes to the end of the line. */
-  shift(): T | undefined {
-    const [first] = this.#byCaller;
-    if (first === undefined) return undefined;
-    const [caller, own] = first;
-    this.#byCaller.delete(caller);
-    if (own.length > 1) this.#byCaller.set(caller, own);
-    this.#length--;
-    return own.shift();
-  }
-
-  /** Takes the oldest items of each caller, as far as they meet the condition. Default: all. */
-  drain(isMet: (item: T) => boolean = () => true): T[] {
-    const items: T[] = [];
-    for (const [caller, own] of this.#byCaller) {
-      for (let item = own.peek(); item !== undefined && isMet(item); item = own.peek()) {
-        items.push(item);
-        own.shift();
-      }
-      if (own.length === 0) this.#byCaller.delete(caller);
-    }
-    this.#length -= items.length;
-    return items;
-  }
-
-  /** Drops the items that meet the condition, wherever they stand. Returns how many. */
-  drop(isMet: (item: T) => boolean): number {
-    let count = 0;
-    for (const [caller, own] of this.#byCaller) {
-      count += own.drop(isMet);
-      if (own.length === 0) this.#byCaller.delete(caller);
-    }
-    this.#length -= count;
-    return count;
-  }
-}
-
 interface Waiter {
   readonly begin: () => void;
   readonly fail: (error: Error) => void;

@@ -7,6 +7,11 @@
  * One set of readiness checks feeds `/readyz`, gRPC health and `Status`.
  */
 import { createHash } from 'node:crypto';
+import { memoryOf } from '../base/budget.ts';
+import type { Memory } from '../base/budget.ts';
+import { Scheduler } from '../base/scheduler.ts';
+import { timingOf } from '../base/timing.ts';
+import type { Timing } from '../base/timing.ts';
 import { shortened, SynodError } from '../base/errors.ts';
 import { useNativeSha256 } from '../base/sha256.ts';
 import { quorumOf } from '../membership/configuration.ts';
@@ -39,7 +44,7 @@ import { connectionLimits } from '../rpc/descriptors.ts';
 import { serve } from '../rpc/serve.ts';
 import type { LimitSettings, RunningServer, ServeOptions } from '../rpc/serve.ts';
 import { EventLoop } from '../process/telemetry/event-loop.ts';
-import { heapLimit, watchHeap, youngSpaceAdvice } from '../process/heap.ts';
+import { defaultMemoryBytes, heapLimit, watchHeap, youngSpaceAdvice } from '../process/heap.ts';
 import { watchMemory } from '../rpc/memory.ts';
 import { Member } from './member.ts';
 import type { Door, Membership, MemberRole } from '../rpc/membership.ts';
@@ -82,6 +87,9 @@ export interface HostConfig extends Partial<LimitSettings>, MembershipConfig {
   readonly 'calls.max': number;
   readonly 'streams.max': number;
   readonly 'call.deadline': number;
+  readonly memory?: number | undefined;
+  readonly 'heartbeat.interval'?: number;
+  readonly 'round.timeout'?: number;
 }
 
 export interface HostOptions {
@@ -126,6 +134,9 @@ export class Host {
   readonly header: Header & { hasChanged?: boolean };
   readonly log: Log;
   readonly clock: Clock;
+  readonly timing: Timing;
+  readonly memory: Memory;
+  readonly scheduler = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });
   readonly metrics: Metrics;
   readonly eventLoop: EventLoop;
   readonly faults: Faults;
@@ -158,6 +169,8 @@ export class Host {
     this.#quorum = options.quorum;
     this.log = log;
     this.clock = clock;
+    this.timing = timingOf(config['heartbeat.interval'], config['round.timeout']);
+    this.memory = memoryOf(config.memory ?? defaultMemoryBytes(), log, clock);
     this.#startedAt = clock.now();
     this.metrics = new Metrics({ role: header.role, id: header.id, isEmbedded: ports.isEmbedded === true });
     this.eventLoop = new EventLoop(clock, header.role, this.metrics);

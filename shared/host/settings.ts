@@ -16,6 +16,7 @@ import {
   members,
   optional,
   setting,
+  size,
   text,
   yesNo,
 } from '../process/config/values.ts';
@@ -58,6 +59,12 @@ export const commonSettings = {
     describe: 'the lowest level that is logged; silent logs only why the process ends',
     default: 'info',
   }),
+  memory: optional(
+    size({
+      describe: 'the memory budget for requests, answers, streams and state (default: half of the heap or of the container)',
+      min: 32 * 1024 ** 2,
+    }),
+  ),
   'calls.max': integer({
     describe:
       'the maximum number of concurrent unary calls; more are refused, and more than half of them from one caller',

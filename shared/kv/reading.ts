@@ -185,10 +185,10 @@ export function pageOfKeys(rows: ReadableRows, bounds: Bounds, withDeleted = fal
 }
 
 function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bounds): Page<Found> {
-  const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](./below);
+  const end = below === undefined ? rowKeys.all(KIND[kind])[1] : rowKeys[kind](below);
   const items: Found[] = [];
   // Nothing else may be read while the loop runs.
-  for (const { key, value } of rows.range(rowKeys[kind](./from), end))
+  for (const { key, value } of rows.range(rowKeys[kind](from), end))
     if (items.push({ key: key.subarray(1), state: readKey(value) }) === PAGE)
       return { items, next: after(key.subarray(1)) };
   return { items, next: undefined };

@@ -169,7 +169,7 @@ export function putRole(rows: WritableRows, role: Role): void {
 export function* deleteUsersAndRoles(rows: WritableRows): Steps<void> {
   for (const kind of ['user', 'role'] as const)
     for (const name of yield* namesOf(rows, kind)) {
-      replace(rows, rowKeys[kind](./name), undefined);
+      replace(rows, rowKeys[kind](name), undefined);
       yield;
     }
 }

@@ -2,6 +2,7 @@
  * The last defence of the heap (R14). Each limit for callers bounds one thing, and together they allow more than a small heap holds. So a
  * role whose heap is nearly full drops calls, and a learner puts long commands back, before Node ends it.
  */
+import { totalmem } from 'node:os';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -108,6 +109,13 @@ function describe(bytes: number, limit: number): string {
 export function heapLimit(flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv]): number {
   const given = [...flags.join(' ').matchAll(/--max[-_]old[-_]space[-_]size=([1-9]\d*)/g)].at(-1)?.[1];
   return given === undefined ? getHeapStatistics().heap_size_limit : Number(given) * MIB;
+}
+
+/** The memory budget of a process: half of its heap or of its container. The rest is for Node, for garbage, and for decoded copies. */
+export function defaultMemoryBytes(): number {
+  // Without a limit, Node reports zero or a huge number.
+  const container = Math.min(process.constrainedMemory() || Infinity, totalmem());
+  return Math.min(heapLimit(), container) / 2;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Keeps callers from having the same work done again and again while everybody else waits. */
 import { Fifo } from '../base/fifo.ts';
 import { partitionPoint } from '../base/search.ts';
-import { FairQueue } from '../base/shares.ts';
+import { FairQueue } from '../base/fair-queue.ts';
 
 /** Shared work rests so many times as long as it took, but not so long that those who ask give up. */
 const REST = { factor: 3, msMax: 250 };

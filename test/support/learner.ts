@@ -106,6 +106,7 @@ export class TestCluster {
       listen: { host: '127.0.0.1', port: this.#ports[id] ?? 0 },
       http: { host: '127.0.0.1', port: 0 },
       quorum: 'majority',
+      memory: undefined,
       'log.level': 'silent',
       'calls.max': 1_000,
       'streams.max': 100,

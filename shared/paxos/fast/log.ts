@@ -9,7 +9,7 @@
  */
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { FairQueue } from '../../base/shares.ts';
+import { FairQueue } from '../../base/fair-queue.ts';
 import {
   BALLOT_ZERO,
   compareBallots,

@@ -2,7 +2,7 @@
  * A call may come in 14 bytes, and one turn of the event loop may bring megabytes from each connection. So reading gets only a part of each
  * turn, and callers that find no time take turns, however many connections each of them has.
  */
-import { FairQueue } from '../../base/shares.ts';
+import { FairQueue } from '../../base/fair-queue.ts';
 
 /** How long reading may take in one turn of the event loop, and how long for one caller while others wait. Milliseconds. */
 const SLICE_MS = 20;

@@ -1,0 +1,87 @@
+/**
+ * Shares the one thread of a process (R14). Work gets a slice of each tick of the event loop, so that sockets and timers are served
+ * between slices. What does not fit waits in its lane, where clients are served round robin.
+ */
+import { FairQueue } from './fair-queue.ts';
+
+const LANES = ['member', 'client', 'background'] as const;
+export type Lane = (typeof LANES)[number];
+
+/** Long work: it yields wherever others may go first, at least about once a millisecond. */
+export type Steps<T> = Generator<unknown, T, undefined>;
+
+export interface SchedulerPorts {
+  /** Milliseconds that pass while work is done. */
+  readonly now: () => number;
+  /** Calls back after the sockets and timers that are due. */
+  readonly nextTick: (callback: () => void) => void;
+}
+
+const SLICE_MS = 10;
+
+export class Scheduler {
+  readonly #ports: SchedulerPorts;
+  readonly #lanes: Record<Lane, FairQueue<() => void>> = {
+    member: new FairQueue(),
+    client: new FairQueue(),
+    background: new FairQueue(),
+  };
+  /** When the slice of this tick ends; undefined before its first work. */
+  #endsAt: number | undefined;
+
+  constructor(ports: SchedulerPorts) {
+    this.#ports = ports;
+  }
+
+  /** Whether work in this lane would be done at once: the slice has time left, and nothing waits in this lane or a higher one. */
+  hasTime(lane: Lane): boolean {
+    for (const each of LANES) {
+      if (this.#lanes[each].length > 0) return false;
+      if (each === lane) break;
+    }
+    return !this.#isOver();
+  }
+
+  /** Does short work at once, or in a later tick. The work of one client in one lane keeps its order. */
+  do(lane: Lane, client: string, work: () => void): void {
+    if (this.hasTime(lane)) work();
+    else this.#lanes[lane].push(client, work);
+  }
+
+  /** Does long work, step by step. Its first steps may be done before this returns. */
+  run<T>(lane: Lane, client: string, steps: Steps<T>): Promise<T> {
+    return new Promise((resolve, reject: (error: unknown) => void) => {
+      const goOn = (): void => {
+        try {
+          do {
+            const step = steps.next();
+            if (step.done === true) return resolve(step.value);
+          } while (this.hasTime(lane));
+          this.#lanes[lane].push(client, goOn);
+        } catch (error) {
+          reject(error);
+        }
+      };
+      this.do(lane, client, goOn);
+    });
+  }
+
+  /** The first look in a tick begins its slice, and plans the next tick. */
+  #isOver(): boolean {
+    const now = this.#ports.now();
+    if (this.#endsAt === undefined) {
+      this.#endsAt = now + SLICE_MS;
+      this.#ports.nextTick(this.#tick);
+    }
+    return now >= this.#endsAt;
+  }
+
+  readonly #tick = (): void => {
+    this.#endsAt = undefined;
+    for (const lane of LANES) {
+      const waiting = this.#lanes[lane];
+      // Each lane gets one piece of work even if higher ones have used up the slice, so that none starves.
+      for (let isFirst = true; waiting.length > 0 && (!this.#isOver() || isFirst); isFirst = false) waiting.shift()?.();
+    }
+  };
+}
