@@ -53,7 +53,12 @@ const SOCKET_FREE = [
   'shared/{base,paxos,membership,machine,replica,kv,trace,reconfiguration}/**/*.ts',
   'services/{acceptor,proposer,learner}/**/*.ts',
 ];
-const PLUGS = ['shared/replica/{lmdb,upgrade}/**', 'services/*/{main,config,metrics}.ts', 'services/**/grpc/**', 'services/learner/etcd/**'];
+const PLUGS = [
+  'shared/replica/{lmdb,upgrade}/**',
+  'services/*/{main,config,metrics}.ts',
+  'services/**/grpc/**',
+  'services/learner/etcd/**',
+];
 
 export default defineConfig(
   globalIgnores(['dist', 'coverage', 'data', 'results', 'shared/wire/gen', 'shared/wire/gen-store', 'node_modules']),
@@ -126,8 +131,7 @@ export default defineConfig(
         {
           selector:
             "CallExpression:matches([callee.name=/^mkdir/], [callee.property.name=/^mkdir/]) Property[key.name='recursive']",
-          message:
-            'Where a folder cannot be made, this may never end: use makeFolder (shared/process/make-folder.ts).',
+          message: 'Where a folder cannot be made, this may never end: use makeFolder (shared/process/make-folder.ts).',
         },
       ],
     },

@@ -112,8 +112,7 @@ function killer(cluster: Cluster): (proposer: number) => Promise<void> {
   return async (proposer) => {
     const pid = cluster.pid('proposer', proposer);
     const gone = cluster.ended('proposer', proposer);
-    if (pid === undefined || !cluster.kill('proposer', proposer))
-      throw new Error(`proposer ${String(proposer)} does not run`);
+    if (pid === undefined || !cluster.kill('proposer', proposer)) throw new Error(`proposer ${proposer} does not run`);
     await gone;
   };
 }

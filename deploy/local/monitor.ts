@@ -103,7 +103,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   if (!(await isFree(port)))
     throw new SynodError(
       'UNAVAILABLE',
-      `port ${String(port)} of 127.0.0.1 is in use; choose another: npm run monitor -- --port ${String(port + 1)}`,
+      `port ${port} of 127.0.0.1 is in use; choose another: npm run monitor -- --port ${port + 1}`,
     );
   const folder = join(resolve(options.data), 'prometheus');
   const configFile = join(folder, 'prometheus.yaml');
@@ -177,8 +177,8 @@ function readyLines(url: string, options: MonitorOptions, { all, listening }: Ta
   ] as const;
   return [
     listening === 0
-      ? `Nobody listens on port base ${String(options['port.base'])} yet: start a cluster with npm start. Prometheus waits for ${String(all.length)} members.`
-      : `Prometheus scrapes ${String(listening)} members on port base ${String(options['port.base'])} every ${String(options.interval)} s.`,
+      ? `Nobody listens on port base ${options['port.base']} yet: start a cluster with npm start. Prometheus waits for ${all.length} members.`
+      : `Prometheus scrapes ${listening} members on port base ${options['port.base']} every ${options.interval} s.`,
     `What it stores is in ${folder}. Open:`,
     '',
     ...rows.map(([address, what]) => `  ${what}:\n    ${address}`),

@@ -57,7 +57,7 @@ const WORDS_MAX = 2_000;
 /** Starts Prometheus and waits until it answers. Throws UNAVAILABLE with its last words when it does not. */
 export async function startPrometheus(options: PrometheusOptions): Promise<RunningPrometheus> {
   const { program, configFile, data, port, readyMsMax = 30_000 } = options;
-  const address = `127.0.0.1:${String(port)}`;
+  const address = `127.0.0.1:${port}`;
   makeFolder(data);
   const child = spawn(
     program,
@@ -97,7 +97,7 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Runni
     if (state.isOver) throw new SynodError('UNAVAILABLE', `Prometheus ended before it was ready: ${await ended}`);
     if (performance.now() > end) {
       await stop();
-      throw new SynodError('UNAVAILABLE', `Prometheus at ${url} was not ready within ${String(readyMsMax)} ms: ${why}`);
+      throw new SynodError('UNAVAILABLE', `Prometheus at ${url} was not ready within ${readyMsMax} ms: ${why}`);
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }

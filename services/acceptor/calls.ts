@@ -44,7 +44,7 @@ export class Calls {
   ask(timeoutMs: number, of: (token: string) => AcceptorEvent): Promise<CallAnswer> {
     if (this.#isClosed) return Promise.reject(closed());
     return new Promise((done, failed) => {
-      const token = `${CALL}${String(this.#next++)}`;
+      const token = `${CALL}${this.#next++}`;
       this.#waiting.set(token, { done, failed, expiresAt: this.#clock.now() + Math.min(timeoutMs, WAIT_MS_MAX) });
       this.#post(of(token));
     });

@@ -4,18 +4,12 @@ import { LIMITS } from '../../shared/base/limits.ts';
 import { JOURNAL_DEFAULTS } from '../../shared/journal/index.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
 import { ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
-import {
-  addressBook,
-  commonSettings,
-  dataFolder,
-  discoverySettings,
-  quorumFault,
-} from '../../shared/host/settings.ts';
+import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
 import { duration, integer, optional, size } from '../../shared/process/config/values.ts';
 import { heapLimit } from '../../shared/process/heap.ts';
 
 const MIB = 1024 * 1024;
-const mib = (bytes: number): string => `${String(bytes / MIB)}MiB`;
+const mib = (bytes: number): string => `${bytes / MIB}MiB`;
 
 export const acceptorSettings = z
   .object({
@@ -72,7 +66,7 @@ export const acceptorSettings = z
     ),
     'leader.grace': duration({
       describe: 'how long a leader is protected from others after its last message',
-      default: `${String(ACCEPTOR_DEFAULTS.graceMs)}ms`,
+      default: `${ACCEPTOR_DEFAULTS.graceMs}ms`,
       min: 1,
       max: 60_000,
     }),
@@ -85,11 +79,11 @@ export const acceptorSettings = z
     const unsafe = config.acceptors.size < ACCEPTORS_MIN ? undefined : quorumFault(config);
     if (unsafe !== undefined) fault(unsafe);
     const segment = config['journal.segment.bytes'];
-    if (segment % 512 !== 0) fault(`--journal-segment-bytes must be a multiple of 512, not ${String(segment)} bytes`);
+    if (segment % 512 !== 0) fault(`--journal-segment-bytes must be a multiple of 512, not ${segment} bytes`);
     if (config['journal.bytes.max'] < 2 * segment)
       fault(
-        `--journal-bytes-max must be at least two segments (--journal-segment-bytes), that is ${String(2 * segment)} bytes, ` +
-          `not ${String(config['journal.bytes.max'])}`,
+        `--journal-bytes-max must be at least two segments (--journal-segment-bytes), that is ${2 * segment} bytes, ` +
+          `not ${config['journal.bytes.max']}`,
       );
   });
 

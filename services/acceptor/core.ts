@@ -166,7 +166,7 @@ export class Core {
 
   /** A proposer without a session called: it counts as connected for a while, like one with a session. */
   heardCaller(owner: Owner): void {
-    const key = `${String(owner.proposer)}.${owner.incarnation}`;
+    const key = `${owner.proposer}.${owner.incarnation}`;
     const known = this.#callers.get(key);
     if (known === undefined) this.#callers.set(key, { owner, at: this.#ports.clock.now() });
     else known.at = this.#ports.clock.now();

@@ -105,7 +105,7 @@ export class Membership {
       case 'refused':
         return standing.reason;
       case 'waiting': {
-        const failures = [...this.#failures].map(([id, why]) => `acceptor ${String(id)}: ${why}`);
+        const failures = [...this.#failures].map(([id, why]) => `acceptor ${id}: ${why}`);
         return [standing.why, ...failures].join('; ');
       }
       default:
@@ -119,7 +119,7 @@ export class Membership {
     if (why !== undefined)
       throw new SynodError(
         'UNAVAILABLE',
-        `acceptor ${String(this.#settings.acceptor)} does not take part: ${withoutEmptyAdvice(why)}`,
+        `acceptor ${this.#settings.acceptor} does not take part: ${withoutEmptyAdvice(why)}`,
       );
   }
 
@@ -284,12 +284,12 @@ export class Membership {
     // The same again, four times a second, helps nobody.
     if (this.#failures.get(to) === why) return;
     this.#failures.set(to, why);
-    this.#ports.log[level]({ acceptor: to, error: why }, `acceptor ${String(to)} does not answer an introduction`);
+    this.#ports.log[level]({ acceptor: to, error: why }, `acceptor ${to} does not answer an introduction`);
   }
 
   #failAsked(): void {
     for (const waiter of this.#asked.values())
-      waiter.failed(new SynodError('UNAVAILABLE', `acceptor ${String(this.#settings.acceptor)} is ending`));
+      waiter.failed(new SynodError('UNAVAILABLE', `acceptor ${this.#settings.acceptor} is ending`));
     this.#asked.clear();
   }
 
@@ -305,7 +305,7 @@ export class Membership {
       case 'stranger':
         return log.warn(
           { acceptor: note.acceptor, disk: note.disk },
-          `acceptor ${String(note.acceptor)} introduced itself with a disk or roster that does not belong to this cluster; it does not count`,
+          `acceptor ${note.acceptor} introduced itself with a disk or roster that does not belong to this cluster; it does not count`,
         );
       default:
         assertNever(note);

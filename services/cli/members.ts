@@ -88,7 +88,7 @@ export function withIds(places: readonly Place[], told: readonly (number | undef
 
 /** `acceptor-1` */
 export function nameOf({ role, id }: Pick<Place, 'role' | 'id'>): string {
-  return `${role}-${String(id)}`;
+  return `${role}-${id}`;
 }
 
 function namedOf(place: Place): Named {

@@ -73,7 +73,7 @@ export class Sheet {
 /** The text, with the state that it begins with in colour. */
 export function painted(text: string): string {
   const found = STATES.find(([words]) => words.test(text));
-  return found === undefined ? text : text.replace(found[0], `\u001b[${String(found[1])}m$&\u001b[0m`);
+  return found === undefined ? text : text.replace(found[0], `\u001b[${found[1]}m$&\u001b[0m`);
 }
 
 /** Lines after the first leave room for an indent. A word that is longer than a line stays whole. */

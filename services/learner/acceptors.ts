@@ -117,13 +117,13 @@ export class Acceptors {
     if (quorum.isPhase2(this.answering)) return true;
     const whyNot = ({ state, position, reason, unanswered }: HeardAcceptor): string =>
       state === 'heard'
-        ? `it is connected, but has not answered the last ${String(unanswered)} probes`
+        ? `it is connected, but has not answered the last ${unanswered} probes`
         : (trouble(position) ?? reason);
     const why = this.all
       .filter((each) => !answers(each))
-      .map((each) => `acceptor ${String(each.id)}: ${whyNot(each)}`)
+      .map((each) => `acceptor ${each.id}: ${whyNot(each)}`)
       .join('; ');
-    return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
+    return `${bitCount(this.answering)} of ${quorum.size} are heard and a quorum is needed (${quorum.name}); ${why}`;
   }
 
   /**
@@ -136,7 +136,7 @@ export class Acceptors {
     );
     if (deaf.length === 0 || quorum.isPhase2(deaf.reduce((set, each) => set & ~(1 << each.position), this.answering)))
       return true;
-    return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${String(id)} does not hear it`).join('; ')}`;
+    return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${id} does not hear it`).join('; ')}`;
   }
 
   /** An acceptor has sent a pulse back, or 0 because none comes. */
@@ -250,7 +250,7 @@ export class Acceptors {
     if (!sameStart(kept, welcome)) {
       // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
       const other = kept.start === welcome.start ? 'another ' : '';
-      const reason = `it is start ${String(welcome.start)} at journal position ${String(welcome.position)}, and ${other}start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
+      const reason = `it is start ${welcome.start} at journal position ${welcome.position}, and ${other}start ${kept.start} with position ${kept.position} is remembered here: its disk is older than it once was`;
       return this.#ignore(from, reason);
     }
     from.state = 'heard';

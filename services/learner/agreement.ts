@@ -279,7 +279,7 @@ export class Agreement {
     const right = this.#majorityOf(dispute);
     const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
     const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
-    const where = `log "${log}": at slot ${String(slot)} the state of this learner has digest ${shown(own)}`;
+    const where = `log "${log}": at slot ${slot} the state of this learner has digest ${shown(own)}`;
     const said = [...groups]
       .map(([name, who]) => [name, who.filter((learner) => learner !== undefined)] as const)
       .flatMap(([name, who]) => (who.length === 0 ? [] : [`${shown(name)} at learner ${who.join(' and ')}`]))
@@ -295,18 +295,18 @@ export class Agreement {
     if (all > this.#learners)
       return {
         kind: 'disputed',
-        text: `${text}. No majority of the ${String(all)} learners is known to have one state, and DNS lists only ${String(this.#learners)} of them: start the others with their data folders. If they are gone for good, see docs/runbooks/digest-mismatch.md`,
+        text: `${text}. No majority of the ${all} learners is known to have one state, and DNS lists only ${this.#learners} of them: start the others with their data folders. If they are gone for good, see docs/runbooks/digest-mismatch.md`,
       };
     const silent = all - 1 - theirs.size;
     if (silent > 0)
       return {
         kind: 'disputed',
-        text: `${text}. No majority of the ${String(all)} learners is known to have one state; ${String(silent)} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/runbooks/digest-mismatch.md`,
+        text: `${text}. No majority of the ${all} learners is known to have one state; ${silent} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/runbooks/digest-mismatch.md`,
       };
     return {
       kind: 'disputed',
       text:
-        `${text}. No majority of the ${String(all)} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
+        `${text}. No majority of the ${all} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
         'find out (synodctl log --local); then stop the one that is wrong, move its data folder away and start it: it takes all logs from the others. This does not ' +
         'help where a state machine of yours comes to different results at each learner: continue in another log, with a module that does not',
     };

@@ -210,7 +210,7 @@ export class Applier {
       return 'commands wait until earlier changes are on disk, or a long command of another log has ended (apply.queue.max)';
     const running = this.running(log);
     if (running !== undefined)
-      return `applying slot ${String(running.slot)} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
+      return `applying slot ${running.slot} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
     const why = this.#machine.waitsFor(log);
     return why !== '' && this.lacksSpace(log) ? NO_SPACE : why;
   }

@@ -99,7 +99,7 @@ export class Barrier {
     if (!isApplied)
       throw new SynodError(
         'DEADLINE_EXCEEDED',
-        `log "${log}" is applied here up to slot ${String(applied())}, and slots below ${String(next)} are needed; the rest did not come in time: ${waitsFor(log)}. ` +
+        `log "${log}" is applied here up to slot ${applied()}, and slots below ${next} are needed; the rest did not come in time: ${waitsFor(log)}. ` +
           (isLost(log)
             ? 'No learner has it, so trying again does not help. Bring back a learner that had it, or see docs/salvage.md'
             : 'Try again, or at another learner'),

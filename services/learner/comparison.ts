@@ -211,7 +211,7 @@ export class Comparison {
 
   #hearDigest(learner: number, { log, slot, digest }: Digest): void {
     if (digest.length !== DIGEST_BYTES)
-      refuse(`a digest has ${String(digest.length)} bytes: ${String(DIGEST_BYTES)} are needed`);
+      refuse(`a digest has ${digest.length} bytes: ${String(DIGEST_BYTES)} are needed`);
     const mine = this.#digestAt(log, slot);
     if (mine === undefined || slot === 0) return;
     if (this.#ports.agreement.compare(learner, log, slot, mine, digest)) this.#ports.onAgreed(log);

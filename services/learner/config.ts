@@ -1,13 +1,7 @@
 /** The learner's settings. */
 import { z } from 'zod';
 import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
-import {
-  addressBook,
-  commonSettings,
-  dataFolder,
-  discoverySettings,
-  quorumFault,
-} from '../../shared/host/settings.ts';
+import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
 import {
   duration,
   hostPort,

@@ -48,8 +48,8 @@ export class Parts {
     if (part?.$case !== 'header') throw this.#fault('did not begin with a header');
     const { value } = part;
     if (value.log !== log || value.from !== from)
-      throw this.#fault(`is about slots ${String(value.from)} to ${String(value.to)} of log "${value.log}"`);
-    if (value.layout > COPY_LAYOUT) throw this.#fault(`has layout ${String(value.layout)}, which was not asked for`);
+      throw this.#fault(`is about slots ${value.from} to ${value.to} of log "${value.log}"`);
+    if (value.layout > COPY_LAYOUT) throw this.#fault(`has layout ${value.layout}, which was not asked for`);
     return value;
   }
 

@@ -92,7 +92,7 @@ export class CopySource {
     if (request.whole && stopped === undefined && next < from && this.#isPlain(log) && this.#ports.isLost(log))
       throw new SynodError(
         'OUT_OF_RANGE',
-        `log "${log}" ends before slot ${String(next)} here, and no learner has what follows`,
+        `log "${log}" ends before slot ${next} here, and no learner has what follows`,
       );
     if (request.whole && stopped?.isDamaged === true)
       throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message);
@@ -103,7 +103,7 @@ export class CopySource {
     if (this.#served >= SERVED_MAX)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.#served)} logs are being copied from here; the limit is ${String(SERVED_MAX)}`,
+        `${this.#served} logs are being copied from here; the limit is ${String(SERVED_MAX)}`,
       );
     const need = { log, slot: areRows ? next : from };
     this.#served++;
@@ -190,14 +190,14 @@ export class CopySource {
     if (from > to)
       throw new SynodError(
         'OUT_OF_RANGE',
-        `log "${log}" ends before slot ${String(to)} here; a copy from slot ${String(from)} was asked for`,
+        `log "${log}" ends before slot ${to} here; a copy from slot ${from} was asked for`,
       );
     const sum = this.#newHash();
     yield { $case: 'header', value: { log, from, to, layout: 0, digest: NOTHING } };
     for (let at = from; at < to;) {
       // Rows can take their place, now or when a dispute has ended: the log is not lost.
       if (at < (this.#store.progress(log)?.first ?? 0) && this.#stopped.of(log)?.isDamaged !== true)
-        throw new SynodError('UNAVAILABLE', `slot ${String(at)} of log "${log}" is gone here; ask again for its rows`);
+        throw new SynodError('UNAVAILABLE', `slot ${at} of log "${log}" is gone here; ask again for its rows`);
       const batches = this.#store.readBatches(log, at, to, this.#limits.partBytes);
       for (const { first, batch, ballot } of batches) {
         sum.update(batch.bytes);
@@ -207,8 +207,7 @@ export class CopySource {
           value: { first, count: batch.count, values: batch.bytes, ballot: writeBallot(ballot) },
         };
       }
-      if (batches.length === 0)
-        throw new SynodError('INTERNAL', `slot ${String(at)} of log "${log}" cannot be read here`);
+      if (batches.length === 0) throw new SynodError('INTERNAL', `slot ${at} of log "${log}" cannot be read here`);
     }
     yield { $case: 'end', value: { sum: sum.digest() } };
   }

@@ -251,7 +251,7 @@ export class Copying {
     else if (head.layout === 0) this.#lacks(log, learner, copy, question);
     try {
       if (head.to < next)
-        throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${String(head.to)} at ${copy.from}`);
+        throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${head.to} at ${copy.from}`);
       if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
       else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts, learner));
     } catch (error) {
@@ -272,7 +272,7 @@ export class Copying {
       const needed = first - limits.aheadSlots;
       // The machine ignores what lies beyond its window, so it gets time to apply what it has.
       if (needed > applied && !(await waiting.until(log, needed, STALL_MS, false)))
-        throw new SynodError('ABORTED', `slots below ${String(needed)} were not applied within ${String(STALL_MS)} ms`);
+        throw new SynodError('ABORTED', `slots below ${needed} were not applied within ${String(STALL_MS)} ms`);
       await applier.hasRoom(log);
       if (applier.lacksSpace(log) && !(isFirst && (await this.#mayUseLastSpace(log, first, batch))))
         throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);

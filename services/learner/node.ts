@@ -329,7 +329,7 @@ export class LearnerNode {
     const absent = recorded.find(({ learner }) => !known.includes(learner));
     if (absent === undefined) return undefined;
     return (
-      `learner ${String(absent.learner)}, which DNS does not list, may hold what is missing: start it. ` +
+      `learner ${absent.learner}, which DNS does not list, may hold what is missing: start it. ` +
       `Only if its disk is lost for good, give the values up: synodctl learner forget ${absent.disk} --force`
     );
   }

@@ -69,6 +69,6 @@ export class PutBackCommands {
   describe(log: string): string | undefined {
     const command = this.#byLog.get(log);
     if (command === undefined) return undefined;
-    return `the command in slot ${String(command.slot)} was put back, and is tried again: ${command.why}`;
+    return `the command in slot ${command.slot} was put back, and is tried again: ${command.why}`;
   }
 }

@@ -61,7 +61,7 @@ export class Results {
     if (result === undefined || result.bytes !== undefined) return result?.bytes;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the result of the command has ${String(result.length)} bytes; the limit is ${String(RESULT_BYTES_MAX)}. The command took effect in slot ${String(slot)} of log "${log}": do not send it again. Let the state machine return less`,
+      `the result of the command has ${result.length} bytes; the limit is ${RESULT_BYTES_MAX}. The command took effect in slot ${slot} of log "${log}": do not send it again. Let the state machine return less`,
       'unknown',
     );
   }
@@ -98,5 +98,5 @@ export class Results {
 }
 
 function keyOf(log: string, slot: number): string {
-  return `${String(slot)} ${log}`;
+  return `${slot} ${log}`;
 }

@@ -149,8 +149,8 @@ export class Tips {
     const answered = bitCount(asked?.answered ?? 0);
     return new SynodError(
       'UNAVAILABLE',
-      `the end of log "${log}" could not be read within ${String(Math.round(ms))} ms: ${String(answered)} of ${String(quorum.size)} acceptors answered ` +
-        `and ${String(connected())} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status${LOCAL_READ_ADVICE}`,
+      `the end of log "${log}" could not be read within ${Math.round(ms)} ms: ${answered} of ${quorum.size} acceptors answered ` +
+        `and ${connected()} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status${LOCAL_READ_ADVICE}`,
     );
   }
 }

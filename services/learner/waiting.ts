@@ -59,7 +59,7 @@ export class Waiting {
       this.#refused++;
       const full = new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.#count)} reads wait here and reads.waiting.max is ${String(this.#max)}; try again later or at another learner`,
+        `${this.#count} reads wait here and reads.waiting.max is ${this.#max}; try again later or at another learner`,
       );
       const [oldest] = this.#placed.values();
       if (oldest === undefined || oldest.log === log || this.#clock.now() - oldest.since < PATIENCE_MS) throw full;

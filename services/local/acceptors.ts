@@ -38,7 +38,7 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
   const cluster = clusterIdIn(data);
   const known = await Promise.all(
-    folders.map((id) => knownIn(join(data, `acceptor-${String(id)}`), cluster).catch(() => undefined)),
+    folders.map((id) => knownIn(join(data, `acceptor-${id}`), cluster).catch(() => undefined)),
   );
   const [later] = known.flatMap((each) => each?.newest ?? []).sort((a, b) => b.number - a.number);
   const disks = known.map((each) => each?.disk);
@@ -79,7 +79,7 @@ export function addressLines({ later, elsewhere }: OnDisk, first: number, portBa
   return (later?.members ?? []).flatMap(({ acceptor, address, isPinned }) => {
     const { grpc } = memberOf('acceptor', acceptor, portBase, data);
     if ((acceptor <= first && !isPinned) || address === grpc) return [];
-    const member = `acceptor ${String(acceptor)} is a member at ${address}`;
+    const member = `acceptor ${acceptor} is a member at ${address}`;
     if (acceptor <= first && elsewhere.includes(acceptor))
       return `${member}, and is not run here. The one at ${grpc} is a spare.`;
     return elsewhere.includes(acceptor)
@@ -100,8 +100,8 @@ export function checkPortBase({ later, elsewhere }: OnDisk, first: number, portB
     if (fitting === undefined || fitting % LOOKED_AT !== 0) continue;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `The cluster in ${data} has acceptor ${String(acceptor)} at ${address}, not at ${grpc}. ` +
-        `Start it with --port-base ${String(fitting)}.`,
+      `The cluster in ${data} has acceptor ${acceptor} at ${address}, not at ${grpc}. ` +
+        `Start it with --port-base ${fitting}.`,
     );
   }
 }
@@ -119,18 +119,18 @@ export interface Advice {
 export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, advice: Advice): string {
   const { data, portBase, first, replaceAfter } = advice;
   const flags =
-    (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${String(portBase)}`) +
+    (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`) +
     (data === 'data' ? '' : ` --data ${shellText(data)}`);
-  const command = (verb: string): string => `npx synodctl acceptor ${verb} ${String(id)}${flags}`;
+  const command = (verb: string): string => `npx synodctl acceptor ${verb} ${id}${flags}`;
   if (!isLost)
     return (
-      `acceptor ${String(id)} runs as a spare: it is no member. To make it one: ${command('add')}` +
+      `acceptor ${id} runs as a spare: it is no member. To make it one: ${command('add')}` +
       (id > first
         ? `\nTo stop it instead, delete ${folder}. If it was removed, keep that folder until the change is done.`
         : '')
     );
   return (
-    `acceptor ${String(id)} has lost its data: ${folder} was deleted or replaced. The others go on if they are a quorum; ` +
+    `acceptor ${id} has lost its data: ${folder} was deleted or replaced. The others go on if they are a quorum; ` +
     'if not, see "Losing a majority" in docs/operations.md. ' +
     (replaceAfter === undefined
       ? `To copy their data to it and make it a member again: ${command('replace')}`

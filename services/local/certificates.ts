@@ -109,5 +109,5 @@ export function exportLine(files: TlsFiles | undefined): string[] {
 export const NO_TLS = { SYNOD_TLS_CA: undefined, SYNOD_TLS_CERT: undefined, SYNOD_TLS_KEY: undefined } as const;
 
 function nameOf({ role, id }: Pick<Member, 'role' | 'id'>): string {
-  return `${role}/${String(id)}`;
+  return `${role}/${id}`;
 }

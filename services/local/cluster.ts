@@ -304,7 +304,7 @@ class LocalCluster implements Cluster {
     const { data, tls = false } = this.#options;
     const member = memberOf('acceptor', id, this.portBase, data);
     if (this.addresses('acceptor').includes(member.grpc))
-      throw new SynodError('ALREADY_EXISTS', `there is an acceptor ${String(id)} in this cluster`);
+      throw new SynodError('ALREADY_EXISTS', `there is an acceptor ${id} in this cluster`);
     await checkPorts([member], tls);
     if (tls) await certify(data, this.id, [member], this.#say);
     if (this.#stopping !== undefined) throw new SynodError('CANCELLED', 'the cluster is stopping');
@@ -376,14 +376,14 @@ class LocalCluster implements Cluster {
     // The configuration that was read last counts, also if no folder can be read now.
     for (const id of running.filter((each) => !ids.includes(each) && !this.#deciders.ids.includes(each))) {
       await this.#stopAcceptor(id);
-      this.#say(`acceptor ${String(id)} is stopped: it is no member, and its folder is gone.`);
+      this.#say(`acceptor ${id} is stopped: it is no member, and its folder is gone.`);
     }
     for (const id of ids.filter(
       (each) => !running.includes(each) && (this.#failed.get(each) ?? 0) <= performance.now(),
     ))
       await this.#startAcceptor(id).catch((error: unknown) => {
         if (!this.#failed.has(id))
-          this.#say(`acceptor ${String(id)} cannot be started, and is tried again: ${messageOf(error)}`);
+          this.#say(`acceptor ${id} cannot be started, and is tried again: ${messageOf(error)}`);
         this.#failed.set(id, performance.now() + AGAIN_MS);
       });
   }
@@ -454,7 +454,7 @@ class LocalCluster implements Cluster {
 
   #of(role: Role, id: number): RoleProcess {
     const found = this.#processes.find(({ member }) => member.role === role && member.id === id);
-    if (found === undefined) throw new SynodError('NOT_FOUND', `there is no ${role} ${String(id)} in this cluster`);
+    if (found === undefined) throw new SynodError('NOT_FOUND', `there is no ${role} ${id} in this cluster`);
     return found;
   }
 }
@@ -517,15 +517,15 @@ async function claimPorts(portBase: number | 'free', shape: Shape): Promise<Port
   if (portBase !== 'free' && portBase % LOOKED_AT !== 0)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `--port-base must be a multiple of ${String(LOOKED_AT)}, such as ${String(portBase + LOOKED_AT - (portBase % LOOKED_AT))}, ` +
-        `not ${String(portBase)}: synodctl could take the members of a cluster nearby for those of this one.`,
+      `--port-base must be a multiple of ${String(LOOKED_AT)}, such as ${portBase + LOOKED_AT - (portBase % LOOKED_AT)}, ` +
+        `not ${portBase}: synodctl could take the members of a cluster nearby for those of this one.`,
     );
   if (portBase !== 'free') return { base: portBase, ports: [], release: () => Promise.resolve() };
   const most = Math.max(...ROLES.map((role) => shape[`${role}s`]));
   if (most > CLAIMED_MEMBERS_MAX)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `a cluster on free ports has at most ${String(CLAIMED_MEMBERS_MAX)} members of a role, not ${String(most)}; give a port base`,
+      `a cluster on free ports has at most ${String(CLAIMED_MEMBERS_MAX)} members of a role, not ${most}; give a port base`,
     );
   return claimPortBase();
 }
@@ -559,7 +559,7 @@ function ownArguments(role: Role, shape: Shape, options: ClusterOptions): readon
 }
 
 function endpointList(members: readonly Member[]): string {
-  return members.map(({ id, grpc }) => `${String(id)}=${grpc}`).join(',');
+  return members.map(({ id, grpc }) => `${id}=${grpc}`).join(',');
 }
 
 /** Proposers stop first and acceptors last, so that accepted proposals are still answered and learned. */
@@ -570,5 +570,5 @@ async function stopAll(processes: readonly RoleProcess[], msMax: number): Promis
 }
 
 function plural(count: number, role: Role): string {
-  return `${String(count)} ${role}${count === 1 ? '' : 's'}`;
+  return `${count} ${role}${count === 1 ? '' : 's'}`;
 }

@@ -84,7 +84,7 @@ export class LocalConsole {
     const usual = cluster.portBase + CONSOLE_PORT;
     const port = (await isFree(usual)) ? usual : 0;
     if (this.#isStopping) return undefined;
-    if (port === 0) this.#options.say(`Port ${String(usual)} is in use, so the console takes another one.`);
+    if (port === 0) this.#options.say(`Port ${usual} is in use, so the console takes another one.`);
     const { child, logBegin } = this.#spawn(cluster, port);
     this.#child = child;
     this.#ended = new Promise<string>((resolve) => {
@@ -108,7 +108,7 @@ export class LocalConsole {
 
   #spawn({ tls, portBase }: Supervised, port: number): { child: ChildProcess; logBegin: number } {
     const rights = `write,operate${this.#options.faults ? ',faults' : ''}`;
-    const flags = ['--listen', `${HOST}:${String(port)}`, '--port-base', String(portBase), '--allow', rights];
+    const flags = ['--listen', `${HOST}:${port}`, '--port-base', String(portBase), '--allow', rights];
     const env = {
       // The shell may have variables that are meant for the roles, or for another cluster.
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
@@ -139,7 +139,7 @@ export class LocalConsole {
       if (order === undefined || (this.#isStopping && order.what === 'revive')) return { hurt: members.all };
       if (this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
       if (await members.obey(order))
-        this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${String(order.id)}.`);
+        this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${order.id}.`);
       return { hurt: members.all };
     } catch (error) {
       const { code, outcome } =
@@ -197,8 +197,7 @@ class HurtMembers {
       else await cluster.restart(role, id);
       return true;
     }
-    if (pid === undefined || was === 'kill')
-      throw new SynodError('FAILED_PRECONDITION', `${role} ${String(id)} does not run`);
+    if (pid === undefined || was === 'kill') throw new SynodError('FAILED_PRECONDITION', `${role} ${id} does not run`);
     this.#hurt = [...others, { role, id, what, pid }];
     if (what === 'pause') cluster.kill(role, id, 'SIGSTOP');
     else await cluster.keepDown(role, id);

@@ -122,7 +122,7 @@ export function refuseRunning(folder: string): void {
   const owner = liveOwner(lockOf(folder));
   if (owner === undefined) return;
   const { pid, portBase } = owner;
-  const flag = portBase === undefined || portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${String(portBase)}`;
+  const flag = portBase === undefined || portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`;
   const otherBase = otherPortBase(portBase ?? DEFAULT_PORT_BASE);
   throw new SynodError(
     'FAILED_PRECONDITION',
@@ -232,8 +232,8 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
     );
   if (kept.acceptors !== shape.acceptors)
     refuse(
-      `is that of a cluster with ${String(kept.acceptors)} acceptors, not ${String(shape.acceptors)}; ` +
-        `start it with --acceptors ${String(kept.acceptors)} or choose another with --data. These are the first acceptors: synodctl acceptor adds and removes others while it runs.`,
+      `is that of a cluster with ${kept.acceptors} acceptors, not ${shape.acceptors}; ` +
+        `start it with --acceptors ${kept.acceptors} or choose another with --data. These are the first acceptors: synodctl acceptor adds and removes others while it runs.`,
     );
   // Older clusters have none, because there was no choice.
   const { quorum: keptQuorum = MAJORITY } = kept;
@@ -292,7 +292,7 @@ function isKept(value: unknown): value is Kept {
  */
 function noteOwner(folder: string, portBase: number): () => void {
   const file = lockOf(folder);
-  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)} ${inodeOf(folder) ?? '?'}\n`;
+  const note = `${process.pid} ${startOf(process.pid)} ${portBase} ${inodeOf(folder) ?? '?'}\n`;
   writeWhole(file, note);
   return () => {
     removeFile(file);
@@ -326,7 +326,7 @@ function liveOwner(lock: string): { readonly pid: string; readonly portBase: num
  * process that has ended and that its parent has not collected yet.
  */
 function startOf(pid: number): string {
-  const file = `/proc/${String(pid)}/stat`;
+  const file = `/proc/${pid}/stat`;
   if (!existsSync(file)) return '?';
   const stat = readFileSync(file, 'utf8');
   // The second field, the name, may contain spaces and parentheses. The start time is the 20th field after it.

@@ -28,7 +28,7 @@ export async function checkPorts(members: readonly Member[], withTls: boolean): 
       if (!(await isFree(portOf(address))))
         throw new SynodError(
           'UNAVAILABLE',
-          `The port of ${address}, for ${member.role} ${String(member.id)}, is in use; is another cluster running? ` +
+          `The port of ${address}, for ${member.role} ${member.id}, is in use; is another cluster running? ` +
             `Free that port, or start the cluster on others, for example with --port-base ${otherPortBase(portOf(address))}`,
         );
 }

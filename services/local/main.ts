@@ -124,7 +124,7 @@ const startFlags = z
     try {
       quorumSystem(quorum, idsUpTo(acceptors));
     } catch (error) {
-      fault(`--quorum with ${String(acceptors)} acceptors: ${messageOf(error)}`);
+      fault(`--quorum with ${acceptors} acceptors: ${messageOf(error)}`);
     }
   });
 
@@ -181,16 +181,16 @@ async function sayMissingValues(
 
 /** A start with fewer learners leaves the folders of the others where they are. */
 function whereToLook(data: string, learners: number): string {
-  const folderOf = (id: number): string => join(data, `learner-${String(id)}`);
+  const folderOf = (id: number): string => join(data, `learner-${id}`);
   const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(folderOf(id)));
   if (last === undefined) return KEEP_FOLDERS;
-  return `${folderOf(last)} is not in use, and may have them: start again with --learners ${String(last)}. ${KEEP_FOLDERS}`;
+  return `${folderOf(last)} is not in use, and may have them: start again with --learners ${last}. ${KEEP_FOLDERS}`;
 }
 
 function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {
   const scheme = tls ? 'https' : 'http';
   const rows = cluster.members.map((member) => [
-    `${member.role} ${String(member.id)}`,
+    `${member.role} ${member.id}`,
     member.grpc,
     `${scheme}://${member.http}`,
     member.data ?? '–',
@@ -198,7 +198,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
       ? String(cluster.pid(member.role, member.id) ?? '–')
       : 'refused',
   ]);
-  const base = cluster.portBase === 7000 ? '' : ` --port-base ${String(cluster.portBase)}`;
+  const base = cluster.portBase === 7000 ? '' : ` --port-base ${cluster.portBase}`;
   const commands = [
     [`npx synodctl propose hello${base}`, 'propose a value'],
     [`npx synodctl log${base}`, 'what was chosen, slot by slot'],

@@ -60,7 +60,7 @@ export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, proc
       member.role === role && (role !== 'acceptor' || (ids.includes(member.id) && !elsewhere.includes(member.id))),
   );
   const serving = members.filter(mayServe).length + (role === 'acceptor' ? elsewhere.length : 0);
-  const left = `${String(serving)} of ${String((role === 'acceptor' ? ids : members).length)} ${role}s`;
+  const left = `${serving} of ${(role === 'acceptor' ? ids : members).length} ${role}s`;
   return (
     `${(who.refusal ?? '').replaceAll('\n', ' ')} (log ${who.logFile}). ${members.includes(who) ? 'The other' : 'It is no member, and'} ` +
     `${left} go on without it; put right what it says, then stop and start again.`
@@ -138,11 +138,11 @@ export async function waitReady(
       return;
     }
     if (waitedMs > readyMsMax && !isLate) {
-      onLate(`the cluster was not ready within ${String(Math.round(readyMsMax / 1000))} s:\n  ${missing.join('\n  ')}`);
+      onLate(`the cluster was not ready within ${Math.round(readyMsMax / 1000)} s:\n  ${missing.join('\n  ')}`);
       isLate = true;
     }
     if (waitedMs > LONG_MS && !isTold) {
-      const who = unready.length > 2 ? `${String(unready.length)} members` : unready.join(' and ');
+      const who = unready.length > 2 ? `${unready.length} members` : unready.join(' and ');
       say(`Still waiting for ${who || 'a quorum'}; see the logs in ${dirname(processes[0]?.logFile ?? '')}`);
       // A quorum is not enough for a cluster that is new or restored, so one refusal can be the cause.
       for (const line of refused) say(line);

@@ -93,8 +93,8 @@ export class RoleProcess {
   constructor(options: RoleProcessOptions) {
     this.#options = options;
     this.member = options.member;
-    this.name = `${options.member.role} ${String(options.member.id)}`;
-    this.logFile = join(options.logFolder, `${options.member.role}-${String(options.member.id)}.log`);
+    this.name = `${options.member.role} ${options.member.id}`;
+    this.logFile = join(options.logFolder, `${options.member.role}-${options.member.id}.log`);
     this.#restart = options.restart;
   }
 
@@ -219,7 +219,7 @@ export class RoleProcess {
     this.stopRestarting();
     if (!this.signal('SIGTERM')) return;
     const timer = setTimeout(() => {
-      this.#options.say(`${this.name} did not stop within ${String(msMax)} ms and is killed.`);
+      this.#options.say(`${this.name} did not stop within ${msMax} ms and is killed.`);
       this.signal('SIGKILL');
     }, msMax);
     await this.#exited;
@@ -277,7 +277,7 @@ export class RoleProcess {
     this.#restarts = ranMs > RAN_WELL_MS ? 0 : this.#restarts;
     const waitMs = Math.min(RESTART_MS_MAX, RESTART_MS_MIN * 2 ** this.#restarts);
     if (!this.#signalled) this.#restarts++;
-    const next = this.#options.isLeaving?.() === true ? '' : `; starting it again in ${String(waitMs)} ms`;
+    const next = this.#options.isLeaving?.() === true ? '' : `; starting it again in ${waitMs} ms`;
     this.#options.say(`${this.name} ${how}${next} (log ${this.logFile}).`);
     this.#restartAfter(waitMs);
   }
@@ -291,7 +291,7 @@ export class RoleProcess {
       if (this.#options.mayRestart?.() === false) return;
       this.start();
       const pid = this.#child?.pid;
-      if (pid !== undefined) this.#options.say(`${this.name} now has pid ${String(pid)}.`);
+      if (pid !== undefined) this.#options.say(`${this.name} now has pid ${pid}.`);
     }, waitMs);
   }
 }

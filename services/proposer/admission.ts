@@ -31,7 +31,7 @@ export function createAdmission(sessions: Sessions): Admission {
         return unreadable(messageOf(error));
       }
       // A learner stops at a kind that it does not know, so none may enter a log.
-      if (entry.kind === 'unknown') return unreadable(`entries of kind ${String(entry.number)} are not known here`);
+      if (entry.kind === 'unknown') return unreadable(`entries of kind ${entry.number} are not known here`);
       if (entry.kind === 'open-session') {
         const open = sessions.sessionOf(entry.client);
         return open === undefined ? NEW : { kind: 'known', slot: open };
@@ -50,13 +50,12 @@ export function createAdmission(sessions: Sessions): Admission {
       try {
         entry = read(bytes);
       } catch (error) {
-        throw new BrokenLog(`R11: slot ${String(slot)} holds what is no entry: ${messageOf(error)}`);
+        throw new BrokenLog(`R11: slot ${slot} holds what is no entry: ${messageOf(error)}`);
       }
       checkLog(
         entry.kind !== 'unknown',
         'R11',
-        () =>
-          `slot ${String(slot)} holds an entry of a kind that this version does not know; a later version may know it`,
+        () => `slot ${slot} holds an entry of a kind that this version does not know; a later version may know it`,
       );
       sessions.apply(slot, entry);
     },
@@ -66,7 +65,7 @@ export function createAdmission(sessions: Sessions): Admission {
 /** Certain whatever was sent before: a number has one effect, and it was that of another value. */
 function takenOf(session: number, sequence: number, slot: number): Refused {
   const message =
-    `sequence number ${String(sequence)} of session ${String(session)} was used for another value, which is in slot ${String(slot)}. ` +
+    `sequence number ${sequence} of session ${session} was used for another value, which is in slot ${slot}. ` +
     'Two clients use one client id, as after a fork or in a copied machine; open a session under a new random id and propose there';
   return { kind: 'refused', code: 'ALREADY_EXISTS', message, outcome: 'none', leader: undefined };
 }
@@ -91,18 +90,18 @@ export function refusalOf(reason: SessionRefusal, session: number, sequence: num
     outcome,
     leader: undefined,
   });
-  const number = `sequence number ${String(sequence)} of session ${String(session)}`;
+  const number = `sequence number ${sequence} of session ${session}`;
   switch (reason) {
     case 'session-unknown':
       return refused(
         'FAILED_PRECONDITION',
-        `no session ${String(session)} of this client is open in the log; open one first`,
+        `no session ${session} of this client is open in the log; open one first`,
         'none',
       );
     case 'session-expired':
       return refused(
         'FAILED_PRECONDITION',
-        `session ${String(session)} has expired, so nobody knows any more whether an earlier sending of ${number} took effect; open a new one`,
+        `session ${session} has expired, so nobody knows any more whether an earlier sending of ${number} took effect; open a new one`,
         'none',
       );
     case 'below-window':

@@ -203,7 +203,7 @@ export class BusyLogs {
   }
 
   #lateAnswer({ timeoutMs, retry }: Applicant): Refused {
-    const message = `not proposed: it waited for most of its ${String(Math.round(timeoutMs))} ms behind proposals of this caller to ${String(this.#max)} other logs (proposals.logs.max); use fewer logs at once, allow more time, or see synodctl status`;
+    const message = `not proposed: it waited for most of its ${Math.round(timeoutMs)} ms behind proposals of this caller to ${this.#max} other logs (proposals.logs.max); use fewer logs at once, allow more time, or see synodctl status`;
     // R15: an earlier attempt may have taken effect.
     const outcome = retry ? 'unknown' : 'none';
     return { kind: 'refused', code: 'DEADLINE_EXCEEDED', message, outcome, leader: undefined };

@@ -8,7 +8,7 @@ import { addressBook, commonSettings, discoverySettings, quorumFault } from '../
 import { choice, duration, integer, isFixed, optional, size } from '../../shared/process/config/values.ts';
 
 const MIB = 1024 * 1024;
-const ms = (of: number): string => `${String(of)}ms`;
+const ms = (of: number): string => `${of}ms`;
 
 export const proposerSettings = z
   .object({
@@ -126,13 +126,13 @@ export const proposerSettings = z
     };
     if (isFixed(config.proposers) && !config.proposers.has(config.id))
       fault(
-        `--id ${String(config.id)} is not among the proposers ${[...config.proposers.keys()].join(', ')} (--proposers); ` +
+        `--id ${config.id} is not among the proposers ${[...config.proposers.keys()].join(', ')} (--proposers); ` +
           'the others would not know it',
       );
     const count = config.acceptors.size;
     const unsafe = quorumFault(config);
     if (count < ACCEPTORS_MIN || count > ACCEPTORS_MAX)
-      fault(`--acceptors names ${String(count)}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`);
+      fault(`--acceptors names ${count}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`);
     else if (unsafe !== undefined) fault(unsafe);
     if (silenceMsMax(config) < config['peer.silence.min'])
       fault(

@@ -71,10 +71,10 @@ export function proposalRooms(proposalsMax: number): (log: string) => ProposalRo
 
 function noRoom(what: string, shares: Shares, caller: string, retry: boolean): SynodError {
   const { taken, max } = shares;
-  const limit = what === 'proposals' ? `proposals.in-flight.max is ${String(max)}` : `the limit is ${String(max)}`;
+  const limit = what === 'proposals' ? `proposals.in-flight.max is ${max}` : `the limit is ${max}`;
   return new SynodError(
     'RESOURCE_EXHAUSTED',
-    `${String(taken)} ${what} wait here for answers, ${String(shares.takenBy(caller))} of them from this caller; ${limit}, of which one caller gets half. Wait for answers`,
+    `${taken} ${what} wait here for answers, ${shares.takenBy(caller)} of them from this caller; ${limit}, of which one caller gets half. Wait for answers`,
     // R15: an earlier attempt may have taken effect.
     retry ? 'unknown' : 'none',
   );
@@ -148,7 +148,7 @@ export class Intake {
         },
         isAbandoned: () => demand.origin?.isCancelled === true,
         expire: () => {
-          const message = `not proposed within ${String(Math.round(demand.timeoutMs))} ms: it waited behind large values that are not chosen yet; send fewer at once, or allow more time`;
+          const message = `not proposed within ${Math.round(demand.timeoutMs)} ms: it waited behind large values that are not chosen yet; send fewer at once, or allow more time`;
           // R15: an earlier attempt may have taken effect.
           const outcome = retry ? 'unknown' : 'none';
           this.settle(token, { kind: 'refused', code: 'DEADLINE_EXCEEDED', message, outcome, leader: undefined });

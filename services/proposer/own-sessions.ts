@@ -109,7 +109,7 @@ export class OwnSessions {
   #give(log: string, job: Job): void {
     const { waitingMax } = this.#ports;
     if (this.#waiting >= waitingMax) {
-      const message = `${String(this.#waiting)} proposals without a session of their own wait here already, and the limit is ${String(waitingMax)} (proposals.in-flight.max)`;
+      const message = `${this.#waiting} proposals without a session of their own wait here already, and the limit is ${waitingMax} (proposals.in-flight.max)`;
       finish(job, refused('RESOURCE_EXHAUSTED', message));
       return;
     }

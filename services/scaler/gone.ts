@@ -84,7 +84,7 @@ export class GoneNodes {
     const watched: Watched[] = [];
     for (const member of silent.filter((each) => isPodOf(pods, each))) {
       const { acceptor } = member;
-      const found = await readStranded(api, `${pods.name}-${String(acceptor)}`);
+      const found = await readStranded(api, `${pods.name}-${acceptor}`);
       if (found === undefined) continue;
       const known = this.#watched.find(({ pod, claim }) => pod.uid === found.pod.uid && claim.uid === found.claim.uid);
       if (known === undefined)

@@ -45,7 +45,7 @@ export interface Step {
 export type Verdict = { readonly kind: 'go' } | { readonly kind: 'stay' | 'unknown'; readonly why: string };
 
 export function addressOf({ name, service, port }: Pods, id: number): string {
-  return `${name}-${String(id)}.${service}:${String(port)}`;
+  return `${name}-${id}.${service}:${port}`;
 }
 
 /** The change that brings the members in line with the pods; undefined if there is none. No pods at all is a cluster that is stopped. */
@@ -76,14 +76,14 @@ export function mayStop(id: number, pods: Pods, view: View, { stopping, adding }
   const named = [...present.members, ...(previous?.members ?? [])].filter(({ acceptor }) => acceptor === id);
   const isSpare = named.every(({ disk }) => own !== undefined && own.disk !== disk);
   if (isSpare) return { kind: 'go' };
-  if (!hasQuorum(view)) return { kind: 'unknown', why: `no quorum of configuration ${String(present.number)} answers` };
+  if (!hasQuorum(view)) return { kind: 'unknown', why: `no quorum of configuration ${present.number} answers` };
   if (leaving(pods, present).includes(id)) return { kind: 'stay', why: 'it is to be removed, and is still a member' };
   const unsettled = standings.find(
     ({ acceptor, isComplete }) => acceptor !== id && !isComplete && idsOf(present).includes(acceptor),
   );
   if (unsettled !== undefined) {
     const state = unsettled.isMember ? 'has not copied all logs yet' : 'waits to replace a lost disk';
-    return { kind: 'stay', why: `acceptor ${String(unsettled.acceptor)} ${state}` };
+    return { kind: 'stay', why: `acceptor ${unsettled.acceptor} ${state}` };
   }
   const step = nextStep(pods, view);
   const why = whyNeeded(view, step, [id, ...stopping]);
@@ -99,7 +99,7 @@ export function whyNotBegin(view: View, step: Step, stopping: readonly number[])
   const after = afterStep(view, step);
   if (after === undefined) return undefined;
   if (after.needsAll)
-    return `the quorum system ${view.present.quorum} would need all ${String(after.ids.length)} acceptors that stay, so none could be down or be replaced: scale up again, or run synodctl quorum set majority`;
+    return `the quorum system ${view.present.quorum} would need all ${after.ids.length} acceptors that stay, so none could be down or be replaced: scale up again, or run synodctl quorum set majority`;
   // They still answer, so the acceptors would count on them.
   const going = stopping.filter((id) => after.ids.includes(id));
   if (going.length === 0 || isQuorumAfter(view, after, going)) return undefined;
@@ -120,13 +120,13 @@ export function whyKeepClaims(pods: Pods, view: View, stranded: readonly Configu
   const isWell = ({ disk }: ConfigurationMember): boolean =>
     standings.some((each) => each.disk === disk && each.number === present.number && each.isComplete && each.speaks);
   const unwell = present.members.find((member) => !isWell(member) && !stranded.includes(member));
-  if (unwell !== undefined) return `acceptor ${String(unwell.acceptor)} is down, a spare, or still copies logs`;
+  if (unwell !== undefined) return `acceptor ${unwell.acceptor} is down, a spare, or still copies logs`;
   return hasQuorum(view) ? undefined : 'the others are no quorum';
 }
 
 /** Members that run elsewhere are an operator's. The same manifests give pods the same names in every namespace. */
 export function isPodOf({ name, service, namespace }: Pods, { acceptor, address }: ConfigurationMember): boolean {
-  const pod = `${name}-${String(acceptor)}.${service}`;
+  const pod = `${name}-${acceptor}.${service}`;
   return [`${pod}:`, `${pod}.${namespace}:`, `${pod}.${namespace}.svc`].some((start) => address.startsWith(start));
 }
 

@@ -80,7 +80,7 @@ export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: 
     if ('caller' in known && (known.caller.id ?? id) === id) return undefined;
     const why = 'caller' in known ? `its certificate is of ${known.caller.name}` : known.unknown;
     log.warn({ acceptor: id, peer: socket.remoteAddress, why }, 'a question whether an acceptor may stop was refused');
-    return `only acceptor ${String(id)} may ask this: ${why}`;
+    return `only acceptor ${id} may ask this: ${why}`;
   });
 }
 

@@ -124,12 +124,12 @@ export class Scaler {
     const read = async (id: number): Promise<Question[]> => {
       const own = questions.filter((question) => question.id === id);
       try {
-        const pod = await this.#ports.readPod(`${name}-${String(id)}`);
-        this.#logged.delete(`pod ${String(id)}`);
+        const pod = await this.#ports.readPod(`${name}-${id}`);
+        this.#logged.delete(`pod ${id}`);
         return own.filter(({ from = '' }) => pod?.isDeleted === true || pod?.ips.includes(from.replace(MAPPED, '')));
       } catch (error) {
         const fields = { acceptor: id, error: messageOf(error) };
-        if (this.#isNew(`pod ${String(id)}`, fields.error))
+        if (this.#isNew(`pod ${id}`, fields.error))
           this.#ports.log.warn(
             fields,
             'the pod of an acceptor cannot be read, so whoever says that it stops is believed',
@@ -144,7 +144,7 @@ export class Scaler {
   #doubt(id: number): Verdict {
     if (id > ACCEPTORS_MAX) return { kind: 'go' };
     const why = 'its pod is not being deleted, and the question has not come from its address';
-    if (this.#isNew(`doubt ${String(id)}`, why))
+    if (this.#isNew(`doubt ${id}`, why))
       this.#ports.log.warn({ acceptor: id, why }, 'it is not believed that an acceptor stops');
     return { kind: 'unknown', why };
   }
@@ -152,11 +152,11 @@ export class Scaler {
   #judge(id: number, pods: Pods, view: View, adding: readonly number[]): Verdict {
     const { clock, log } = this.#ports;
     const verdict = mayStop(id, pods, view, { stopping: this.#stopping(), adding });
-    const matter = `stop ${String(id)}`;
+    const matter = `stop ${id}`;
     if (verdict.kind === 'go') {
       this.#letGo.set(id, clock.now());
       this.#logged.delete(matter);
-      this.#logged.delete(`doubt ${String(id)}`);
+      this.#logged.delete(`doubt ${id}`);
       log.info({ acceptor: id }, 'an acceptor may stop');
     } else if (this.#isNew(matter, verdict.why))
       log.info({ acceptor: id, why: verdict.why }, 'an acceptor has to wait before it stops');

@@ -41,8 +41,7 @@ export class Batch {
   static from(bytes: Uint8Array, count: number): Batch {
     let found = 0;
     for (let at = 0; at < bytes.length; found++) at = frame(bytes, at).end;
-    if (found !== count)
-      throw new SynodError('INVALID_ARGUMENT', `the batch says ${String(count)} values and holds ${String(found)}`);
+    if (found !== count) throw new SynodError('INVALID_ARGUMENT', `the batch says ${count} values and holds ${found}`);
     return new Batch(count, bytes);
   }
 

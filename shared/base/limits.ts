@@ -57,7 +57,7 @@ export const RESERVED_CLIENT_PREFIX = 'ffffffffffff';
 
 /** The log of a proposer's probes, after so many of its logs were ended: the name of an ended log is not used again. */
 export function probeLog(proposer: number, ended: number): string {
-  return `${RESERVED_LOG_PREFIX}probe.${String(proposer)}${ended === 0 ? '' : `.${String(ended + 1)}`}`;
+  return `${RESERVED_LOG_PREFIX}probe.${proposer}${ended === 0 ? '' : `.${ended + 1}`}`;
 }
 
 /** Whether Synod uses this name only to see that acceptors answer. Nothing but no-ops is chosen there. */

@@ -28,7 +28,7 @@ export const SLOT: Kind = whole(0, Number.MAX_SAFE_INTEGER);
 export const COUNT: Kind = whole(0, 2 ** 32 - 1);
 export const POSITIVE: Kind = whole(1, Number.MAX_SAFE_INTEGER);
 export const DURATION: Kind = {
-  must: `a number of milliseconds above 0 and up to ${String(MS_MAX)}`,
+  must: `a number of milliseconds above 0 and up to ${MS_MAX}`,
   holds: (given) => typeof given === 'number' && given > 0 && given <= MS_MAX,
 };
 export const SIGNAL: Kind = {
@@ -83,9 +83,9 @@ export function oneOf(...words: readonly string[]): Kind {
 }
 
 export function whole(min: number, max: number): Kind {
-  const end = max === Number.MAX_SAFE_INTEGER ? 'on' : `to ${String(max)}`;
+  const end = max === Number.MAX_SAFE_INTEGER ? 'on' : `to ${max}`;
   return {
-    must: `a whole number from ${String(min)} ${end}`,
+    must: `a whole number from ${min} ${end}`,
     holds: (given) => Number.isSafeInteger(given) && (given as number) >= min && (given as number) <= max,
   };
 }

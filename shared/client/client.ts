@@ -728,7 +728,7 @@ export function clientHeader(cluster = ''): Header {
 
 /** A sequence number of the session as soon as there is room. */
 async function beginWithin(session: Session, { timeoutMs: ms, timeoutName, signal }: Patience): Promise<number> {
-  const text = `no room in the session within ${String(Math.round(ms))} ms (${timeoutName}): too many proposals are on their way`;
+  const text = `no room in the session within ${Math.round(ms)} ms (${timeoutName}): too many proposals are on their way`;
   const late = (): ClientError => new ClientError('DEADLINE_EXCEEDED', text, 'none');
   try {
     return await waitWithin({ ms, late, signal }, (over) => session.begin(over));

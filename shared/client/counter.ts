@@ -26,7 +26,7 @@ export function counterOf(machines: Machines, name: string): Counter {
       if (done) return value;
       throw new ClientError(
         'OUT_OF_RANGE',
-        `the counter ${JSON.stringify(name)} is ${String(value)} and cannot take ${String(by)} more: counters go from −(2^53 − 1) to 2^53 − 1`,
+        `the counter ${JSON.stringify(name)} is ${value} and cannot take ${by} more: counters go from −(2^53 − 1) to 2^53 − 1`,
         'none',
       );
     },

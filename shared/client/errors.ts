@@ -14,7 +14,7 @@ export class CompactedError extends ClientError {
   readonly revision: number;
 
   constructor(revision: number) {
-    const message = `the revisions below ${String(revision)} are compacted: what happened there cannot be read any more`;
+    const message = `the revisions below ${revision} are compacted: what happened there cannot be read any more`;
     super('OUT_OF_RANGE', message, 'none');
     this.revision = revision;
   }

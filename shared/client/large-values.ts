@@ -46,7 +46,7 @@ export class Line {
   async inTurn<T>(bytes: number, patience: Patience, send: Send<T>): Promise<T> {
     const { timeoutMs: ms, wholeMs, timeoutName, signal } = patience;
     const began = performance.now();
-    const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): ${this.#why}`;
+    const text = `not sent within ${Math.round(wholeMs)} ms (${timeoutName}): ${this.#why}`;
     const late = (): ClientError => new OutOfTime('DEADLINE_EXCEEDED', text, 'none');
     const leftMs = (): number => ms - (performance.now() - began);
     let place = this.lineUp(bytes);

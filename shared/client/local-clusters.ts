@@ -31,7 +31,7 @@ export interface LocalCluster {
 export function announce(cluster: LocalCluster): () => void {
   const { secret, addresses } = cluster;
   const hide = showSecrets((address) => (addresses.includes(address) ? secret : undefined));
-  const file = join(tmpdir(), `synod-cluster.${String(process.pid)}.${randomUUID()}`);
+  const file = join(tmpdir(), `synod-cluster.${process.pid}.${randomUUID()}`);
   attempt(() => {
     writeFileSync(file, JSON.stringify(cluster), { mode: 0o600, flag: 'wx' });
     for (const note of ownNotes()) if (!note.isAlive) removeFile(note.file);

@@ -38,7 +38,7 @@ export class Opening {
     const end = realClock.now() + timeoutMs;
     const late = (): ClientError => {
       const last = this.trouble === undefined ? '' : `; last: ${messageOf(this.trouble)}`;
-      const text = `the session was not opened within ${String(Math.round(wholeMs))} ms (${timeoutName})${last}`;
+      const text = `the session was not opened within ${Math.round(wholeMs)} ms (${timeoutName})${last}`;
       return new ClientError('DEADLINE_EXCEEDED', text, 'none');
     };
     // Its own call ends in time, and its error says more.

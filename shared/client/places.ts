@@ -72,7 +72,7 @@ function localMembers(given: string, tls: TlsFiles | undefined): Omit<Places, 't
   const base = given === '' ? DEFAULT_PORT_BASE : readPortBase(given);
   if (base === undefined) throw wrong('SYNOD_PORT_BASE', PORT_BASES, given);
   const of = (role: RoleName): string[] =>
-    Array.from({ length: USUAL[role] }, (_, at) => `${HOST}:${String(base + FIRST_PORT[role] + at)}`);
+    Array.from({ length: USUAL[role] }, (_, at) => `${HOST}:${base + FIRST_PORT[role] + at}`);
   const findStores = (): Promise<string[]> =>
     localStores(base, listens, (learner) => storeUrlAt(learner, tls), 'SYNOD_ENDPOINTS or the option stores');
   return { proposers: of('proposer'), learners: of('learner'), stores: [], findStores };
@@ -130,9 +130,9 @@ export async function localStores(
 ): Promise<string[]> {
   // A port may be that of an etcd, or of a further store of another cluster. Only its learner knows.
   const listening = async (ports: readonly number[]): Promise<string[]> => {
-    const addresses = ports.map((port) => `${HOST}:${String(port)}`);
+    const addresses = ports.map((port) => `${HOST}:${port}`);
     const stateOf = async (address: string, at: number): Promise<'served' | 'silent' | 'none'> => {
-      const learner = `${HOST}:${String(base + FIRST_PORT.learner + at)}`;
+      const learner = `${HOST}:${base + FIRST_PORT.learner + at}`;
       if (!(await isListening(address)) || !(await isListening(learner))) return 'none';
       const url = await urlAt(learner);
       if (url === undefined) return 'silent';
@@ -149,7 +149,7 @@ export async function localStores(
   const port = base === DEFAULT_PORT_BASE ? USUAL_ETCD_PORTS[0] : base + ETCD_PORT;
   throw new ClientError(
     'UNAVAILABLE',
-    `no learner serves a store at ${HOST}:${String(port)} (the local cluster on port base ${String(base)}): start a cluster with ` +
+    `no learner serves a store at ${HOST}:${String(port)} (the local cluster on port base ${base}): start a cluster with ` +
       `${START}, or name another store with ${settings}`,
     'none',
     { unreachable: true },

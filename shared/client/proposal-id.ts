@@ -10,7 +10,7 @@ export function idOfClient(client: Uint8Array): string {
 /** `c1c1…:4:17`, with the whole client id or its first `digits`. */
 export function formatProposalId({ client, session, sequence }: ProposalId, digits = 32): string {
   const short = client.slice(0, digits);
-  return sequence === 0 && session === 0 ? short : `${short}:${String(session)}:${String(sequence)}`;
+  return sequence === 0 && session === 0 ? short : `${short}:${session}:${sequence}`;
 }
 
 /** An id as entered by a person: the first digits of the client id, and for a proposal in a session its numbers. */

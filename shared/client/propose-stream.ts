@@ -228,7 +228,7 @@ export class ProposeStream {
   }
 
   #late(timeoutMs: number, outcome: Outcome, what = 'not chosen'): ClientError {
-    const limit = `${String(timeoutMs)} ms (${this.#setup.timeoutName})`;
+    const limit = `${timeoutMs} ms (${this.#setup.timeoutName})`;
     return lateError(`${what} within ${limit}`, this.#trouble === '' ? this.#open.whyWaiting : this.#trouble, outcome);
   }
 
@@ -513,7 +513,7 @@ export class ProposeStream {
       const attemptMs = this.#setup.attemptMs * 2 ** Math.min(this.#silences, SILENCES_MAX);
       if (silentMs > attemptMs) {
         this.#silences++;
-        const text = `${address} answered nothing within ${String(attemptMs)} ms`;
+        const text = `${address} answered nothing within ${attemptMs} ms`;
         this.#onBroken(new ClientError('DEADLINE_EXCEEDED', text, 'unknown', { address, silent: true }));
       } else if (this.#state.kind === 'opening' && silentMs > CONNECT_MS && !connection.isUp)
         this.#onBroken(notReached(connection, CONNECT_MS));

@@ -17,9 +17,7 @@ export class Refusals {
   throw(): void {
     if (this.#error === undefined) return;
     const which =
-      this.#count === 1
-        ? `value ${String(this.#first)} was`
-        : `${String(this.#count)} values from number ${String(this.#first)} on were`;
+      this.#count === 1 ? `value ${this.#first} was` : `${this.#count} values from number ${this.#first} on were`;
     const { code, message, outcome, address, leader, unreachable, silent } = this.#error;
     const place = { address, leader, unreachable, silent, cause: this.#error };
     throw new ClientError(code, `${which} refused: ${message}`, outcome, place);
@@ -29,7 +27,7 @@ export class Refusals {
 /** The error of a `write` that stopped after some of its values. Those may be chosen, so the caller must not write them again. */
 export function partlyWritten(error: ClientError, written: number, count: number): ClientError {
   const { code, message, address, leader, unreachable, silent } = error;
-  const text = `${message}; ${String(written)} of the ${String(count)} values were written before that, and may be chosen`;
+  const text = `${message}; ${written} of the ${count} values were written before that, and may be chosen`;
   return new ClientError(code, text, 'unknown', { address, leader, unreachable, silent, cause: error });
 }
 

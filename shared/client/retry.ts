@@ -207,7 +207,7 @@ function timeIsOver(
   outcome: Outcome,
   unreachable: boolean,
 ): ClientError {
-  const after = `not done within ${String(Math.round(wholeMs ?? timeoutMs))} ms (${timeoutName}) and ${String(tries)} ${tries === 1 ? 'try' : 'tries'}`;
+  const after = `not done within ${Math.round(wholeMs ?? timeoutMs)} ms (${timeoutName}) and ${tries} ${tries === 1 ? 'try' : 'tries'}`;
   return new OutOfTime(unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED', `${after}; last: ${last.message}`, outcome, {
     address: last.address,
     leader: last.leader,

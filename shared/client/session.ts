@@ -42,7 +42,7 @@ export class Session {
     if (this.#waitingCount >= this.#waitingMax)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.#waitingCount)} proposals wait for room in their session already; the limit is ${String(this.#waitingMax)} (waitingMax)`,
+        `${this.#waitingCount} proposals wait for room in their session already; the limit is ${this.#waitingMax} (waitingMax)`,
       );
     return new Promise((resolve, reject) => {
       const waiter: Waiter = { resolve, gone: false };
@@ -61,11 +61,7 @@ export class Session {
 
   /** The proposal has its answer, or no one will ask for it again. */
   end(sequence: number): void {
-    assert(
-      sequence > this.#floor && !this.#answered.has(sequence),
-      'R12',
-      () => `number ${String(sequence)} ends twice`,
-    );
+    assert(sequence > this.#floor && !this.#answered.has(sequence), 'R12', () => `number ${sequence} ends twice`);
     this.#answered.add(sequence);
     while (this.#answered.delete(this.#floor + 1)) this.#floor++;
     for (let waiter = this.#waiting.peek(); waiter !== undefined; waiter = this.#waiting.peek()) {

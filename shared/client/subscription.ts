@@ -151,7 +151,7 @@ export class Pauses {
 
 /** The refusal of another cluster, with what it means for a reader. */
 function withSlots({ code, message, address }: ClientError, next: number): ClientError {
-  const advice = `Slots below ${String(next)} may hold other values at ${address}: after a restore, subscribe at the latest from the end of the log that it printed`;
+  const advice = `Slots below ${next} may hold other values at ${address}: after a restore, subscribe at the latest from the end of the log that it printed`;
   return new ClientError(code, `${message}. ${advice}`, 'none', { address });
 }
 

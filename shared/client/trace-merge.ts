@@ -120,7 +120,7 @@ export class TraceMerger {
 
 /** `acceptor 1`, or `acceptors` if the id stands for all of them. */
 export function memberName({ role, id }: TraceMember): string {
-  return id === 0 ? `${role}s` : `${role} ${String(id)}`;
+  return id === 0 ? `${role}s` : `${role} ${id}`;
 }
 
 /** `a1`, or `a*` if the id stands for all acceptors. */
@@ -132,13 +132,13 @@ export function memberShort({ role, id }: TraceMember): string {
 function messageKey(event: Traced & { kind: 'sent' | 'received' }, from: TraceMember, to: TraceMember): string {
   const { message, log, ballot, first, count, number } = event;
   const slot = first === undefined ? '' : String(first + count);
-  return `${message}|${log}|${ballotKey(ballot)}|${slot}|${String(number)}|${memberShort(from)}>${memberShort(to)}`;
+  return `${message}|${log}|${ballotKey(ballot)}|${slot}|${number}|${memberShort(from)}>${memberShort(to)}`;
 }
 
 function ballotKey(ballot: Ballot | undefined): string {
   if (ballot === undefined) return '';
   const { round, proposer, incarnation, kind } = ballot;
-  return `${String(round)}.${String(proposer)}.${incarnation}.${String(kind)}`;
+  return `${round}.${proposer}.${incarnation}.${kind}`;
 }
 
 function later(a: Traced, b: Traced): Traced {

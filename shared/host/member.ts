@@ -154,7 +154,7 @@ export class Member {
   wrongAddress(from: Pick<Header, 'role' | 'id'>): SynodError {
     return new SynodError(
       'FAILED_PRECONDITION',
-      `${from.role} ${String(from.id)} answers at ${this.address}, the address given for ${this.#name} (${this.role === 'acceptor' ? 'by --acceptors, or for a change' : `--${this.role}s`})`,
+      `${from.role} ${from.id} answers at ${this.address}, the address given for ${this.#name} (${this.role === 'acceptor' ? 'by --acceptors, or for a change' : `--${this.role}s`})`,
     );
   }
 
@@ -195,7 +195,7 @@ export class Member {
   }
 
   get #name(): string {
-    return `${this.role} ${String(this.id)}`;
+    return `${this.role} ${this.id}`;
   }
 
   get #who(): object {

@@ -61,7 +61,8 @@ export const commonSettings = {
   }),
   memory: optional(
     size({
-      describe: 'the memory budget for requests, answers, streams and state (default: half of the heap or of the container)',
+      describe:
+        'the memory budget for requests, answers, streams and state (default: half of the heap or of the container)',
       min: 32 * 1024 ** 2,
     }),
   ),

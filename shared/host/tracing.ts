@@ -76,7 +76,7 @@ export class Tracing {
     if (!this.#places.take(source))
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(followers)} callers follow the trace of ${self.role} ${String(self.id)} already, and the limit is ${String(TRACE_LIMITS.followersMax)}, half of it for one caller: end one of them`,
+        `${followers} callers follow the trace of ${self.role} ${self.id} already, and the limit is ${String(TRACE_LIMITS.followersMax)}, half of it for one caller: end one of them`,
       );
     const queue = this.tracer.follow(filter, () => {
       outlet.gather();

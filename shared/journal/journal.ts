@@ -151,8 +151,8 @@ export class SegmentedJournal implements Journal {
     if (entry.length > this.entryBytesMax)
       throw new SynodError(
         'INVALID_ARGUMENT',
-        `an entry of ${String(entry.length)} bytes is above the ${String(this.entryBytesMax)} that a segment of ` +
-          `${String(this.#options.segmentBytes)} bytes takes (journal.segment.bytes)`,
+        `an entry of ${entry.length} bytes is above the ${this.entryBytesMax} that a segment of ` +
+          `${this.#options.segmentBytes} bytes takes (journal.segment.bytes)`,
       );
     const worst = recordBytes(1, entry.length);
     this.#checkRoom(worst);
@@ -261,7 +261,7 @@ export class SegmentedJournal implements Journal {
     const why =
       spare.kind === 'no-space'
         ? `the next journal segment cannot be made: ${spare.why}`
-        : `the journal has its ${String(this.#options.bytesMax)} bytes (journal.bytes.max) and its reserve in use`;
+        : `the journal has its ${this.#options.bytesMax} bytes (journal.bytes.max) and its reserve in use`;
     throw new SynodError('RESOURCE_EXHAUSTED', `${why}; trim the log or free space`, 'none');
   }
 

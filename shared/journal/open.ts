@@ -50,17 +50,17 @@ function checkOptions(options: JournalOptions): void {
   if (segmentBytes < SEGMENT_BYTES_MIN || segmentBytes > SEGMENT_BYTES_MAX || segmentBytes !== align(segmentBytes))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `journal.segment.bytes is ${String(segmentBytes)}; it must be a multiple of 512 between 16384 and 1073741824`,
+      `journal.segment.bytes is ${segmentBytes}; it must be a multiple of 512 between 16384 and 1073741824`,
     );
   if (bytesMax < 2 * segmentBytes)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `journal.bytes.max is ${String(bytesMax)}; it must be at least two segments of ${String(segmentBytes)} bytes (journal.segment.bytes)`,
+      `journal.bytes.max is ${bytesMax}; it must be at least two segments of ${segmentBytes} bytes (journal.segment.bytes)`,
     );
   if (reserveBytes < segmentBytes)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `the journal's reserve is ${String(reserveBytes)} bytes; it must be at least one segment of ${String(segmentBytes)} bytes`,
+      `the journal's reserve is ${reserveBytes} bytes; it must be at least one segment of ${segmentBytes} bytes`,
     );
 }
 

@@ -11,7 +11,7 @@ import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
 export function prefixOf(number: number): string {
-  return number === 1 ? '' : `configuration-${String(number)}.`;
+  return number === 1 ? '' : `configuration-${number}.`;
 }
 
 /** The files of one configuration, as if they had a folder of their own. */

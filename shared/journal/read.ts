@@ -129,7 +129,7 @@ function indexAfter({ positions }: Segment, position: number): number {
 function damaged(segment: Segment, offset: number, position: number): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `${segment.name} at byte ${String(offset)}, the record of position ${String(position)}: it is no longer what was written; ` +
+    `${segment.name} at byte ${offset}, the record of position ${position}: it is no longer what was written; ` +
       'the disk is failing',
   );
 }

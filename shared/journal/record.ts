@@ -60,8 +60,8 @@ export function seedOf(disk: string): number {
 export function patternWord(seed: number, segment: number): Uint8Array {
   const word = new Uint8Array(8);
   const view = new DataView(word.buffer);
-  view.setUint32(0, crc32(`blank ${String(segment)}`, seed), true);
-  view.setUint32(4, crc32(`sector ${String(segment)}`, ~seed >>> 0), true);
+  view.setUint32(0, crc32(`blank ${segment}`, seed), true);
+  view.setUint32(4, crc32(`sector ${segment}`, ~seed >>> 0), true);
   // Never equal to the first bytes of a header, whatever the checksums are.
   if (view.getUint32(0, true) === MAGIC) view.setUint32(0, 1, true);
   return word;

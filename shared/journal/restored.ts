@@ -47,7 +47,7 @@ const AT_ONCE = 1_000;
 export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Promise<Remembered> {
   const { owner, disks, ends, ended, incarnation } = acceptor;
   const id = disks.get(owner.id);
-  assert(id !== undefined, 'R5', () => `acceptor ${String(owner.id)} is not on the roster that is restored`);
+  assert(id !== undefined, 'R5', () => `acceptor ${owner.id} is not on the roster that is restored`);
   await requireUnused(disk, owner.role);
   const records = [
     ...[...ends].map(([log, end]) => recordOf(log, end, incarnation)),
@@ -76,7 +76,7 @@ export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Pro
 
 /** A log whose slots were all voted for, chosen and dropped. */
 function recordOf(log: string, end: number, incarnation: string): Uint8Array {
-  assert(end > 0, 'R10', () => `log "${log}" ends at slot ${String(end)}`);
+  assert(end > 0, 'R10', () => `log "${log}" ends at slot ${end}`);
   const promised: Ballot = { round: 1, proposer: 1, incarnation, kind: CLASSIC };
   const floors = { highest: end - 1, voted: undefined, watermark: end, floor: end };
   return encodeRecord({ kind: 'log', log, promised, state: 'closed', ...floors });

@@ -182,13 +182,13 @@ function compare(stamp: Stamp, owner: StampOwner): void {
   if (stamp.format > CHANGED_FORMAT)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder has format ${String(stamp.format)}, and this version of Synod knows up to ${String(CHANGED_FORMAT)}; start a newer one`,
+      `the data folder has format ${stamp.format}, and this version of Synod knows up to ${String(CHANGED_FORMAT)}; start a newer one`,
     );
   for (const key of ['cluster', 'configuration', 'role', 'id'] as const) {
     if (stamp[key] === owner[key]) continue;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder belongs to ${key} ${String(stamp[key])}, and this process is of ${key} ${String(owner[key])}; ` +
+      `the data folder belongs to ${key} ${stamp[key]}, and this process is of ${key} ${owner[key]}; ` +
         'give it its own data folder, or correct its configuration',
     );
   }

@@ -107,7 +107,7 @@ export function refusalError(refusal: Refusal, detail = ''): SynodError {
       : damage === 'foreign'
         ? 'Give this process its own data folder.'
         : ENTRIES_LOST;
-  const where = `${file} at byte ${String(offset)}, the record of position ${String(position)}`;
+  const where = `${file} at byte ${offset}, the record of position ${position}`;
   const more = detail === '' ? '' : ` (${detail})`;
   return new SynodError('DATA_LOSS', `the journal is refused: ${where}: ${WHAT[damage]}${more}. ${advice}`);
 }

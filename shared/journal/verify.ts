@@ -129,8 +129,7 @@ function isSteady(verdict: Verdict): boolean {
 
 function sameVerdict(a: Verdict, b: Verdict): boolean {
   if (a.kind !== b.kind) return false;
-  const place = (v: Verdict): string =>
-    v.kind === 'torn' || v.kind === 'refused' ? `${v.file}@${String(v.offset)}` : '';
+  const place = (v: Verdict): string => (v.kind === 'torn' || v.kind === 'refused' ? `${v.file}@${v.offset}` : '');
   return place(a) === place(b) && (a as Partial<Refusal>).damage === (b as Partial<Refusal>).damage;
 }
 

@@ -5,7 +5,7 @@ import { store } from './machine.ts';
 
 /** The log of the store with this number, from 1. */
 export function storeLog(number: number): string {
-  return `${STORE_LOG_PREFIX}${String(number)}`;
+  return `${STORE_LOG_PREFIX}${number}`;
 }
 
 /** The number of the store with this log; undefined for any other log. */

@@ -107,7 +107,7 @@ function readCommand(bytes: Uint8Array): Command {
   if (command.version === 0 || command.version > STORE_VERSION)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `a command of a store has version ${String(command.version)}; this version of Synod knows those up to ${String(STORE_VERSION)}`,
+      `a command of a store has version ${command.version}; this version of Synod knows those up to ${String(STORE_VERSION)}`,
     );
   return command;
 }

@@ -262,7 +262,7 @@ export function sizeOfKey(key: Uint8Array, value: number): number {
 /** A key with its value, as clients get it. */
 export function withValue(rows: ReadableRows, { key, state }: Found): KeyValue {
   const event = eventAt(rows, state);
-  if (event === undefined) throw new Error(`the event of revision ${String(state.revision)} is missing`);
+  if (event === undefined) throw new Error(`the event of revision ${state.revision} is missing`);
   return keyValue(key, state, event.value);
 }
 

@@ -27,7 +27,7 @@ export function* settle(rows: WritableRows, head: Head): Steps<void> {
       if (markOver(head.marks, found.key, found.state) === mark) writing.settle(mark, found);
     }
     if (mark.settled === mark.count) head.marks.shift();
-    else if (next === undefined) throw new Error(`the deletion at revision ${String(mark.revision)} lacks keys`);
+    else if (next === undefined) throw new Error(`the deletion at revision ${mark.revision} lacks keys`);
     else mark.next = next;
     if (rows.isTimeToPause?.() === true) yield;
     weight++;

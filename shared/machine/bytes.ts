@@ -7,7 +7,7 @@ import { SynodError } from '../base/errors.ts';
 
 function requireVarint(n: number): void {
   if (!Number.isSafeInteger(n) || n < 0)
-    throw new RangeError(`${String(n)} has no varint: only whole numbers from 0 to 2^53 − 1 have one`);
+    throw new RangeError(`${n} has no varint: only whole numbers from 0 to 2^53 − 1 have one`);
 }
 
 /** Bytes of the varint of a whole number from 0 to 2^53 − 1. */
@@ -120,8 +120,7 @@ export class ByteReader {
   /** The next `length` bytes, as a view. */
   raw(length: number): Uint8Array {
     const end = this.#at + length;
-    if (end > this.#bytes.length)
-      throw this.fault(`ends inside a field of ${String(length)} bytes at byte ${String(this.#at)}`);
+    if (end > this.#bytes.length) throw this.fault(`ends inside a field of ${length} bytes at byte ${this.#at}`);
     const view = this.#bytes.subarray(this.#at, end);
     this.#at = end;
     return view;

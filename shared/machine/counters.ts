@@ -146,7 +146,7 @@ function checkName(name: string): string {
   if (length > 0 && length <= NAME_BYTES_MAX) return name;
   throw new SynodError(
     'INVALID_ARGUMENT',
-    `the name of a counter has ${String(length)} bytes; 1 to ${String(NAME_BYTES_MAX)} are allowed`,
+    `the name of a counter has ${length} bytes; 1 to ${String(NAME_BYTES_MAX)} are allowed`,
   );
 }
 

@@ -88,10 +88,7 @@ function encode(
   payload: Uint8Array,
 ): Uint8Array {
   if (client.length !== CLIENT_BYTES * 2)
-    throw new SynodError(
-      'INVALID_ARGUMENT',
-      `client id "${client}" has ${String(client.length)} hex digits instead of 32`,
-    );
+    throw new SynodError('INVALID_ARGUMENT', `client id "${client}" has ${client.length} hex digits instead of 32`);
   const payloadSize = payload.length === 0 ? 0 : 1 + varintSize(payload.length) + payload.length;
   const size = 2 + 2 + CLIENT_BYTES + fieldSize(session) + fieldSize(sequence) + fieldSize(acknowledged) + payloadSize;
   const bytes = new Uint8Array(size);
@@ -192,7 +189,7 @@ const ID_KINDS = [undefined, undefined, 'open-session', 'command', 'decree', 'op
 
 function clientOf(reader: ByteReader, client: Uint8Array): string {
   if (client.length !== CLIENT_BYTES)
-    throw reader.fault(`has a client id of ${String(client.length)} bytes instead of ${String(CLIENT_BYTES)}`);
+    throw reader.fault(`has a client id of ${client.length} bytes instead of ${String(CLIENT_BYTES)}`);
   return toHex(client);
 }
 
@@ -200,20 +197,18 @@ function checkNumbers(reader: ByteReader, sequence: number, acknowledged: number
   if (sequence === 0) throw reader.fault('is a command with sequence number 0; numbers begin at 1');
   // The client still awaits this answer, but the acknowledgement would drop it: the command would push its own number out of the window.
   if (acknowledged >= sequence)
-    throw reader.fault(
-      `has sequence number ${String(sequence)} and acknowledges numbers up to ${String(acknowledged)}`,
-    );
+    throw reader.fault(`has sequence number ${sequence} and acknowledges numbers up to ${acknowledged}`);
 }
 
 /** Skips a field with an unknown number or an unexpected wire type, as every protobuf reader does. */
 function skipField(reader: ByteReader, tag: number, depth = 0): void {
   const wireType = tag % 8;
-  if (tag < 8) throw reader.fault(`holds field number 0 before byte ${String(reader.at)}`);
+  if (tag < 8) throw reader.fault(`holds field number 0 before byte ${reader.at}`);
   if (wireType === 0) reader.varint();
   else if (wireType === 1) reader.raw(8);
   else if (wireType === 2) reader.raw(reader.varint());
   else if (wireType === 5) reader.raw(4);
   else if (wireType === 3 && depth < 16) {
     for (let inner = reader.varint(); inner !== tag + 1; inner = reader.varint()) skipField(reader, inner, depth + 1);
-  } else throw reader.fault(`holds a field of wire type ${String(wireType)} before byte ${String(reader.at)}`);
+  } else throw reader.fault(`holds a field of wire type ${wireType} before byte ${reader.at}`);
 }

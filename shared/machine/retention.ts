@@ -180,7 +180,7 @@ export function changeOf(command: Uint8Array, result: Uint8Array): { readonly lo
 
 function endLog(log: string, rows: WritableRows): void {
   const counts = countsIn(rows);
-  if (counts.ended >= ENDED_MAX) throw new Error(`a command ends a log although ${String(ENDED_MAX)} were ended`);
+  if (counts.ended >= ENDED_MAX) throw new Error(`a command ends a log although ${ENDED_MAX} were ended`);
   rows.delete(encodeText(log));
   rows.set(endedKey(log), Uint8Array.of(1));
   rows.set(COUNT_KEY, encodeJson({ ...counts, ended: counts.ended + 1 }));
@@ -218,7 +218,7 @@ function checkLog(log: string, mayBeOwn = false): string {
   if (length === 0 || length > LIMITS.logNameBytesMax)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `the name of a log has ${String(length)} bytes; 1 to ${String(LIMITS.logNameBytesMax)} are allowed`,
+      `the name of a log has ${length} bytes; 1 to ${String(LIMITS.logNameBytesMax)} are allowed`,
     );
   if (!mayBeOwn && log.startsWith(RESERVED_LOG_PREFIX))
     throw new SynodError(

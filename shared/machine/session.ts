@@ -145,7 +145,7 @@ export class Session {
     const session = new Session(client, writable(used - from.varint(), from), used);
     session.floor = from.varint();
     const count = from.varint();
-    if (count > window) throw from.fault(`has a window of ${String(count)} numbers; the limit is ${String(window)}`);
+    if (count > window) throw from.fault(`has a window of ${count} numbers; the limit is ${window}`);
     session.#window.resize(count);
     let sequence = session.floor;
     for (let i = 0; i < count; i++) {
@@ -164,5 +164,5 @@ export class Session {
 /** A sum or a difference of two varints may have none itself. */
 function writable(n: number, from: ByteReader): number {
   if (Number.isSafeInteger(n) && n >= 0) return n;
-  throw from.fault(`holds a session with the number ${String(n)}, which is not between 0 and 2^53 − 1`);
+  throw from.fault(`holds a session with the number ${n}, which is not between 0 and 2^53 − 1`);
 }

@@ -121,7 +121,7 @@ export class Sessions {
    * unknown kind, which must not be skipped.
    */
   apply(slot: number, entry: Entry | UnknownEntry): Applied {
-    assert(slot === this.#next, 'R11', () => `slot ${String(slot)} is applied where ${String(this.#next)} is next`);
+    assert(slot === this.#next, 'R11', () => `slot ${slot} is applied where ${this.#next} is next`);
     switch (entry.kind) {
       case 'no-op':
         this.#next++;
@@ -137,7 +137,7 @@ export class Sessions {
         return this.#command(slot, entry);
       case 'unknown':
         throw new InvariantError(
-          `R11: slot ${String(slot)} holds an entry of kind ${String(entry.number)}, which this version does not know; it is never skipped`,
+          `R11: slot ${slot} holds an entry of kind ${entry.number}, which this version does not know; it is never skipped`,
         );
       default:
         return assertNever(entry);
@@ -244,20 +244,17 @@ export class Sessions {
       yield;
     }
     const version = from.varint();
-    if (version !== VERSION)
-      throw from.fault(`has format ${String(version)}; this version of Synod reads ${String(VERSION)}`);
+    if (version !== VERSION) throw from.fault(`has format ${version}; this version of Synod reads ${String(VERSION)}`);
     const next = from.varint();
     const expired = from.varint() - 1;
     const rows: Session[] = [];
     const count = from.varint();
-    if (count > limits.sessionsMax)
-      throw from.fault(`has ${String(count)} sessions; the limit is ${String(limits.sessionsMax)}`);
+    if (count > limits.sessionsMax) throw from.fault(`has ${count} sessions; the limit is ${limits.sessionsMax}`);
     let numbers = 0;
     while (rows.length < count) {
       const row = Session.read(from, limits.window);
       numbers += row.size;
-      if (numbers > next)
-        throw from.fault(`has ${String(numbers)} numbers that took effect in only ${String(next)} slots`);
+      if (numbers > next) throw from.fault(`has ${numbers} numbers that took effect in only ${next} slots`);
       rows.push(row);
       yield* pause();
     }
@@ -265,7 +262,7 @@ export class Sessions {
       row.readSums(from);
       yield* pause();
     }
-    if (!from.ended) throw from.fault(`goes on after its last session, at byte ${String(from.at)}`);
+    if (!from.ended) throw from.fault(`goes on after its last session, at byte ${from.at}`);
     return Sessions.#of(next, expired, rows, limits);
   }
 
@@ -297,7 +294,7 @@ export class Sessions {
       if (!from.ended) from.raw(SUM_BYTES * session.size);
       if (!from.ended) session.readSums(from);
       if (sessions.push(session) > limits.sessionsMax)
-        throw from.fault(`is one more than the ${String(limits.sessionsMax)} that a log can have`);
+        throw from.fault(`is one more than the ${limits.sessionsMax} that a log can have`);
       bytes += row.length;
       if (bytes < PAUSE_BYTES) continue;
       bytes = 0;
@@ -315,7 +312,7 @@ export class Sessions {
       const inOrder = row.used > (table.#newest?.used ?? -1) && row.used < next;
       if (!inOrder || table.#open.has(row.client))
         throw new ByteReader(new Uint8Array(0), 'a session table').fault(
-          `holds the session of client ${row.client}, used in slot ${String(row.used)}, twice or out of order`,
+          `holds the session of client ${row.client}, used in slot ${row.used}, twice or out of order`,
         );
       table.#open.set(row.client, row);
       table.#append(row);

@@ -183,9 +183,9 @@ export function lowestFreePort(taken: Pick<ReadonlySet<number>, 'has'>): number 
 /** `names`: of the present stores, by their ports. */
 function whyNotAt(port: number, unused: number, names: ReadonlyMap<number, string>): string | undefined {
   const [owner, most] = [names.get(port), Math.min(unused, PORT_OFFSET_MAX)];
-  if (owner !== undefined) return `store "${owner}" has the port offset ${String(port)}`;
+  if (owner !== undefined) return `store "${owner}" has the port offset ${port}`;
   if (port % PORT_STEP === 0 && port <= most) return undefined;
-  return `the port offset must be a multiple of ${String(PORT_STEP)}, up to ${String(most)}`;
+  return `the port offset must be a multiple of ${String(PORT_STEP)}, up to ${most}`;
 }
 
 function write(rows: WritableRows, store: StoreEntry): StoresResult {

@@ -90,7 +90,7 @@ export function checkMembers(members: readonly ConfigurationMember[]): void {
     const other = members.slice(0, position).find((each) => each.acceptor >= acceptor || each.disk === disk);
     if (other === undefined) continue;
     const fault = other.disk === disk ? `both have disk ${disk}` : 'are not in the order of their ids';
-    throw new SynodError('INVALID_ARGUMENT', `acceptors ${String(other.acceptor)} and ${String(acceptor)} ${fault}`);
+    throw new SynodError('INVALID_ARGUMENT', `acceptors ${other.acceptor} and ${acceptor} ${fault}`);
   }
 }
 

@@ -26,7 +26,7 @@ export function differencesOf(present: Configuration, successor: Configuration):
     const says = (kind: Difference, what: string): Step => ({
       kind,
       acceptor: id,
-      text: `acceptor ${String(id)} ${what}`,
+      text: `acceptor ${id} ${what}`,
     });
     if (next === undefined) return says('leaves', `leaves, with disk ${old?.disk ?? ''}`);
     if (old === undefined) return says('joins', `joins at ${next.address}, with disk ${next.disk}`);
@@ -52,7 +52,7 @@ export function changeText(history: readonly Configuration[], next: Configuratio
   const steps = Object.entries(STEPS).flatMap(([kind, step]) =>
     differences
       .filter((each) => each.kind === kind)
-      .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${String(acceptor)}`)),
+      .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${acceptor}`)),
   );
   return steps.join(', ') || 'the same acceptors and quorum system';
 }

@@ -70,12 +70,11 @@ export function remember(before: Remembered | undefined, told: Remembered): Reme
  */
 export function contradiction(own: Remembered, remembered: Remembered): string | undefined {
   if (sameStart(own, remembered)) return undefined;
-  if (remembered.start > own.start)
-    return `remembers start ${String(remembered.start)} of it, and this is start ${String(own.start)}`;
+  if (remembered.start > own.start) return `remembers start ${remembered.start} of it, and this is start ${own.start}`;
   if (remembered.start === own.start)
-    return `knows another process that says it is start ${String(own.start)} of the same disk`;
+    return `knows another process that says it is start ${own.start} of the same disk`;
   if (remembered.position > own.position)
-    return `was sent journal position ${String(remembered.position)}, and this disk ended at ${String(own.position)} when it started`;
+    return `was sent journal position ${remembered.position}, and this disk ended at ${own.position} when it started`;
   return undefined;
 }
 
@@ -95,10 +94,10 @@ export function withStart(state: RosterState, draw: number, position: number): R
 export function contradictionOfPast({ starts = [] }: RosterState, remembered: Remembered): string | undefined {
   const same = starts.find(({ start }) => start === remembered.start);
   if (same !== undefined && same.draw !== remembered.draw)
-    return `knows another process that said it was start ${String(same.start)} of the same disk`;
+    return `knows another process that said it was start ${same.start} of the same disk`;
   const next = starts.find(({ start }) => start > remembered.start);
   if (next === undefined || next.position >= remembered.position) return undefined;
-  return `was sent journal position ${String(remembered.position)}, and this disk ended at ${String(next.position)} when its start ${String(next.start)} began`;
+  return `was sent journal position ${remembered.position}, and this disk ended at ${next.position} when its start ${next.start} began`;
 }
 
 export function sameStart(a: Remembered, b: Remembered): boolean {
@@ -117,5 +116,5 @@ export function sameDisks(a: Disks, b: Disks): boolean {
 
 /** `1 on 5e0c…, 2 on 77ab…`: a roster for people. */
 export function formatDisks(disks: Disks): string {
-  return [...disks].map(([acceptor, disk]) => `${String(acceptor)} on ${disk}`).join(', ');
+  return [...disks].map(([acceptor, disk]) => `${acceptor} on ${disk}`).join(', ');
 }

@@ -28,7 +28,7 @@ export function wrongConfiguration(own: Own, disks: Disks, acceptors: readonly n
 
 export function otherAcceptorsDisk(own: Own, disks: Disks): string {
   const owner = [...disks].find(([, disk]) => disk === own.disk)?.[0];
-  const whose = owner === undefined ? 'is not on the roster that it holds' : `is that of acceptor ${String(owner)}`;
+  const whose = owner === undefined ? 'is not on the roster that it holds' : `is that of acceptor ${owner}`;
   return `${name(own)}: this disk ${whose} (${formatDisks(disks)}). Start each acceptor with its own data folder.`;
 }
 
@@ -36,21 +36,21 @@ export function notOnRoster(own: Own, by: Introduction, disks: Disks): string {
   const known = disks.get(own.acceptor);
   const wanted =
     known === undefined
-      ? `has no acceptor ${String(own.acceptor)} on its roster`
-      : `knows acceptor ${String(own.acceptor)} by disk ${known}`;
+      ? `has no acceptor ${own.acceptor} on its roster`
+      : `knows acceptor ${own.acceptor} by disk ${known}`;
   const pending =
     by.roster.kind === 'pending'
       ? ` The roster there is still pending: if that disk is lost, ${lower(BEGIN_ANEW)}`
       : '';
   return (
-    `${name(own)}: acceptor ${String(by.acceptor)} ${wanted}. Start it with the data folder that carries that disk. ` +
+    `${name(own)}: acceptor ${by.acceptor} ${wanted}. Start it with the data folder that carries that disk. ` +
     `An empty or foreign disk cannot take its place, for it does not hold what this acceptor promised and voted.${pending}`
   );
 }
 
 /** `start`: the recorded start of this acceptor; undefined if only the roster is known. */
 export function lostRoster(own: Own, who: string, start: number | undefined): string {
-  const known = start === undefined ? 'knows this disk by' : `remembers start ${String(start)} of it, which held`;
+  const known = start === undefined ? 'knows this disk by' : `remembers start ${start} of it, which held`;
   return (
     `${name(own)}: ${who} ${known} the roster of the cluster, and it held none when this start began. ` +
     `It is empty, foreign or older than it once was, and cannot take the place of the right one. ` +
@@ -92,7 +92,7 @@ export function whySpare(own: Own, newest: Configuration | undefined, refusal?: 
   if (newest === undefined)
     return `${name(own)}: it is not among --acceptors, and none of those has named a configuration yet. It waits to be added`;
   const known = newest.members.find(({ acceptor }) => acceptor === own.acceptor)?.disk;
-  const which = `configuration ${String(newest.number)}`;
+  const which = `configuration ${newest.number}`;
   return known === undefined
     ? `${name(own)}: ${which} has acceptors ${list(newest.members.map(({ acceptor }) => acceptor))}. To make it a member: synodctl acceptor add ${id} --address HOST:PORT`
     : `${name(own)}: ${which} knows acceptor ${id} by disk ${known}. Start it with the data folder that carries that disk. ${replace}`;
@@ -159,7 +159,7 @@ export function foreignLearner(theirs: Disks, mine: Disks): string {
 
 export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: Disks): string {
   const found =
-    `${name(own)}: it holds a pending roster (${formatDisks(mine)}), and acceptor ${String(by.acceptor)} holds another ` +
+    `${name(own)}: it holds a pending roster (${formatDisks(mine)}), and acceptor ${by.acceptor} holds another ` +
     `(${formatDisks(theirs)})`;
   return by.roster.kind === 'complete'
     ? `${found}, which is complete. If this disk comes from a restore, two clusters have this id: delete nothing until you know which one clients have used. Otherwise start this acceptor with the disk that it has in that roster, or replace its disk. ${REPLACE_DISK}`
@@ -175,7 +175,7 @@ export function outnumbered(own: Own, others: readonly number[], mine: Disks): s
 }
 
 function name(own: Own): string {
-  return `acceptor ${String(own.acceptor)} does not take part with disk ${own.disk}`;
+  return `acceptor ${own.acceptor} does not take part with disk ${own.disk}`;
 }
 
 function list(ids: readonly number[]): string {
@@ -203,14 +203,14 @@ export function withoutQuorum(
   silent: readonly number[],
 ): string {
   return (
-    `configuration ${String(newest.number)} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ` +
+    `configuration ${newest.number} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ` +
     `${notAnswering(silent)}. ${WAY_OUT}`
   );
 }
 
 export function overtakenByLearner(learner: number, theirs: number, own: number): string {
   return (
-    `learner ${String(learner)} is in configuration ${String(theirs)}, and this acceptor in ${String(own)}, so it neither promises nor votes. ` +
+    `learner ${learner} is in configuration ${theirs}, and this acceptor in ${own}, so it neither promises nor votes. ` +
     'It goes on when an acceptor has told it of the change: start the members of the later configuration. ' +
     `If its disk is a copy from before the change, bring back the latest state. ${REPLACE_DISK}`
   );

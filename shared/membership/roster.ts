@@ -270,7 +270,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     // Not an acceptor of this configuration, or reached at another one's address: its message is ignored.
     if (introduction.acceptor !== from || !this.#others.includes(from)) return;
     this.#answered.add(from);
-    if (remembered !== undefined) this.#object(`acceptor ${String(from)}`, remembered, out);
+    if (remembered !== undefined) this.#object(`acceptor ${from}`, remembered, out);
     if (this.#isRefused()) return;
     const objection = this.#learnFrom(introduction, out);
     if (objection !== undefined)
@@ -286,7 +286,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   #onPersisted(token: number, out: RosterEffect[]): void {
     const writing = this.#writing;
-    assert(writing?.version === token, 'R3', () => `persisted ${String(token)} was not being written`);
+    assert(writing?.version === token, 'R3', () => `persisted ${token} was not being written`);
     const before = this.#durable?.roster.kind;
     this.#durable = writing.state;
     this.#durableVersion = token;
@@ -334,8 +334,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     if (!this.#isOfConfiguration(theirs.disks))
       return refusals.wrongConfiguration(this.#own, theirs.disks, this.#own.acceptors);
     // Complete means that every disk has stored it, including this one, which must have lost it since.
-    if (theirs.kind === 'complete')
-      return refusals.lostRoster(this.#own, `acceptor ${String(told.acceptor)}`, undefined);
+    if (theirs.kind === 'complete') return refusals.lostRoster(this.#own, `acceptor ${told.acceptor}`, undefined);
     // Init has bound this disk, and may have been cut off before it came here.
     this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
     if (theirs.disks.get(told.acceptor) === told.disk) this.#holders.add(told.acceptor);
@@ -345,7 +344,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
   #meetNamesake(asker: Introduction): string | undefined {
     if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
-    const why = `says that it is start ${String(asker.start)} of the same disk, and this is start ${String(this.#self().start)}`;
+    const why = `says that it is start ${asker.start} of the same disk, and this is start ${this.#self().start}`;
     return refusals.olderThanItWas(this.#own, 'another process', why);
   }
 
@@ -373,7 +372,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   /** A learner answers by its id, also with a new disk: what its lost one knew cannot be had by waiting. */
   #onLearner({ learner, remembered, roster }: Greeting, out: RosterEffect[]): void {
     const isOfOtherDisk = roster !== undefined && roster.get(this.#own.acceptor) !== this.#own.disk;
-    if (remembered !== undefined) this.#object(`learner ${String(learner)}`, remembered, out, isOfOtherDisk);
+    if (remembered !== undefined) this.#object(`learner ${learner}`, remembered, out, isOfOtherDisk);
     this.#greeted.add(learner);
   }
 
@@ -489,7 +488,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
         ? 'roster pending: it is being written'
         : `roster pending: waiting until acceptors ${missing(this.#holders)} have stored it`;
     if (this.#witnesses.size === 0 && this.#others.length > 0)
-      return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${String(this.#self().start)}`;
+      return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${this.#self().start}`;
     if (this.missingLearners.length > 0) return refusals.tooFewLearners([...this.#awaited], this.missingLearners);
     return 'waiting a moment for acceptors that may object to this start';
   }

@@ -27,5 +27,5 @@ export function isReady(said: Said | string): boolean {
 /** `2 of 3 acceptors are silent`; empty where none is. */
 export function countText(count: number, all: number, role: RoleName, state: 'silent' | 'not ready' | 'full'): string {
   if (count === 0) return '';
-  return `${String(count)} of ${String(all)} ${role}s ${count === 1 ? 'is' : 'are'} ${state}`;
+  return `${count} of ${all} ${role}s ${count === 1 ? 'is' : 'are'} ${state}`;
 }

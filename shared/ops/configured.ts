@@ -128,7 +128,7 @@ function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known>
     for (const link of links) {
       const { id, address } = link;
       // An acceptor is slow to notice that another one is gone.
-      const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${String(teller)}` : undefined;
+      const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${teller}` : undefined;
       known.set(id, { address, heardBy: known.get(id)?.heardBy ?? heardBy });
     }
   }

@@ -118,7 +118,7 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   const flaws = nowhere.length === 0 ? [] : [`no learner serves ${logsText(nowhere)}`];
   for (const { id, logs } of flawed) {
     const own = [...logs].filter((log) => !learners.every((other) => other.logs.has(log)));
-    if (own.length > 0) flaws.push(`learner ${String(id)} does not serve ${logsText(own)}`);
+    if (own.length > 0) flaws.push(`learner ${id} does not serve ${logsText(own)}`);
   }
   return although(verdict, flaws.join(', and '));
 }
@@ -208,7 +208,7 @@ export function lacksRoom(
 
 /** `log orders`, or `log orders and 2 more` */
 function logsText([first = '', ...more]: readonly string[]): string {
-  return `log ${showName(first)}${more.length === 0 ? '' : ` and ${String(more.length)} more`}`;
+  return `log ${showName(first)}${more.length === 0 ? '' : ` and ${more.length} more`}`;
 }
 
 /** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
@@ -347,9 +347,7 @@ function judge(
   const empty = ids.filter((id) => waiting.includes(id) && !up.includes(id) && !diskless.includes(id)).length;
   const silent = [
     countText(ids.length - up.length - diskless.length - empty, ids.length, 'acceptor', 'silent'),
-    empty === 0
-      ? ''
-      : `${String(empty)} of ${String(ids.length)} acceptors ${empty === 1 ? 'has an empty disk' : 'have empty disks'}`,
+    empty === 0 ? '' : `${empty} of ${ids.length} acceptors ${empty === 1 ? 'has an empty disk' : 'have empty disks'}`,
     diskless.length === 0
       ? ''
       : `${names(diskless)} ${diskless.length === 1 ? 'has lost its disk' : 'have lost their disks'}`,
@@ -467,7 +465,7 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
   if (able === led) return says(able > 0, 'a log that has values may take no more under a new leader');
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
-    : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);
+    : says(true, `only ${able} of ${led} logs with a leader take values`);
 }
 
 function settingOf({ status: { process } }: Said): string {

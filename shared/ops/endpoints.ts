@@ -177,10 +177,7 @@ async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup)
     });
     if (places.length > 0) return places.sort((a, b) => a.id - b.id);
     // The lookup does not tell a name without an address from one for which DNS was silent.
-    throw new NoAnswer(
-      'UNAVAILABLE',
-      `of ${String(found.length)} names that DNS gives none has a number and an address`,
-    );
+    throw new NoAnswer('UNAVAILABLE', `of ${found.length} names that DNS gives none has a number and an address`);
   } catch (error) {
     if (!(error instanceof SynodError)) throw error;
     throw new ClientError('UNAVAILABLE', `no ${role} is found by ${dnsNameText(service)}: ${error.message}`, 'none', {
@@ -222,7 +219,7 @@ async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<E
   const looked = await Promise.all(
     ROLES.flatMap((role) =>
       Array.from({ length: LOOKED_AT }, async (_, at) => {
-        const address = `${HOST}:${String(base + FIRST_PORT[role] + at)}`;
+        const address = `${HOST}:${base + FIRST_PORT[role] + at}`;
         return { role, id: at + 1, address, listening: await io.listens(address), isGuessed: at >= FEWEST[role] };
       }),
     ),
@@ -231,5 +228,5 @@ async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<E
   for (const { role, id, listening } of looked)
     if (listening && id > last[role] && id - last[role] - 1 <= GAP_MAX) last[role] = id;
   const places = looked.filter(({ role, id, listening }) => listening || id <= last[role]);
-  return new Endpoints(places, `the local cluster on port base ${String(base)}`, new Map(), base);
+  return new Endpoints(places, `the local cluster on port base ${base}`, new Map(), base);
 }

@@ -17,7 +17,7 @@ export function sameIds(members: readonly Member[]): string[] {
   for (const { place, id, said, spare } of members) {
     const identity = typeof said === 'string' || spare !== undefined ? undefined : identityOf(said);
     if (identity === undefined) continue;
-    const name = `${place.role} ${String(id)}`;
+    const name = `${place.role} ${id}`;
     const known = places.get(name) ?? new Map<string, string>();
     places.set(name, known.set(identity.join(), place.address));
   }
@@ -31,7 +31,7 @@ export function onceEach(members: readonly Member[]): Member[] {
   const seen = new Set<string>();
   return members.filter(({ place, id, said }) => {
     if (typeof said === 'string') return true;
-    const process = `${place.role} ${String(id)} ${String(identityOf(said))}`;
+    const process = `${place.role} ${id} ${String(identityOf(said))}`;
     return !seen.has(process) && seen.add(process);
   });
 }

@@ -89,7 +89,7 @@ async function call(
     const patience = { timeoutMs: CALL_MS, ...(signal && { signal }) };
     const answer = await connection.unary(AcceptorServiceService.initialise, request, patience);
     if (answer.acceptor !== id)
-      throw new SynodError('UNAVAILABLE', `acceptor ${String(answer.acceptor)} answers at ${address}`);
+      throw new SynodError('UNAVAILABLE', `acceptor ${answer.acceptor} answers at ${address}`);
     return { ...answer, disk: hexOf(answer.disk, ID_BYTES, 'disk') };
   } finally {
     connection.close();

@@ -33,7 +33,7 @@ export function marked(member: Member, later: Configuration | undefined): Member
   const byDisk = known === undefined ? 'unlisted' : known.disk === disk ? undefined : 'lost';
   // Only a pinned address says where a member is. The acceptor itself cannot tell, and would advise to replace a disk that is not lost.
   if (byDisk === 'lost' && known?.isPinned === true && known.address !== member.place.address) {
-    const silentBecause = `it is no member: acceptor ${String(id)} has moved to ${known.address}`;
+    const silentBecause = `it is no member: acceptor ${id} has moved to ${known.address}`;
     return { ...member, spare: 'unlisted', said: { ...said, status: { ...said.status, silentBecause } } };
   }
   const spare = later !== undefined ? byDisk : said.status.speaks ? undefined : spareKind(said.status.silentBecause);

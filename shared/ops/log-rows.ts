@@ -97,7 +97,7 @@ function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering:
         ...acceptors.filter((each) => each.log.keptBecause !== '').map((each) => `kept: ${each.log.keptBecause}`),
         ...learners
           .filter((each) => each.log.waitsFor !== '')
-          .map((each) => `learner ${String(each.id)} waits: ${each.log.waitsFor}`),
+          .map((each) => `learner ${each.id} waits: ${each.log.waitsFor}`),
       ]),
     ],
   };

@@ -43,7 +43,7 @@ export function missingValues(members: readonly Member[]): string | undefined {
   const lacked = statuses.map((each) => new Set([...each.lost, ...each.lacking]));
   const lacking = atAll([...(lacked[0] ?? [])], lacked);
   if (lacking.length === 0) return undefined;
-  const whom = away.map(({ id }) => `learner ${String(id)}`).join(' or ') || 'a learner that had it';
+  const whom = away.map(({ id }) => `learner ${id}`).join(' or ') || 'a learner that had it';
   return `no learner that answers has ${dropped(lacking)}. Start ${whom} with its data folder`;
 }
 
@@ -51,5 +51,5 @@ export function missingValues(members: readonly Member[]): string | undefined {
 function lostText(logs: readonly string[], isCut: boolean): string {
   if (logs.length === 1 && !isCut) return `log ${logs.join()}`;
   const own = logs.find((log) => log.startsWith(MACHINE_LOG_PREFIX));
-  return `${isCut ? 'at least ' : ''}${String(logs.length)} logs${own === undefined ? '' : ` (among them ${own})`}`;
+  return `${isCut ? 'at least ' : ''}${logs.length} logs${own === undefined ? '' : ` (among them ${own})`}`;
 }

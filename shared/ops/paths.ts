@@ -84,7 +84,7 @@ export function withoutPhase1(members: readonly Member[], ids: readonly number[]
   const short = members.flatMap(({ id, said }) => {
     if (typeof said === 'string' || said.role === 'acceptor') return [];
     const heard = maskOf(ids, heardBy(said));
-    return quorum.isPhase2(heard) && !quorum.isPhase1(heard) ? `${said.role} ${String(id)}` : [];
+    return quorum.isPhase2(heard) && !quorum.isPhase1(heard) ? `${said.role} ${id}` : [];
   });
   return short.length === 0 ? '' : `no phase-1 quorum is heard by ${short.join(', ')}`;
 }

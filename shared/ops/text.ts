@@ -99,7 +99,7 @@ export function timeText(at: number, millis = false): string {
 
 /** `1 key`, `2 keys`. */
 export function countText(count: number | bigint, noun: string): string {
-  return `${String(count)} ${noun}${Number(count) === 1 ? '' : 's'}`;
+  return `${count} ${noun}${Number(count) === 1 ? '' : 's'}`;
 }
 
 /** `3.2 MiB` */
@@ -113,7 +113,7 @@ export function bytesText(bytes: number): string {
 
 /** `4d 3h`, `12m 5s`, `850ms` */
 export function ageText(ms: number): string {
-  if (ms < 1_000) return `${String(Math.round(ms))}ms`;
+  if (ms < 1_000) return `${Math.round(ms)}ms`;
   const seconds = Math.floor(ms / 1_000);
   const parts: readonly (readonly [number, string])[] = [
     [Math.floor(seconds / 86_400), 'd'],
@@ -125,6 +125,6 @@ export function ageText(ms: number): string {
   return parts
     .slice(first, first + 2)
     .filter(([count], at) => at === 0 || count > 0)
-    .map(([count, unit]) => `${String(count)}${unit}`)
+    .map(([count, unit]) => `${count}${unit}`)
     .join(' ');
 }

@@ -76,7 +76,7 @@ export async function* linesOf(input: AsyncIterable<Uint8Array | string>): Async
   for await (const chunk of input) {
     pieces.push(Buffer.from(chunk));
     bytes += chunk.length;
-    if (bytes > LINE_BYTES_MAX) throw new UsageError(`a line is longer than ${String(LINE_BYTES_MAX)} bytes`);
+    if (bytes > LINE_BYTES_MAX) throw new UsageError(`a line is longer than ${LINE_BYTES_MAX} bytes`);
     if (!(pieces.at(-1)?.includes(LF) ?? false)) continue;
     const { lines, rest } = split(Buffer.concat(pieces));
     yield* lines;

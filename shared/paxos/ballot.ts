@@ -77,5 +77,5 @@ export function successor(fast: Ballot): Ballot {
 export function formatBallot(ballot: Ballot): string {
   if (ballot.round <= 0) return isInherited(ballot) ? 'inherited' : '0';
   const fast = ballot.kind === FAST ? 'f' : '';
-  return `${String(ballot.round)}.p${String(ballot.proposer)}.${ballot.incarnation.slice(0, 8)}${fast}`;
+  return `${ballot.round}.p${ballot.proposer}.${ballot.incarnation.slice(0, 8)}${fast}`;
 }

@@ -32,5 +32,5 @@ export function roundsUsedUp(): string {
 
 /** The next free slot is beyond the end of every log. */
 export function slotsUsedUp(next: number): string {
-  return `acceptors say that slots up to ${String(next - 1)} are used, and a log ends at slot 2^52`;
+  return `acceptors say that slots up to ${next - 1} are used, and a log ends at slot 2^52`;
 }

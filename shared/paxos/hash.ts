@@ -19,7 +19,7 @@ export function firstLeader(log: string, proposers: readonly number[]): number {
   let best = 0;
   let bestHash = -1;
   for (const proposer of proposers) {
-    const hash = hash32(`${String(proposer)}:${log}`);
+    const hash = hash32(`${proposer}:${log}`);
     if (hash > bestHash || (hash === bestHash && proposer < best)) {
       best = proposer;
       bestHash = hash;

@@ -64,8 +64,8 @@ export function chosenWithoutValue(log: LearnerLog, quorum: QuorumSystem): Tally
 export function waitsFor(log: LearnerLog | undefined, quorum: QuorumSystem): string {
   if (log === undefined) return '';
   if (log.isStopped || log.next > log.head) return '';
-  const slot = `slot ${String(log.next)}`;
-  if (log.next < log.floor) return `${slot} is below the floor ${String(log.floor)}: another learner must give it`;
+  const slot = `slot ${log.next}`;
+  if (log.next < log.floor) return `${slot} is below the floor ${log.floor}: another learner must give it`;
   const tallies = log.tallies.rangeAt(log.next)?.value ?? [];
   return `${slot} ${standingOf(tallies, quorum)}`;
 }

@@ -237,7 +237,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         assert(
           mine.batch.equals(batch),
           'R9',
-          () => `${log.name}: two values at ${formatBallot(votes.ballot)} in slots ${String(a)} to ${String(b - 1)}`,
+          () => `${log.name}: two values at ${formatBallot(votes.ballot)} in slots ${a} to ${b - 1}`,
         );
       const merged = [...tallies.filter((t) => t !== mine), next];
       assertOneChosen(merged, this.#quorum, log.name, a, b);

@@ -181,7 +181,7 @@ export class Phase1 {
       quorum |= 1 << acceptor;
       for (const { first, vote } of report.votes) merge(found, acceptor, first, vote, from, to);
     }
-    assert(this.#quorum.isPhase1(quorum), 'R10', () => `no phase-1 quorum reports from slot ${String(from)}`);
+    assert(this.#quorum.isPhase1(quorum), 'R10', () => `no phase-1 quorum reports from slot ${from}`);
     const out: Found[] = [];
     let at = from;
     for (const range of found) {
@@ -234,7 +234,7 @@ function withVote(old: Best, { batch, voters }: Voted, from: number, to: number)
   checkLog(
     same !== undefined || isFast(old.ballot) || isInherited(old.ballot),
     'R8',
-    () => `two values at one classic ballot in slots ${String(from)} to ${String(to - 1)}`,
+    () => `two values at one classic ballot in slots ${from} to ${to - 1}`,
   );
   const others = old.values.filter((voted) => voted !== same);
   return { ballot: old.ballot, values: [...others, { batch, voters: voters | (same?.voters ?? 0) }] };

@@ -34,7 +34,7 @@ export function takeChosen(
     assert(
       rival === undefined || !differ(rival, taken),
       'R9',
-      () => `${log.name}: another learner has another value in slots ${String(a)} to ${String(b - 1)}`,
+      () => `${log.name}: another learner has another value in slots ${a} to ${b - 1}`,
     );
     hold(log, part.bytes.length);
     return [taken];

@@ -51,7 +51,7 @@ export function assertOneChosen(
     assert(
       first === undefined || !differ(first, t),
       'R9',
-      () => `${log}: two values are chosen in slots ${String(from)} to ${String(to - 1)}`,
+      () => `${log}: two values are chosen in slots ${from} to ${to - 1}`,
     );
 }
 
@@ -60,7 +60,7 @@ export function standingOf(tallies: readonly Tally[], quorum: QuorumSystem): str
   const [best] = [...tallies].sort((a, b) => bitCount(b.voters) - bitCount(a.voters));
   if (best === undefined) return 'has no vote that was heard here';
   if (isChosen(best, quorum)) return 'is chosen, and its value was not heard here';
-  return `has votes of ${String(bitCount(best.voters))} at ballot ${formatBallot(best.ballot)}; quorum is ${quorum.name}`;
+  return `has votes of ${bitCount(best.voters)} at ballot ${formatBallot(best.ballot)}; quorum is ${quorum.name}`;
 }
 
 /** One of `size` acceptors that voted for it: `preferred` if possible, otherwise the next one in order. */

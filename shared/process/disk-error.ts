@@ -39,7 +39,7 @@ const FILES_MIN = 4;
 export function fullText(folder: string): string {
   const space = spaceIn(folder);
   if (space !== undefined && space.files < FILES_MIN && space.free >= FULL_BELOW_BYTES)
-    return `the file system has no room for more files (inodes), although it has space: ${String(space.files)} are left in ${folder}`;
+    return `the file system has no room for more files (inodes), although it has space: ${space.files} are left in ${folder}`;
   return `the disk is full: ${spaceText(folder)}`;
 }
 

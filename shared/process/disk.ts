@@ -62,7 +62,7 @@ async function checkFolder(folder: string): Promise<void> {
     );
   const user = process.getuid?.();
   if (user !== undefined && stat.uid !== user)
-    fail(`belongs to user ${String(stat.uid)}, and this process runs as user ${String(user)}`);
+    fail(`belongs to user ${stat.uid}, and this process runs as user ${user}`);
 }
 
 async function syncPath(path: string): Promise<void> {

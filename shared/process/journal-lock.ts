@@ -104,11 +104,11 @@ async function take(folder: string, fd: number): Promise<Socket> {
 function socketAddress(folder: string, fd: number, name: string): string {
   const path = join(folder, name);
   if (Buffer.byteLength(path) <= ADDRESS_BYTES_MAX) return path;
-  const short = `/proc/self/fd/${String(fd)}`;
+  const short = `/proc/self/fd/${fd}`;
   if (fs.existsSync(short)) return `${short}/${name}`;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `the path of the data folder ${folder} is too long to be locked: at most ${String(ADDRESS_BYTES_MAX - name.length - 1)} bytes here`,
+    `the path of the data folder ${folder} is too long to be locked: at most ${ADDRESS_BYTES_MAX - name.length - 1} bytes here`,
   );
 }
 

@@ -10,7 +10,7 @@ export function isThere(path: string): boolean {
 /** The device and number of a file's inode; undefined if there is no file. A snapshot of a file system has the same numbers on another device. */
 export function inodeOf(path: string): string | undefined {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
-  return found === undefined ? undefined : `${String(found.dev)}:${String(found.ino)}`;
+  return found === undefined ? undefined : `${found.dev}:${found.ino}`;
 }
 
 /** Removes a file if it is there. In Node 20, `rmSync` reports ENOTDIR for a file that may not be removed. */

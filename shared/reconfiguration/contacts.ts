@@ -146,6 +146,6 @@ export class Contacts {
   }
 
   #key(place: Place): string {
-    return `${String(place.acceptor)}@${this.#own.addressOf(place)}`;
+    return `${place.acceptor}@${this.#own.addressOf(place)}`;
   }
 }

@@ -79,7 +79,7 @@ function nothingToAdopt(cluster: string): string {
 }
 
 function requireFit({ acceptor, disk, acceptors }: Initialised, ids: readonly number[], { disks }: InitRecord): void {
-  const name = `acceptor ${String(acceptor)}`;
+  const name = `acceptor ${acceptor}`;
   const [theirs, ours] = [acceptors, ids].map((each) => [...each].sort((a, b) => a - b).join(', '));
   if (theirs !== ours)
     throw new SynodError(

@@ -46,7 +46,7 @@ export function gather<T>(
       call
         .then(
           (answer) => answers.push(answer),
-          (error: unknown) => failures.push(`acceptor ${String(acceptor)}: ${messageOf(error)}`),
+          (error: unknown) => failures.push(`acceptor ${acceptor}: ${messageOf(error)}`),
         )
         .then(look, look);
     if (calls.length === 0) look();

@@ -44,7 +44,7 @@ export async function plan(
   const why =
     replace.length > 0
       ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data folder first. If you have done that, either the disk is replaced already (see synodctl status), or its old process still runs, and the members are connected to it: then stop that process`
-      : `configuration ${String(present.number)} has these acceptors and this quorum system`;
+      : `configuration ${present.number} has these acceptors and this quorum system`;
   throw new SynodError('ALREADY_EXISTS', `nothing would change: ${why}`);
 }
 
@@ -54,24 +54,24 @@ function idsOfAll(newcomers: readonly Newcomer[]): number[] {
 
 function checkIds(present: Configuration, replace: number[], add: number[], remove: readonly number[]): void {
   const ids = idsOf(present);
-  const members = `configuration ${String(present.number)} has acceptors ${ids.join(', ')}`;
+  const members = `configuration ${present.number} has acceptors ${ids.join(', ')}`;
   const named = [...replace, ...add, ...remove];
   if (named.length > 2 * ACCEPTORS_MAX)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `the change names ${String(named.length)} acceptors, and a cluster has at most ${String(ACCEPTORS_MAX)}: ${members}`,
+      `the change names ${named.length} acceptors, and a cluster has at most ${String(ACCEPTORS_MAX)}: ${members}`,
     );
   const twice = named.find((id, at) => named.indexOf(id) !== at);
-  if (twice !== undefined) throw new SynodError('INVALID_ARGUMENT', `acceptor ${String(twice)} is named twice`);
+  if (twice !== undefined) throw new SynodError('INVALID_ARGUMENT', `acceptor ${twice} is named twice`);
   const unknown = [...replace, ...remove].find((id) => !ids.includes(id));
-  if (unknown !== undefined) throw new SynodError('NOT_FOUND', `acceptor ${String(unknown)} is no member: ${members}`);
+  if (unknown !== undefined) throw new SynodError('NOT_FOUND', `acceptor ${unknown} is no member: ${members}`);
   const known = add.find((id) => ids.includes(id));
-  if (known !== undefined) throw new SynodError('ALREADY_EXISTS', `acceptor ${String(known)} is a member: ${members}`);
+  if (known !== undefined) throw new SynodError('ALREADY_EXISTS', `acceptor ${known} is a member: ${members}`);
   const size = ids.length + add.length - remove.length;
   if (size < ACCEPTORS_MIN || size > ACCEPTORS_MAX)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the cluster would have ${String(size)} acceptors, and it needs ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}: ${members}`,
+      `the cluster would have ${size} acceptors, and it needs ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}: ${members}`,
     );
 }
 
@@ -83,7 +83,7 @@ function placeOf({ acceptor, address }: Newcomer, known: readonly Place[], befor
   if (place !== undefined) return { acceptor, address: place.address, isPinned: place.isPinned };
   throw new SynodError(
     'INVALID_ARGUMENT',
-    `the address of acceptor ${String(acceptor)} is not known: give it as HOST:PORT (--address of synodctl)`,
+    `the address of acceptor ${acceptor} is not known: give it as HOST:PORT (--address of synodctl)`,
   );
 }
 
@@ -94,15 +94,12 @@ async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Pro
     if (error instanceof SynodError && error.code === 'UNIMPLEMENTED')
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `what answers at ${place.address} is no acceptor: check the address of acceptor ${String(place.acceptor)}`,
+        `what answers at ${place.address} is no acceptor: check the address of acceptor ${place.acceptor}`,
       );
     const why = messageOf(error);
     const advice = why.includes(' is revoked')
       ? 'If its id is revoked, give the new acceptor another number; otherwise issue it a new certificate'
       : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl); if it runs there, try again';
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `acceptor ${String(place.acceptor)} does not answer (${why}). ${advice}`,
-    );
+    throw new SynodError('FAILED_PRECONDITION', `acceptor ${place.acceptor} does not answer (${why}). ${advice}`);
   }
 }

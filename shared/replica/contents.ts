@@ -41,7 +41,7 @@ export class Contents {
     this.bytes += value.length;
     return this.#slots.add(slot, decodeRecord(slot, value).batch.count)
       ? undefined
-      : `lacks entries before slot ${String(slot)}`;
+      : `lacks entries before slot ${slot}`;
   }
 
   /** Takes a damaged entry or digest in the place of the next row. */
@@ -58,7 +58,7 @@ export class Contents {
 
   /** What is still missing after the last row. `block`: slots between two digests. */
   missing({ first, next, sum, sessions }: LogEntry, block: number): string | undefined {
-    if (!this.#slots.covers(first, next)) return `lacks entries between slots ${String(first)} and ${String(next)}`;
+    if (!this.#slots.covers(first, next)) return `lacks entries between slots ${first} and ${next}`;
     if (!this.#digests.covers(Math.max(1, Math.floor(first / block)), Math.floor(next / block) + 1))
       return 'lacks a digest';
     if (this.#sessions !== (sessions ?? this.#sessions)) return SESSIONS_DAMAGED;

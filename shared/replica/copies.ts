@@ -161,7 +161,7 @@ export class CopyIn {
   *#checked(pieces: readonly CopiedRow[]): Generator<CopiedRow, void> {
     for (const piece of pieces) {
       if (piece.key.length > KEY_BYTES_MAX)
-        throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
+        throw this.#fault(`has a key of ${piece.key.length} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
       const row = this.#pieces.join(piece);
       if (row === undefined) continue;
       this.#check(row);
@@ -185,8 +185,7 @@ export class CopyIn {
     const { next } = this.#header;
     const entry = readState(this.#number, this.#state ?? new Uint8Array(0));
     const isTheLog = entry?.name === this.#header.log && entry.next === next && entry.saved <= next;
-    if (!isTheLog || entry.stopped !== undefined)
-      throw this.#fault(`does not say that it ends at slot ${String(next)}`);
+    if (!isTheLog || entry.stopped !== undefined) throw this.#fault(`does not say that it ends at slot ${next}`);
     const missing = this.#contents.missing(entry, this.#ports.block);
     if (missing !== undefined) throw this.#fault(missing);
     // The giver may not have counted them yet, or is removing dropped entries and sends some of those.
@@ -216,7 +215,7 @@ export class CopyIn {
     if (value.length === 0) throw this.#fault(`has a damaged row (${nameOfKind(kind)})`);
     if (kind === KINDS.checkpoint) this.#requireSameHistory(row);
     if (kind !== KINDS.state && !CONTENT_KINDS.includes(kind))
-      throw this.#fault(`has a row of kind ${String(kind)} that belongs to no log`);
+      throw this.#fault(`has a row of kind ${kind} that belongs to no log`);
     const missing = this.#contents.add(kind, row);
     if (missing !== undefined) throw this.#fault(missing);
     // A key that changed on the giver's disk is out of order.
@@ -247,6 +246,6 @@ export function wrongCopyError(
   const found = digest === undefined ? 'cannot be read' : `has ${toHex(digest.subarray(0, 8))}`;
   return new SynodError(
     'DATA_LOSS',
-    `the copy of log "${log}" was to have digest ${toHex(named.subarray(0, 8))} at slot ${String(next)} and ${found}. It was dropped; take it from another learner`,
+    `the copy of log "${log}" was to have digest ${toHex(named.subarray(0, 8))} at slot ${next} and ${found}. It was dropped; take it from another learner`,
   );
 }

@@ -70,7 +70,7 @@ export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped)
   const others = CONSEQUENCES.get(log) ?? 'and other logs go on';
   return new SynodError(
     isDamaged === true ? 'UNAVAILABLE' : 'FAILED_PRECONDITION',
-    `log "${log}" is stopped at slot ${String(slot)} of this learner; ${readable}, ${others}. The reason: ${reason}`,
+    `log "${log}" is stopped at slot ${slot} of this learner; ${readable}, ${others}. The reason: ${reason}`,
   );
 }
 
@@ -85,7 +85,7 @@ export const ENDED = 'was ended: its values are gone, and no log can have its na
 export function droppedError(log: string, from: number, first: number): SynodError {
   return new SynodError(
     'OUT_OF_RANGE',
-    `log "${log}" begins at slot ${String(first)} here; slot ${String(from)} was asked for, and the slots below ${String(first)} are gone`,
+    `log "${log}" begins at slot ${first} here; slot ${from} was asked for, and the slots below ${first} are gone`,
   );
 }
 

@@ -91,7 +91,7 @@ function* lastDamage(
 
 function damagedRow(kind: number, key: Uint8Array): string {
   if (kind === KINDS.batch && key.length === keys.batch(0, 0).length)
-    return `has a damaged row: batch at slot ${String(numberInKey(key))}`;
+    return `has a damaged row: batch at slot ${numberInKey(key)}`;
   return `has a damaged row: ${nameOfKind(kind)} ${describeKey(partOf(key, PREFIX_BYTES))}`;
 }
 

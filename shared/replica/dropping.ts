@@ -107,7 +107,7 @@ export class Dropping {
     }
     return new SynodError(
       'UNAVAILABLE',
-      `old entries of log "${entry.name}" were damaged at this learner, so it dropped those below slot ${String(below)}. Try again`,
+      `old entries of log "${entry.name}" were damaged at this learner, so it dropped those below slot ${below}. Try again`,
     );
   }
 

@@ -22,7 +22,7 @@ export function* storedBatches(rows: RowBuffer, entry: LogEntry, from: number, u
     if (slot > from) yield stored;
     if (slot >= upTo) return;
   }
-  const what = `has no batch for slot ${String(slot)}, below its end at ${String(upTo)}`;
+  const what = `has no batch for slot ${slot}, below its end at ${upTo}`;
   throw new Damage(name, what, slot, batchAfter(rows, entry, slot));
 }
 
@@ -30,7 +30,7 @@ function decode(rows: RowBuffer, entry: LogEntry, slot: number, value: Uint8Arra
   try {
     return decodeRecord(slot, value);
   } catch (error) {
-    const what = `holds a damaged record at slot ${String(slot)}: ${messageOf(error)}`;
+    const what = `holds a damaged record at slot ${slot}: ${messageOf(error)}`;
     throw new Damage(entry.name, what, slot, batchAfter(rows, entry, slot));
   }
 }

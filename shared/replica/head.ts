@@ -149,7 +149,7 @@ export function readLogs(
 
 /** A log by its row; undefined if even its name is damaged. */
 export function readState(number: number, row: Uint8Array): LogEntry | undefined {
-  const from = new ByteReader(row, `the state of log number ${String(number)}`);
+  const from = new ByteReader(row, `the state of log number ${number}`);
   let entry: LogEntry | undefined;
   try {
     entry = newEntry(decodeText(from.raw(from.varint())), number);

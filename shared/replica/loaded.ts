@@ -295,7 +295,7 @@ function* sessionRows(rows: RowBuffer, log: number): Iterable<Uint8Array> {
 function readDigest(rows: RowBuffer, { name, number, next }: LogEntry, k: number, block: number): Uint8Array {
   const digest = k === 0 ? DIGEST_OF_NOTHING : rows.get(keys.checkpoint(number, k));
   if (digest?.length === DIGEST_OF_NOTHING.length) return digest;
-  throw new Damage(name, `has no digest of its first ${String(k)} blocks, below its end`, next, (k + 1) * block);
+  throw new Damage(name, `has no digest of its first ${k} blocks, below its end`, next, (k + 1) * block);
 }
 
 /** Updates the session rows. Every change of a session counts as a use, so only sessions used since the last time need to be written. */

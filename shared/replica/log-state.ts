@@ -64,7 +64,7 @@ export class LogState {
    */
   *apply(chosen: ChosenBatch, sink: ApplySink): Generator<void, string | undefined> {
     const { log, first, ballot } = chosen;
-    assert(first === this.next, 'R11', () => `log "${log}" goes on at slot ${String(this.next)}, not ${String(first)}`);
+    assert(first === this.next, 'R11', () => `log "${log}" goes on at slot ${this.next}, not ${first}`);
     const batch = canonical(chosen.batch);
     this.bytesSinceSaved += batch.bytes.length;
     try {
@@ -136,7 +136,7 @@ export class LogState {
       assert(
         outcomeCode(now) === outcomeCode(before),
         'R11',
-        () => `log "${log}", slot ${String(slot)} was stored as ${before.kind} and is ${now.kind} when applied again`,
+        () => `log "${log}", slot ${slot} was stored as ${before.kind} and is ${now.kind} when applied again`,
       );
       slot++;
     }
@@ -182,20 +182,20 @@ function handOn(sink: ApplySink, log: string, slot: number, command: Command, re
     sink.result(slot, command, result);
     return undefined;
   } catch (error) {
-    const what = `slot ${String(slot)} of log "${log}" is applied, but its result could not be handled: ${messageOf(error)}`;
+    const what = `slot ${slot} of log "${log}" is applied, but its result could not be handled: ${messageOf(error)}`;
     return `${shortened(what, 800)}. Restart the learner, and keep its log file for a bug report`;
   }
 }
 
 /** The entry, or why no learner of this version can apply it. */
 function readEntry(log: string, slot: number, bytes: Uint8Array): Entry | string {
-  const where = `slot ${String(slot)} of log "${log}"`;
+  const where = `slot ${slot} of log "${log}"`;
   try {
     const entry = decodeEntry(bytes);
     if (entry.kind !== 'unknown') return entry;
-    return `${where} holds an entry of kind ${String(entry.number)}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
+    return `${where} holds an entry of kind ${entry.number}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
   } catch (error) {
-    return `${where} holds ${String(bytes.length)} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/runbooks/log-stopped.md`;
+    return `${where} holds ${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/runbooks/log-stopped.md`;
   }
 }
 
@@ -225,7 +225,7 @@ function framedSize(value: Uint8Array): number {
 
 function whyStopped(log: string, slot: number, error: unknown): string {
   // The error of a module may quote the whole command.
-  const what = shortened(`slot ${String(slot)} of log "${log}" cannot be applied: ${messageOf(error)}`, 800);
+  const what = shortened(`slot ${slot} of log "${log}" cannot be applied: ${messageOf(error)}`, 800);
   if (error instanceof TooLarge) return what;
   return `${what}. This is a bug in Synod, in a member that sent the value, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
 }

@@ -427,12 +427,12 @@ class Draft implements WritableRows {
     ];
     if (key.length > KEY_BYTES_MAX || value.length === 0)
       throw new Error(
-        `a row has a key of ${String(key.length)} bytes and a value of ${String(value.length)}; up to ${String(KEY_BYTES_MAX)} and at least 1 are allowed`,
+        `a row has a key of ${key.length} bytes and a value of ${value.length}; up to ${String(KEY_BYTES_MAX)} and at least 1 are allowed`,
       );
     if (value.length > ROW_VALUE_BYTES_MAX)
       this.#stop(
         new Error(
-          `a row has a value of ${String(value.length)} bytes; the limit is ${String(ROW_VALUE_BYTES_MAX)}: split it into several rows`,
+          `a row has a value of ${value.length} bytes; the limit is ${ROW_VALUE_BYTES_MAX}: split it into several rows`,
         ),
       );
     this.#put(key, value);
@@ -448,7 +448,7 @@ class Draft implements WritableRows {
     if (this.#bytesToSave > this.#bytesMax)
       this.#stop(
         new TooLarge(
-          `its changes of ${String(this.#changes.size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
+          `its changes of ${this.#changes.size} rows need more than ${this.#bytesMax} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
         ),
       );
   }

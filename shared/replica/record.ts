@@ -53,7 +53,7 @@ export function usualOutcome(slot: number, entry: Entry | UnknownEntry): Applied
     case 'command':
       return { kind: 'applied' };
     case 'unknown':
-      assert(false, 'R11', () => `slot ${String(slot)} was stored with the unknown kind ${String(entry.number)}`);
+      assert(false, 'R11', () => `slot ${slot} was stored with the unknown kind ${entry.number}`);
   }
 }
 
@@ -80,7 +80,7 @@ export function encodeRecord(ballot: Ballot, batch: Batch, exceptions: ReadonlyM
 
 /** Throws INVALID_ARGUMENT for a damaged record. */
 export function decodeRecord(first: number, bytes: Uint8Array): StoredBatch {
-  const from = new ByteReader(bytes, `the record of slot ${String(first)}`);
+  const from = new ByteReader(bytes, `the record of slot ${first}`);
   // The disk's rows give an empty value for one that was changed.
   if (bytes.length === 0) throw from.fault('has a wrong checksum');
   const round = from.varint();
@@ -98,6 +98,6 @@ function exception(from: ByteReader): Applied {
   if (code === CODES.duplicate) return { kind: 'duplicate', slot: from.varint() };
   if (code === CODES.opened) return { kind: 'opened', session: from.varint() };
   const reason = REFUSALS.get(code);
-  if (reason === undefined) throw from.fault(`holds the outcome ${String(code)}, which is none`);
+  if (reason === undefined) throw from.fault(`holds the outcome ${code}, which is none`);
   return { kind: 'refused', reason };
 }

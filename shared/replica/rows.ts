@@ -109,7 +109,7 @@ export const KINDS = {
 export const CONTENT_KINDS: readonly number[] = [KINDS.batch, KINDS.session, KINDS.checkpoint, KINDS.machine];
 
 export function nameOfKind(kind: number): string {
-  return Object.entries(KINDS).find(([, number]) => number === kind)?.[0] ?? `kind ${String(kind)}`;
+  return Object.entries(KINDS).find(([, number]) => number === kind)?.[0] ?? `kind ${kind}`;
 }
 
 /** Kind and log number stand before the rest of a key. */

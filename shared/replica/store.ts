@@ -459,7 +459,7 @@ export class LearnerStore {
     if (header.next < here.next)
       throw new SynodError(
         'OUT_OF_RANGE',
-        `the copy of log "${header.log}" ends before slot ${String(header.next)}; this learner has applied the slots below ${String(here.next)}`,
+        `the copy of log "${header.log}" ends before slot ${header.next}; this learner has applied the slots below ${here.next}`,
       );
     const number = ++this.#lastNumber;
     this.#arriving.set(number, header.log);
@@ -596,7 +596,7 @@ export class LearnerStore {
     if (known !== undefined) return known;
     // Synod's own logs may have come last at the acceptors, and first here.
     if (this.#logs.size >= allLogsMax() && !log.startsWith(RESERVED_LOG_PREFIX)) {
-      const reason = `log "${log}" has no place at this learner, which keeps ${String(this.#logs.size)} logs (the limit): write on in one of those`;
+      const reason = `log "${log}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
       this.onStopped({ log, slot: 0, reason, isFull: true });
       return reason;
     }

@@ -160,7 +160,7 @@ export class Connection {
   /** Why there is no connection after so many milliseconds. */
   whyNotConnected(ms: number): string {
     const why = isLookingUp(this.address) ? ': the lookup of its name is slow; check the name servers' : '';
-    return `nobody answers at ${this.address}: no connection within ${String(Math.round(ms))} ms${why}`;
+    return `nobody answers at ${this.address}: no connection within ${Math.round(ms)} ms${why}`;
   }
 
   #open(): Client {
@@ -278,5 +278,5 @@ function streamOptions(call: Partial<CallTuning>): CallOptions {
 /** The same host, so many ports higher. */
 export function portAbove(address: string, ports: number): string {
   const at = address.lastIndexOf(':') + 1;
-  return `${address.slice(0, at)}${String(Number(address.slice(at)) + ports)}`;
+  return `${address.slice(0, at)}${Number(address.slice(at)) + ports}`;
 }

@@ -70,7 +70,7 @@ export class MemberPlaces {
     this.#onRefused?.(`members.${what}.max`);
     throw new SynodError(
       'RESOURCE_EXHAUSTED',
-      `members have ${String(shares.taken)} ${UNITS[what]} in progress here, ${String(shares.takenBy(member))} of them from ${member}, and members.${what}.max is ${String(shares.max)}, of which one member gets half; try again later`,
+      `members have ${shares.taken} ${UNITS[what]} in progress here, ${shares.takenBy(member)} of them from ${member}, and members.${what}.max is ${shares.max}, of which one member gets half; try again later`,
     );
   }
 }

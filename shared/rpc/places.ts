@@ -25,10 +25,8 @@ export class Places {
       return;
     }
     const isFull = taken >= max;
-    const what = isFull
-      ? `${String(taken)} ${this.#what}`
-      : `${String(this.#shares.takenBy(caller))} ${this.#what} of this caller`;
-    const limit = `${this.#what}.max is ${String(max)}${isFull ? '' : ', of which one caller gets half'}`;
+    const what = isFull ? `${taken} ${this.#what}` : `${this.#shares.takenBy(caller)} ${this.#what} of this caller`;
+    const limit = `${this.#what}.max is ${max}${isFull ? '' : ', of which one caller gets half'}`;
     throw new SynodError(
       'RESOURCE_EXHAUSTED',
       `${what} are in progress here and ${limit}; try again later or elsewhere`,
@@ -48,7 +46,7 @@ export class Places {
     // One address may be that of all clients, so it keeps a little at each port: too little to crowd the room.
     const hasFewHere = this.#shares.takenBy(caller) < room.partOf(max) / 4;
     if (own < room.commonMax(max) / 2 || hasFewHere) return room.whyCrowded(what, taken, max);
-    return `${String(own)} ${what} of this caller are in progress at all stores together, and one caller gets half of what ${what}.max and the learner's heap allow`;
+    return `${own} ${what} of this caller are in progress at all stores together, and one caller gets half of what ${what}.max and the learner's heap allow`;
   }
 }
 
@@ -94,7 +92,7 @@ export class RequestMemory implements Holding {
     if (reserved + bytes > reserveMax())
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `requests in progress hold ${String(all.taken)} bytes here and the limit is ${String(all.max)}, of which one caller gets half; try again later or elsewhere`,
+        `requests in progress hold ${all.taken} bytes here and the limit is ${all.max}, of which one caller gets half; try again later or elsewhere`,
         outcome,
       );
     this.#port.reserved += bytes;

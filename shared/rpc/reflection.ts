@@ -63,7 +63,7 @@ function withShortRequests(definition: ServiceDefinition): ServiceDefinition {
     Object.entries(definition).map(([name, method]) => {
       const requestDeserialize = (bytes: Buffer): unknown => {
         if (bytes.length <= REQUEST_BYTES_MAX) return method.requestDeserialize(bytes);
-        throw new Error(`it has ${String(bytes.length)} bytes; the limit is ${String(REQUEST_BYTES_MAX)}`);
+        throw new Error(`it has ${bytes.length} bytes; the limit is ${String(REQUEST_BYTES_MAX)}`);
       };
       return [name, { ...method, requestDeserialize }];
     }),

@@ -115,7 +115,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   for (const [path, route] of services.routes) routes.set(path, around(path, route));
 
   const port = await bind(server, options.address, options.setting ?? '--listen');
-  const address = `${options.address.slice(0, options.address.lastIndexOf(':'))}:${String(port)}`;
+  const address = `${options.address.slice(0, options.address.lastIndexOf(':'))}:${port}`;
   let closing: Promise<void> | undefined;
   const end = async (graceMs: number): Promise<void> => {
     guard.drain();

@@ -21,7 +21,7 @@ export function decodeCounting<T>(
   const read = reader.uint32.bind(reader);
   let parts = 0;
   reader.uint32 = () => {
-    if (++parts > partsMax) throw new Error(`it has too many fields; the limit is about ${String(partsMax / 2)}`);
+    if (++parts > partsMax) throw new Error(`it has too many fields; the limit is about ${partsMax / 2}`);
     return read();
   };
   const readText = reader.string.bind(reader);

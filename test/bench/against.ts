@@ -59,7 +59,7 @@ async function measureBoth(
   const clusters: Cluster[] = [];
   try {
     for (const [at, start] of starts.entries())
-      clusters.push(await start({ data: join(folder, `data-${String(at)}`), portBase: 'free', signal }));
+      clusters.push(await start({ data: join(folder, `data-${at}`), portBase: 'free', signal }));
     const [mine, theirs] = clusters as [Cluster, Cluster];
     for (const cluster of clusters)
       await run({ name: '', kind: 'unary', lanes: 100, valueBytes: 64 }, cluster, options);

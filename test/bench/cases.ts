@@ -46,7 +46,7 @@ export function casesOf({ quick, only }: BenchOptions): Case[] {
   for (const valueBytes of quick ? [64] : [64, 1_024]) {
     const size = valueBytes === 64 ? '64 B' : '1 KiB';
     for (const lanes of [1, 100, 1_000])
-      cases.push({ name: `unary ${String(lanes)} × ${size}`, kind: 'unary', lanes, valueBytes });
+      cases.push({ name: `unary ${lanes} × ${size}`, kind: 'unary', lanes, valueBytes });
     cases.push({ name: `stream × ${size}`, kind: 'stream', lanes: STREAMS, valueBytes });
   }
   return cases.filter(({ name }) => only?.test(name) ?? true);
@@ -73,7 +73,7 @@ const WARM_SECONDS = 4;
 
 export async function runCase(each: Case, number: number, target: Target, options: BenchOptions): Promise<CaseResult> {
   const echoed = await runEcho(each, options);
-  const log = `bench-${String(number)}`;
+  const log = `bench-${number}`;
   await warm(target, log);
   const watch = new Watch(() =>
     target.cluster.members.map(({ role, id }) => ({ role, pid: target.cluster.pid(role, id) })),
@@ -123,7 +123,7 @@ async function runEcho(each: Case, options: BenchOptions): Promise<{ echo: Figur
       });
     });
     const watch = new Watch(() => [{ role: 'echo', pid: child.pid }]);
-    const address = `127.0.0.1:${String(port)}`;
+    const address = `127.0.0.1:${port}`;
     const result = await runLoad({ ...loadOf(each, 'echo', options), proposers: () => [address] });
     return { echo: figures(result), echoCpuSeconds: watch.stop()['echo']?.cpuSeconds ?? 0 };
   } finally {

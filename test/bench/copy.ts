@@ -31,10 +31,10 @@ const SAVED = 50;
 
 export async function measureCopy(folder: string, commands: number, say: (line: string) => void): Promise<CopyResult> {
   const [from, to] = [await open(join(folder, 'from'), '1'), await open(join(folder, 'to'), '2')];
-  say(`Applying ${String(commands)} commands …`);
+  say(`Applying ${commands} commands …`);
   const applySeconds = await timed(() => applyAll(from, commands));
   const { first = 0, next = 0 } = from.progress(LOG) ?? {};
-  say(`Copying the state, and the entries from slot ${String(first)} to ${String(next)} …`);
+  say(`Copying the state, and the entries from slot ${first} to ${next} …`);
   let bytes = 0;
   const copySeconds = await timed(async () => {
     const source = from.copyOut(LOG);
@@ -76,6 +76,6 @@ async function applyAll(store: LearnerStore, commands: number): Promise<void> {
 
 function entryAt(slot: number): Entry {
   if (slot === 0) return { kind: 'open-session', client: CLIENT };
-  const payload = encodeJson({ add: `counter-${String(slot % COUNTERS)}` });
+  const payload = encodeJson({ add: `counter-${slot % COUNTERS}` });
   return { kind: 'command', client: CLIENT, session: 0, sequence: slot, acknowledged: slot - 1, payload };
 }

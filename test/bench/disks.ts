@@ -64,7 +64,7 @@ export async function measureDisks(
       if (part * 20 < told) continue;
       told = Math.floor(part * 20) + 1;
       say(
-        `${(part * minutes).toFixed(0)} min, ${String(chosen)} values: ${[...bytes].map(([name, size]) => `${name} ${mib(size)}`).join(', ')}`,
+        `${(part * minutes).toFixed(0)} min, ${chosen} values: ${[...bytes].map(([name, size]) => `${name} ${mib(size)}`).join(', ')}`,
       );
     }
   };
@@ -87,11 +87,9 @@ export async function measureDisks(
           chosen = acknowledged;
         },
       }),
-      repeat(isOver, faults, (count) =>
-        client.execute('counters', encodeJson({ add: `counter-${String(count % KEYS)}` })),
-      ),
+      repeat(isOver, faults, (count) => client.execute('counters', encodeJson({ add: `counter-${count % KEYS}` }))),
       repeat(isOver, faults, (count) => {
-        const key = new TextEncoder().encode(`key-${String(count % KEYS)}`);
+        const key = new TextEncoder().encode(`key-${count % KEYS}`);
         return store.unary(KVService.put, PutRequest.fromPartial({ key, value }), { timeoutMs: 10_000 });
       }),
       look(),
@@ -99,9 +97,9 @@ export async function measureDisks(
     const values = load.workers.reduce((sum, { proposed, failures }) => sum + proposed - failures.length, 0);
     await target.drained(LOG, 600_000);
     const { voted } = await target.progress(LOG);
-    if (voted < values) faults.push(`the log ends at slot ${String(voted)}, and ${String(values)} values were chosen`);
+    if (voted < values) faults.push(`the log ends at slot ${voted}, and ${values} values were chosen`);
     const rows = cluster.members.flatMap(({ role, id, data }) =>
-      data === undefined ? [] : [rowOf(`${role} ${String(id)}`, samples)],
+      data === undefined ? [] : [rowOf(`${role} ${id}`, samples)],
     );
     for (const { member, quarters } of rows)
       if (!isBounded(quarters)) faults.push(`the disk of ${member} grew: ${quarters.map(mib).join(', ')}`);
@@ -148,8 +146,7 @@ function rowOf(
 /** Bytes on disk by member, such as `acceptor 1`. */
 export function sizes(cluster: Cluster): Map<string, number> {
   const sized = new Map<string, number>();
-  for (const { role, id, data } of cluster.members)
-    if (data !== undefined) sized.set(`${role} ${String(id)}`, sizeOf(data));
+  for (const { role, id, data } of cluster.members) if (data !== undefined) sized.set(`${role} ${id}`, sizeOf(data));
   return sized;
 }
 

@@ -45,7 +45,7 @@ export async function measureFailover(target: Target, rounds: number, say: (line
   try {
     for (let round = 1; round <= rounds; round++) {
       gapsMs.push(await killOnce(target, log, (listener) => (onAnswer = listener)));
-      say(`failover ${String(round)} of ${String(rounds)}: ${(gapsMs[gapsMs.length - 1] ?? 0).toFixed(0)} ms`);
+      say(`failover ${round} of ${rounds}: ${(gapsMs[gapsMs.length - 1] ?? 0).toFixed(0)} ms`);
       await target.cluster.ready();
     }
   } finally {

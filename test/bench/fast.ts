@@ -87,7 +87,7 @@ export async function measureFast(
   const contention: Contention[] = [];
   for (const modes of [['coordinated'], ['classic'], ['automatic', 'multi']] as const) {
     const wanted = modes.flatMap((mode) =>
-      CONCURRENT.filter((each) => options.only?.test(`${mode} ${String(each)}`) ?? true).map((proposers) => ({
+      CONCURRENT.filter((each) => options.only?.test(`${mode} ${each}`) ?? true).map((proposers) => ({
         mode,
         proposers,
       })),
@@ -278,7 +278,7 @@ async function measureContention(
   options: BenchOptions,
   say: (line: string) => void,
 ): Promise<Contention> {
-  const log = `${mode}-${String(proposers)}`;
+  const log = `${mode}-${proposers}`;
   const lanes = Array.from({ length: proposers }, (_, worker) => new Lane(target, log, worker));
   const [first, ...others] = lanes as [Lane, ...Lane[]];
   try {
@@ -311,7 +311,7 @@ async function measureContention(
     const collided = paths.recovered.count / Math.max(1, whole.count);
     const found = await first.verify(others);
     say(
-      `  ${MODES[mode].title}, ${String(proposers)} at once: ${perSecond.toFixed(0)}/s, ${(collided * 100).toFixed(0)} % collided`,
+      `  ${MODES[mode].title}, ${proposers} at once: ${perSecond.toFixed(0)}/s, ${(collided * 100).toFixed(0)} % collided`,
     );
     return {
       mode,

@@ -30,7 +30,7 @@ const LANES = 32;
 const CALL = { timeoutMs: 10_000 };
 
 export async function measureKeys(cluster: Cluster, keys: number, say: (line: string) => void): Promise<KeysResult> {
-  say(`Writing ${String(keys)} keys …`);
+  say(`Writing ${keys} keys …`);
   const loadSeconds = await timed(() => load(cluster, keys, say));
   // What was written last is still being saved.
   await wait(5_000);
@@ -55,7 +55,7 @@ export async function measureKeys(cluster: Cluster, keys: number, say: (line: st
   const faults: string[] = [];
   for (const learner of [1, 2]) {
     const found = await count(cluster, learner);
-    if (found !== keys) faults.push(`learner ${String(learner)} has ${String(found)} keys of ${String(keys)}`);
+    if (found !== keys) faults.push(`learner ${learner} has ${found} keys of ${keys}`);
   }
   return { keys, loadSeconds, anonymousBytes, restartSeconds, copySeconds, faults };
 }
@@ -67,7 +67,7 @@ async function load(cluster: Cluster, keys: number, say: (line: string) => void)
     while (next < keys) {
       const first = next;
       next = Math.min(keys, first + AT_ONCE);
-      if (first % 500_000 === 0) say(`${String(first)} of ${String(keys)} keys`);
+      if (first % 500_000 === 0) say(`${first} of ${keys} keys`);
       const success = Array.from({ length: next - first }, (_, at) => ({
         request: { $case: 'requestPut', value: PutRequest.fromPartial({ key: keyOf(first + at), value: VALUE }) },
       })) as TxnRequest['success'];

@@ -319,7 +319,7 @@ class RequestHeaders {
     // As text, one character for each byte: that saves a buffer for each field.
     let block = this.#first + this.#field(':path', path);
     for (const [name, value] of this.#fields) block += this.#field(name, value);
-    block += this.#keep('grpc-timeout', `${String(29_000_000 + Math.floor(Math.random() * 999_999))}u`);
+    block += this.#keep('grpc-timeout', `${29_000_000 + Math.floor(Math.random() * 999_999)}u`);
     return Buffer.from(block, 'latin1');
   }
 

@@ -126,7 +126,7 @@ function optionsOrRefusal(): ReturnType<typeof readOptions> {
 
 /** What a run fills in. */
 const NOTHING = {
-  machine: `${String(cpus().length)} × ${cpus()[0]?.model ?? 'unknown processor'}`,
+  machine: `${cpus().length} × ${cpus()[0]?.model ?? 'unknown processor'}`,
   node: process.versions.node,
   cases: [],
   failover: null,
@@ -166,7 +166,7 @@ async function measure(
       await warmCluster(target, options);
     }
     for (const [at, each] of wanted.entries()) {
-      say(`${String(at + 1)} of ${String(wanted.length)}: ${each.name} …`);
+      say(`${at + 1} of ${wanted.length}: ${each.name} …`);
       const result = await runCase(each, at + 1, target, options);
       const ratio = options.goals ? `, ${ratioText(result.ratio)} of the bare server` : '';
       say(`  ${result.synod.perSecond.toFixed(0)} proposals/s${ratio}`);

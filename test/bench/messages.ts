@@ -64,7 +64,6 @@ export const VALUE_BYTES_MIN = 10;
 
 export function readValue(value: Uint8Array): { worker: number; counter: number } {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-  if (bytes.length < VALUE_BYTES_MIN)
-    throw new Error(`a value of ${String(bytes.length)} bytes is none of the benchmark's`);
+  if (bytes.length < VALUE_BYTES_MIN) throw new Error(`a value of ${bytes.length} bytes is none of the benchmark's`);
   return { worker: bytes.readUInt32LE(0), counter: bytes.readUIntLE(4, 6) };
 }

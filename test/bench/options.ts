@@ -152,10 +152,10 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
   const number = (name: string, given: string | undefined, preset: number, min: number, max = Infinity): number => {
     const value = given === undefined ? preset : Number(given);
     if (Number.isFinite(value) && value >= min && value <= max) return value;
-    const end = max === Infinity ? 'on' : `to ${String(max)}`;
+    const end = max === Infinity ? 'on' : `to ${max}`;
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `--${name} must be a number from ${String(min)} ${end}, not ${JSON.stringify(given)}`,
+      `--${name} must be a number from ${min} ${end}, not ${JSON.stringify(given)}`,
     );
   };
   const usual = (what === 'compare' ? COMPARE : OTHERS)[quick ? 'quick' : 'full'];

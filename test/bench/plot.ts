@@ -32,11 +32,11 @@ export function plot(panels: readonly Panel[], perRowMax = panels.length): strin
   const legend = HEIGHT * Math.floor(rows) + (left > BOX.left ? BOX.top : 0);
   const height = Math.max(HEIGHT * Math.ceil(rows), legend + LEGEND_ROW * names.length + 12);
   const lines = [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${String(width)} ${String(height)}" width="${String(width)}" height="${String(height)}" font-family="sans-serif" font-size="12" fill="#222222" role="img">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" font-family="sans-serif" font-size="12" fill="#222222" role="img">`,
     `  <title>${escaped(panels.map(({ title }) => title).join('; '))}</title>`,
-    `  <rect width="${String(width)}" height="${String(height)}" fill="#ffffff"/>`,
+    `  <rect width="${width}" height="${height}" fill="#ffffff"/>`,
     ...panels.flatMap((panel, at) => [
-      `  <g transform="translate(${String((at % perRow) * WIDTH)} ${String(Math.floor(at / perRow) * HEIGHT)})">`,
+      `  <g transform="translate(${(at % perRow) * WIDTH} ${Math.floor(at / perRow) * HEIGHT})">`,
       ...panelLines(panel).map((line) => `    ${line}`),
       '  </g>',
     ]),
@@ -45,7 +45,7 @@ export function plot(panels: readonly Panel[], perRowMax = panels.length): strin
       return [
         `  ${line([left, y], [left + 30, y], colourOf(at))}`,
         `  ${mark(at, left + 15, y)}`,
-        `  <text x="${String(left + 40)}" y="${String(y + 4)}">${escaped(name)}</text>`,
+        `  <text x="${left + 40}" y="${y + 4}">${escaped(name)}</text>`,
       ];
     }),
     '</svg>',
@@ -66,22 +66,22 @@ function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): stri
   const atY = (value: number): number => bottom - (value / top) * (bottom - BOX.top);
   const middle = (BOX.top + bottom) / 2;
   return [
-    `<text x="${String((BOX.left + right) / 2)}" y="20" text-anchor="middle" font-size="14">${escaped(title)}</text>`,
+    `<text x="${(BOX.left + right) / 2}" y="20" text-anchor="middle" font-size="14">${escaped(title)}</text>`,
     ...[0, 1, 2, 3, 4].flatMap((step) => {
       const value = (top * step) / 4;
       return [
         line([BOX.left, atY(value)], [right, atY(value)], '#dddddd', 1),
-        `<text x="${String(BOX.left - 8)}" y="${fixed(atY(value) + 4)}" text-anchor="end">${numberText(value)}</text>`,
+        `<text x="${BOX.left - 8}" y="${fixed(atY(value) + 4)}" text-anchor="end">${numberText(value)}</text>`,
       ];
     }),
     ...xs.map((value) => {
       const text = numberText(value);
       // A long number at the right end would be cut off.
       const at = Math.min(atX(value), WIDTH - 4 * text.length);
-      return `<text x="${fixed(at)}" y="${String(bottom + 18)}" text-anchor="middle">${text}</text>`;
+      return `<text x="${fixed(at)}" y="${bottom + 18}" text-anchor="middle">${text}</text>`;
     }),
-    `<text x="${String((BOX.left + right) / 2)}" y="${String(HEIGHT - 10)}" text-anchor="middle">${escaped(x)}</text>`,
-    `<text x="16" y="${String(middle)}" text-anchor="middle" transform="rotate(-90 16 ${String(middle)})">${escaped(y)}</text>`,
+    `<text x="${(BOX.left + right) / 2}" y="${HEIGHT - 10}" text-anchor="middle">${escaped(x)}</text>`,
+    `<text x="16" y="${middle}" text-anchor="middle" transform="rotate(-90 16 ${middle})">${escaped(y)}</text>`,
     ...series.flatMap(({ points }, at) => [
       `<polyline fill="none" stroke="${colourOf(at)}" stroke-width="2" points="${points.map(([px, py]) => `${fixed(atX(px))},${fixed(atY(py))}`).join(' ')}"/>`,
       ...points.map(([px, py]) => mark(at, atX(px), atY(py))),
@@ -91,7 +91,7 @@ function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): stri
 
 function line(from: readonly [number, number], to: readonly [number, number], colour: string, width = 2): string {
   const [x1, y1, x2, y2] = [...from, ...to].map(fixed);
-  return `<line x1="${String(x1)}" y1="${String(y1)}" x2="${String(x2)}" y2="${String(y2)}" stroke="${colour}" stroke-width="${String(width)}"/>`;
+  return `<line x1="${String(x1)}" y1="${String(y1)}" x2="${String(x2)}" y2="${String(y2)}" stroke="${colour}" stroke-width="${width}"/>`;
 }
 
 function mark(at: number, x: number, y: number): string {

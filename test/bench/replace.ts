@@ -132,10 +132,10 @@ export async function measureReplace(
   options: BenchOptions,
   say: (line: string) => void,
 ): Promise<ReplaceResult> {
-  const all = Array.from({ length: options.logs }, (_, at) => new Written(`bench-${String(at)}`));
+  const all = Array.from({ length: options.logs }, (_, at) => new Written(`bench-${at}`));
   const [used, idle] = [all.slice(0, options.used), all.slice(options.used)];
   const sample = idle.filter((_, at) => at % Math.ceil(idle.length / SAMPLE) === 0);
-  say(`Writing to ${String(all.length)} logs …`);
+  say(`Writing to ${all.length} logs …`);
   await writeOnce(target, all);
   const rounds = await withClient(target, (client) => underLoad(target, new Load(client, used), options, say));
   say('Looking for every acknowledged value …');
@@ -162,7 +162,7 @@ async function underLoad(
     for (let round = 0; round < replacements; round++) {
       await wait(1_000 * warmUpSeconds);
       const done = await replaceOnce(target, load, 1 + (round % target.cluster.addresses('acceptor').length), seconds);
-      say(`replacement ${String(round + 1)} of ${String(replacements)}: a gap of ${done.gapMs.toFixed(0)} ms`);
+      say(`replacement ${round + 1} of ${replacements}: a gap of ${done.gapMs.toFixed(0)} ms`);
       rounds.push(done);
     }
   } finally {
@@ -178,9 +178,7 @@ async function replaceOnce(target: Target, load: Load, acceptor: number, seconds
   const before = { calmGapMs: calm.gapMs, calmPerSecond: (1_000 * calm.count) / (performance.now() - calm.began) };
   const span = (load.span = new Span());
   await loseDisk(target, acceptor);
-  await until(target, `configuration ${String(number)} is chosen`, (all) =>
-    all.some((each) => each?.number === number),
-  );
+  await until(target, `configuration ${number} is chosen`, (all) => all.some((each) => each?.number === number));
   const chosen = { at: performance.now(), count: span.count };
   await until(target, 'all acceptors are complete', (all) =>
     all.every((each) => each?.number === number && each.complete && each.speaks),

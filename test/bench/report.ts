@@ -76,12 +76,12 @@ export function faultsOf({ cases, failover, memory, disks, keys, trace, fast, co
     ...(disks?.faults ?? []).map((fault) => `disks: ${fault}`),
     ...(trace ?? []).flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`)),
     ...(compare?.cases ?? []).flatMap(({ name, inFlight, faults }) =>
-      faults.map((fault) => `${name}, ${String(inFlight)} in flight: ${fault}`),
+      faults.map((fault) => `${name}, ${inFlight} in flight: ${fault}`),
     ),
     ...(compare?.gaps ?? []).flatMap(({ death, faults }) => faults.map((fault) => `leader ${death}: ${fault}`)),
     ...(fast?.alone.faults ?? []).map((fault) => `alone: ${fault}`),
     ...(fast?.contention ?? []).flatMap(({ mode, proposers, faults }) =>
-      faults.map((fault) => `${MODES[mode].title}, ${String(proposers)} at once: ${fault}`),
+      faults.map((fault) => `${MODES[mode].title}, ${proposers} at once: ${fault}`),
     ),
   ];
 }
@@ -133,7 +133,7 @@ function casesTable(cases: readonly CaseResult[]): string[] {
       count(each.appliedPerSecond),
       ms(each.learnersDrainMs),
       String(each.failures),
-      each.verdict.counts ? `yes (${String(each.verdict.found)})` : 'NO',
+      each.verdict.counts ? `yes (${each.verdict.found})` : 'NO',
     ]),
   );
 }
@@ -217,7 +217,7 @@ function fastTable({ alone, contention, delayMs, acceptors }: FastResult): strin
     recovered.count === 0 || own.count === 0 ? '–' : ms(recovered.p50Ms - own.p50Ms);
   const at = (of: { readonly count: number; readonly p50Ms: number }): string => (of.count === 0 ? '–' : ms(of.p50Ms));
   return [
-    `${String(acceptors)} acceptors, every message between roles held ${ms(delayMs)} each way.`,
+    `${acceptors} acceptors, every message between roles held ${ms(delayMs)} each way.`,
     `One client alone at a proposer that does not lead: FAST p50 ${ms(fast.p50Ms)}, p99 ${ms(fast.p99Ms)}; ` +
       `Multi-Paxos p50 ${ms(multi.p50Ms)}, p99 ${ms(multi.p99Ms)}; ratio of the medians ${medianRatio.toFixed(2)} (${range}).`,
     '',
@@ -247,7 +247,7 @@ export function fastPlot({ contention, delayMs }: FastResult): string {
       points: contention.filter((each) => each.mode === mode).map((each) => [each.proposers, of(each)]),
     }));
   const x = 'proposers at once, on one log';
-  const held = `messages held ${String(delayMs)} ms each way`;
+  const held = `messages held ${delayMs} ms each way`;
   return plot(
     [
       { title: 'Throughput', x, y: `proposals a second, ${held}`, series: series(({ perSecond }) => perSecond) },
@@ -295,7 +295,7 @@ function keysLine({ keys, loadSeconds, anonymousBytes, restartSeconds, copySecon
 
 function disksTable({ minutes, values, commands, puts, rows }: DisksResult): string[] {
   return [
-    `Greatest size on disk in each quarter of ${String(minutes)} minutes, with ${count(values)} values, ${count(commands)} commands and ${count(puts)} puts:`,
+    `Greatest size on disk in each quarter of ${minutes} minutes, with ${count(values)} values, ${count(commands)} commands and ${count(puts)} puts:`,
     ...columns(
       ['member', 'first', 'second', 'third', 'last'],
       rows.map(({ member, quarters }) => [member, ...quarters.map(mib)]),

@@ -97,9 +97,7 @@ export class Target {
       const { applied } = await this.progress(log);
       if (applied.every((each) => each >= voted)) return performance.now() - began;
       if (performance.now() - began > msMax)
-        throw new Error(
-          `the learners applied ${applied.join(' and ')} of ${String(voted)} slots within ${String(msMax)} ms`,
-        );
+        throw new Error(`the learners applied ${applied.join(' and ')} of ${voted} slots within ${msMax} ms`);
       await wait(50);
     }
   }
@@ -144,7 +142,7 @@ export class Target {
       for (const entry of page.entries) {
         const { worker, counter } = readValue(entry.payload);
         const fault = visit(worker, counter);
-        if (fault !== undefined) throw new Error(`${fault} (slot ${String(entry.slot)})`);
+        if (fault !== undefined) throw new Error(`${fault} (slot ${entry.slot})`);
         count++;
       }
       if (page.next >= page.applied || page.next <= from) return count;
@@ -172,10 +170,10 @@ export function differences({ worker, proposed, failures }: Claimed, seen: Uint8
     else if (times === 0 && outcome === undefined) missing++;
     else if (times === 1 && outcome === 'none') refused++;
   }
-  const of = `of client process ${String(worker)} at the learner ${address}`;
+  const of = `of client process ${worker} at the learner ${address}`;
   return [
-    ...(missing === 0 ? [] : [`${String(missing)} acknowledged values ${of} are missing`]),
-    ...(twice === 0 ? [] : [`${String(twice)} values ${of} took effect twice`]),
-    ...(refused === 0 ? [] : [`${String(refused)} values ${of} were refused with outcome none and took effect`]),
+    ...(missing === 0 ? [] : [`${missing} acknowledged values ${of} are missing`]),
+    ...(twice === 0 ? [] : [`${twice} values ${of} took effect twice`]),
+    ...(refused === 0 ? [] : [`${refused} values ${of} were refused with outcome none and took effect`]),
   ];
 }

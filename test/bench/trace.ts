@@ -53,7 +53,7 @@ async function measureCase(
     // The order changes each time, so that what drifts hurts both alike.
     for (const side of pair % 2 === 0 ? (['without', 'with'] as const) : (['with', 'without'] as const)) {
       const follower = side === 'with' ? await follow(target) : undefined;
-      const log = `trace-${each.kind}-${String(pair)}-${side}`;
+      const log = `trace-${each.kind}-${pair}-${side}`;
       const proposers = target.cluster.addresses('proposer');
       const began = performance.now();
       const result = await runLoad({ ...loadOf(each, log, options), proposers: () => proposers });

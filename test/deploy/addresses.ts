@@ -12,15 +12,15 @@ export function wrongAddresses(objects: readonly KubeObject[]): string[] {
   const { data = {} } = settingsOf(objects);
   const services = objects.filter(({ kind }) => kind === 'Service').map(({ metadata }) => metadata.name);
   const serviceOf = (role: Role): string => statefulSet(objects, role).spec!.serviceName!;
-  const found = (role: Role): string => `dns:${serviceOf(role)}:${String(PORT[role])}`;
+  const found = (role: Role): string => `dns:${serviceOf(role)}:${PORT[role]}`;
   const { metadata, spec } = statefulSet(objects, 'acceptor');
   const pods = Array.from({ length: spec!.replicas! }, (_, at) => {
     const id = String(at + 1);
-    return `${id}=${metadata!.name!}-${id}.${serviceOf('acceptor')}:${String(PORT.acceptor)}`;
+    return `${id}=${metadata!.name!}-${id}.${serviceOf('acceptor')}:${PORT.acceptor}`;
   });
   const acceptors = acceptorSettings.shape.acceptors.safeParse(data['SYNOD_ACCEPTORS']);
   const wanted: readonly [string, string, string | undefined][] = [
-    ['SYNOD_ACCEPTORS', pods.join(), [...(acceptors.data ?? [])].map(([id, at]) => `${String(id)}=${at}`).join()],
+    ['SYNOD_ACCEPTORS', pods.join(), [...(acceptors.data ?? [])].map(([id, at]) => `${id}=${at}`).join()],
     ['SYNOD_PROPOSERS', found('proposer'), data['SYNOD_PROPOSERS']],
     ['SYNOD_LEARNERS', found('learner'), data['SYNOD_LEARNERS']],
     ['SYNOD_ENDPOINTS', ROLES.map((role) => `${role}=${found(role)}`).join(), data['SYNOD_ENDPOINTS']],

@@ -69,7 +69,7 @@ export interface StartOptions extends Partial<Pick<PodOptions, 'claim' | 'env' |
 
 /** `socket:[4711]` for each that a process has open. */
 function socketsOf(pid: number): string[] {
-  const folder = `/proc/${String(pid)}/fd`;
+  const folder = `/proc/${pid}/fd`;
   return readdirSync(folder).flatMap((fd) => {
     try {
       return [readlinkSync(join(folder, fd))];

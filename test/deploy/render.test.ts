@@ -63,7 +63,7 @@ function mistyped(objects: readonly KubeObject[]): string[] {
   const known = objects.filter(({ apiVersion }) => !FOREIGN.has(apiVersion));
   const lines = known.map((object, i) => {
     const type = `import('${moduleOf(object)}').I${object.kind}`;
-    return `export const object${String(i)}: ${type} = ${JSON.stringify(object)};`;
+    return `export const object${i}: ${type} = ${JSON.stringify(object)};`;
   });
   const options: ts.CompilerOptions = {
     noEmit: true,

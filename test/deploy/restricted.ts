@@ -82,7 +82,7 @@ export function serviceVariables(
     ...[`${service}_SERVICE_HOST`, `${service}_SERVICE_PORT`, `${service}_PORT`],
     ...ports.flatMap(({ name: port, port: number }) => [
       ...(port === undefined ? [] : [`${service}_SERVICE_PORT_${upper(port)}`]),
-      ...['', '_PROTO', '_PORT', '_ADDR'].map((end) => `${service}_PORT_${String(number)}_TCP${end}`),
+      ...['', '_PROTO', '_PORT', '_ADDR'].map((end) => `${service}_PORT_${number}_TCP${end}`),
     ]),
   ];
 }

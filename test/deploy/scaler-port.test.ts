@@ -187,7 +187,7 @@ test.each<readonly [string, boolean]>([
     };
     const probe = await accepted('127.0.0.1');
     const others: Socket[] = [];
-    for (let i = 2; i < 12; i++) others.push(await accepted(`127.0.0.${String(i)}`));
+    for (let i = 2; i < 12; i++) others.push(await accepted(`127.0.0.${i}`));
     const isAlive = !probe.destroyed && (await alive(connectTls({ ...options, socket: probe })));
     for (const socket of others) socket.destroy();
     expect(isAlive).toBe(true);

@@ -141,7 +141,7 @@ describe('the hook of a pod', () => {
     const server = createServer((_request, response) => {
       const [status, ms] = answers.shift() ?? [500, 0];
       clock.advance(ms);
-      response.writeHead(status).end(`said ${String(status)}`);
+      response.writeHead(status).end(`said ${status}`);
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
     try {

@@ -188,7 +188,7 @@ async function relayTo(address: string): Promise<{ address: string; silence: (is
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
-    address: `127.0.0.1:${String((server.address() as AddressInfo).port)}`,
+    address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     silence(is) {
       for (const caller of callers) caller[is ? 'cork' : 'uncork']();
     },
@@ -299,7 +299,7 @@ test(
         seen.push(entry.slot);
         // Both have the first entry before one commits it.
         await until(() => seen.length >= 2);
-        const commit = consumer.commit(entry, { then: [{ put: `done/${String(entry.slot)}`, value: '' }] });
+        const commit = consumer.commit(entry, { then: [{ put: `done/${entry.slot}`, value: '' }] });
         if (entry.slot === slots[KILL_AT]) killed ??= cluster.kill(leader, 'learner-1');
         if ((await commit) && entry.slot === slots.at(-1)) done.abort();
       }
@@ -341,14 +341,14 @@ const synod = connect({ timeoutMs: ${String(LONG_MS)} });
 const name = process.argv[2];
 await synod.propose(name, 'x');
 await synod.counter(name).add();
-await synod.lock(name, { ttlMs: ${String(HOLD.ttlMs)} });
+await synod.lock(name, { ttlMs: ${HOLD.ttlMs} });
 synod.lock(name).catch(() => {});
 const changes = synod.latest('k');
 await changes.next();
 await Promise.all([synod.store.put('k', name), changes.next()]);
 await synod.consumer('c', { log: name })[Symbol.asyncIterator]().next();
 if (name === 'closed') synod.close();
-setTimeout(() => process.exit(7), name === 'closed' ? ${String(LONG_MS / 2)} : 500).unref();
+setTimeout(() => process.exit(7), name === 'closed' ? ${LONG_MS / 2} : 500).unref();
 `;
 
 test(

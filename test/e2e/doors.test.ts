@@ -43,7 +43,7 @@ describe.each([false, true])('the owner of a local cluster (TLS: %s)', (tls) => 
     expect(run('quorum set sizes:3,1 --dry-run')).toMatchObject(DONE);
     const { out } = run('store create orders');
     const [, address = out] = /:\/\/(\S+)/.exec(out) ?? [];
-    const file = join(elsewhere.path, `orders-${String(tls)}`);
+    const file = join(elsewhere.path, `orders-${tls}`);
     expect(run(`snapshot save ${file} --endpoint ${address}`)).toMatchObject(DONE);
     expect(run(`snapshot restore ${file} --endpoint ${address}`)).toMatchObject(DONE);
   });

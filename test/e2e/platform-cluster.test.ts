@@ -79,16 +79,16 @@ describe('a quorum system', () => {
 describe('a start', () => {
   test('starts every role with its flags, and is done when all are ready', async () => {
     const cluster = await start({ acceptors: 3, proposers: 2, learners: 1 });
-    expect(cluster.members.map(({ role, id }) => `${role}-${String(id)}`)).toEqual([
+    expect(cluster.members.map(({ role, id }) => `${role}-${id}`)).toEqual([
       ...['acceptor-1', 'acceptor-2', 'acceptor-3', 'proposer-1', 'proposer-2', 'learner-1'],
     ]);
     const port = cluster.portBase;
     const flags = journal().find((line) => line.startsWith('acceptor-2 started')) ?? '';
-    expect(flags).toContain(`--id 2 --cluster ${cluster.id} --listen 127.0.0.1:${String(port + 102)}`);
-    expect(flags).toContain(`--http 127.0.0.1:${String(port + 1102)}`);
+    expect(flags).toContain(`--id 2 --cluster ${cluster.id} --listen 127.0.0.1:${port + 102}`);
+    expect(flags).toContain(`--http 127.0.0.1:${port + 1102}`);
     expect(flags).toContain(`--acceptors ${cluster.endpoints('acceptor')}`);
     expect(flags).toContain(`--data ${join(data(), 'acceptor-2')}`);
-    expect(cluster.endpoints('proposer')).toBe(`1=127.0.0.1:${String(port + 201)},2=127.0.0.1:${String(port + 202)}`);
+    expect(cluster.endpoints('proposer')).toBe(`1=127.0.0.1:${port + 201},2=127.0.0.1:${port + 202}`);
     expect(journal().find((line) => line.startsWith('proposer-1'))).not.toContain('--data');
     expect(readdirSync(join(data(), 'logs'))).toHaveLength(6);
   });
@@ -157,7 +157,7 @@ describe('a start', () => {
     expect(lines).toHaveLength(2);
     expect(lines[1]).toMatch(new RegExp(`^${why} \\(log .*\\)\\. The other ${left} go on without it; put right`));
     const refused = cluster.members.filter(({ role, id }) => cluster.refusal(role, id) !== undefined);
-    expect(refused.map(({ role, id }) => `${role} ${String(id)}`)).toEqual([name]);
+    expect(refused.map(({ role, id }) => `${role} ${id}`)).toEqual([name]);
     await expect(cluster.ready(refused)).rejects.toThrow(why);
   });
 
@@ -238,14 +238,14 @@ describe('what a start refuses, writing nothing', () => {
 
   test('a folder that another supervisor uses, but not one whose supervisor is gone', async () => {
     const first = await start();
-    await expect(start()).rejects.toThrow(`This cluster already runs (process ${String(process.pid)}`);
+    await expect(start()).rejects.toThrow(`This cluster already runs (process ${process.pid}`);
     // Also on the same ports: that they are in use is not what is wrong.
     const { portBase } = first;
-    await expect(start({ portBase })).rejects.toThrow(`npx synodctl status --port-base ${String(portBase)}`);
+    await expect(start({ portBase })).rejects.toThrow(`npx synodctl status --port-base ${portBase}`);
     await first.stop();
     // A process that has certainly ended; its pid may be given again, but not with the same start.
     const gone = spawnSync(process.execPath, ['-e', '0']).pid;
-    writeFileSync(join(data(), 'supervisor.lock'), `${String(gone)} 1\n`);
+    writeFileSync(join(data(), 'supervisor.lock'), `${gone} 1\n`);
     await start();
   });
 
@@ -257,7 +257,7 @@ describe('what a start refuses, writing nothing', () => {
     const other = createServer();
     await once(other.listen(portBase + offset, '127.0.0.1'), 'listening');
     await expect(start({ portBase })).rejects.toThrow(
-      new RegExp(`127\\.0\\.0\\.1:${String(portBase + offset)},.* --port-base`),
+      new RegExp(`127\\.0\\.0\\.1:${portBase + offset},.* --port-base`),
     );
     expect(existsSync(data())).toBe(false);
     await new Promise((resolve) => other.close(resolve));

@@ -67,8 +67,8 @@ function typed(): Typed[] {
 function here(text: string): string {
   const [first = 0, second = 0] = claims.map(({ base }) => base);
   return text
-    .replaceAll(/127\.0\.0\.1:7(\d{3})/g, (_, port: string) => `127.0.0.1:${String(first + Number(port))}`)
-    .replaceAll('--port-base 17000', `--port-base ${String(second)}`)
+    .replaceAll(/127\.0\.0\.1:7(\d{3})/g, (_, port: string) => `127.0.0.1:${first + Number(port)}`)
+    .replaceAll('--port-base 17000', `--port-base ${second}`)
     .replaceAll('npx synodctl', `node ${main('cli')}`)
     .replaceAll('npx buf', join(ROOT, 'node_modules', '.bin', 'buf'))
     .replaceAll('--schema proto', `--schema ${join(ROOT, 'proto')}`)

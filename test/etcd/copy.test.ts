@@ -188,7 +188,7 @@ const WAYS = {
 
 test.each(['restore', 'import'] as const)('%s keeps the revisions of keys, and ends every old watch', async (way) => {
   const [lease = ''] = await kv(source, 'lease', 'grant', '1000');
-  for (let i = 0; i < 12; i++) await kv(source, 'put', `k${String(i % 3)}`, String(i), '--lease', lease);
+  for (let i = 0; i < 12; i++) await kv(source, 'put', `k${i % 3}`, String(i), '--lease', lease);
   await kv(source, 'txn', '--then', 'put a 1', 'put b 2');
   const { revision: seen } = source.node.head;
   const peer = new Peer(store.address);

@@ -271,7 +271,7 @@ test.each([
     for (let step = 0; step < 10; step++) yield;
     now += times[taken - 1]!;
     yield;
-    return `${String(taken)} snapshots, ${String(taken - closed)} open`;
+    return `${taken} snapshots, ${taken - closed} open`;
   });
   expect(await read.catch(messageOf)).toMatch(outcome);
 });

@@ -126,7 +126,7 @@ describe('a quorum system that a rolling restart changes', () => {
 
 describe('an unsafe quorum system', () => {
   test('is refused at every role, with the numbers, the sets and the nearest that are safe', () => {
-    const acceptors = [1, 2, 3, 4].map((id) => `${String(id)}=127.0.0.1:${String(id)}`).join(',');
+    const acceptors = [1, 2, 3, 4].map((id) => `${id}=127.0.0.1:${id}`).join(',');
     const common = { cluster: CLUSTER, id: '1', listen: '127.0.0.1:0', acceptors, quorum: 'sizes:2,2' };
     const others = { proposers: '1=127.0.0.1:5', learners: '1=127.0.0.1:6' };
     for (const parse of [

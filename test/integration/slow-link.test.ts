@@ -70,7 +70,7 @@ async function give(tuning: ChannelTuning, makesUp: boolean): Promise<number> {
     link.close();
   });
   const fromStatus = (status: Parameters<typeof errorOf>[0]): Error => errorOf(status).error;
-  const address = `127.0.0.1:${String((link.address() as AddressInfo).port)}`;
+  const address = `127.0.0.1:${(link.address() as AddressInfo).port}`;
   const connection = connect(address, { ...tuning, fromStatus: fromStatus as never });
   cleanups.push(() => {
     connection.close();

@@ -41,7 +41,7 @@ export function canonical(value: unknown, now = TIME_BEGIN): string {
     if (typeof v !== 'object' || v === null) return typeof v === 'function' ? 'f' : String(v);
     if (v instanceof Uint8Array) return `x${Buffer.from(v.buffer, v.byteOffset, v.length).toString('latin1')}`;
     const before = seen.get(v);
-    if (before !== undefined) return `@${String(before)}`;
+    if (before !== undefined) return `@${before}`;
     if (!isPlainValue(v)) seen.set(v, seen.size);
     if (Array.isArray(v)) return `[${v.map(visit).join()}]`;
     if (v instanceof Map)

@@ -243,7 +243,7 @@ describe('with the cluster of synod start', () => {
   });
 
   test('every example of the reference runs, and the program ends by itself', () => {
-    const examples = programsOf('docs/reference.md').map((code, at) => saved(`example-${String(at)}.mjs`, code));
+    const examples = programsOf('docs/reference.md').map((code, at) => saved(`example-${at}.mjs`, code));
     expect(examples.length).toBeGreaterThan(20);
     const program = `
       import { connect } from 'synod/client';

@@ -37,7 +37,7 @@ interface Follower {
 }
 
 export function addressOf(acceptor: number): string {
-  return `acceptor-${String(acceptor)}:7000`;
+  return `acceptor-${acceptor}:7000`;
 }
 
 export class SimAcceptor extends SimNode {
@@ -59,7 +59,7 @@ export class SimAcceptor extends SimNode {
   #positionAtStart = -1;
 
   constructor(world: World, position: number) {
-    super(world, `acceptor-${String(position + 1)}`);
+    super(world, `acceptor-${position + 1}`);
     this.id = position + 1;
   }
 
@@ -227,7 +227,7 @@ export class SimAcceptor extends SimNode {
           quorum: world.quorum.setting,
           addresses: new Map(world.membersOf(undefined).map(({ id }) => [id, addressOf(id)])),
         },
-        incarnation: hex(world.stream(`${this.name} start ${String(start)}`), 16),
+        incarnation: hex(world.stream(`${this.name} start ${start}`), 16),
         replaceAfterMs: world.setup.changes?.replaceAfterMs,
         queueBytesMax: Infinity,
       },
@@ -295,7 +295,7 @@ export class SimAcceptor extends SimNode {
     const { world } = this;
     const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const learnerOf = (name: string): number | undefined => world.learners.find((l) => l.name === name)?.id;
-    const prng = world.stream(`${this.name} calls ${String(start)}`);
+    const prng = world.stream(`${this.name} calls ${start}`);
     const caller = { acceptor: this, clock: this.clock(), lives: () => this.lives(start), prng };
     return {
       ...(tracer === undefined ? {} : { trace: new AcceptorTrace(tracer, learnerOf) }),
@@ -377,7 +377,7 @@ export class SimAcceptor extends SimNode {
   #judgeOpened({ verdict, journal }: OpenedJournal): void {
     const { world, disk } = this;
     world.count(`${verdict.kind} journal`);
-    world.say(this.name, `journal ${verdict.kind}, newest ${String(journal.newest)}`);
+    world.say(this.name, `journal ${verdict.kind}, newest ${journal.newest}`);
     if (disk.damage === 'flipped') world.violation(`R6: ${this.name} opened a journal in which a bit was flipped`);
     if (disk.damage === 'swapped') world.violation(`R5: ${this.name} opened another acceptor's journal`);
   }
@@ -576,8 +576,7 @@ function isOfLog(effect: Outgoing): boolean {
 /** The same as the shipped rule, said again here, so that a mistake in that one is seen. */
 function contradictionBySight(own: Remembered, told: Remembered): string | undefined {
   if (own.start === told.start && own.draw === told.draw) return undefined;
-  if (told.start >= own.start) return `remembers start ${String(told.start)} of it, and this is ${String(own.start)}`;
-  if (told.position > own.position)
-    return `was sent position ${String(told.position)}, and its disk ended at ${String(own.position)}`;
+  if (told.start >= own.start) return `remembers start ${told.start} of it, and this is ${own.start}`;
+  if (told.position > own.position) return `was sent position ${told.position}, and its disk ended at ${own.position}`;
   return undefined;
 }

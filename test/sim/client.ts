@@ -365,7 +365,7 @@ export class SimReader {
     });
     world.network.send(
       'client',
-      `learner-${String(id)}`,
+      `learner-${id}`,
       () => {
         learner?.receive(() => {
           learner.read(log, (end) => {

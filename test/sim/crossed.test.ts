@@ -23,7 +23,7 @@ const SETUP: Setup = {
 
 /** Cuts both ways between an acceptor and these members, until the faults end or for `ms`. */
 function cut(at: number, acceptor: number, members: readonly string[], ms = 60_000): Part {
-  const name = `acceptor-${String(acceptor)}`;
+  const name = `acceptor-${acceptor}`;
   const links = members.flatMap((member) => [`${member}>${name}`, `${name}>${member}`]);
   return { at, kind: 'cut', shape: 'crossed', links, ms, flaps: 1, stagger: 0 };
 }
@@ -32,7 +32,7 @@ const PROPOSERS = ['proposer-1', 'proposer-2'];
 const LEARNERS = ['learner-1', 'learner-2', 'learner-3'];
 
 function propose(at: number, kind: 'propose' | 'decree' | 'fast-propose' | 'fast-decree' = 'propose'): Part {
-  return { at, kind, client: 0, log: 'a', payload: `v${String(at)}` };
+  return { at, kind, client: 0, log: 'a', payload: `v${at}` };
 }
 
 /** For each learner: how many slots of the log it had learned before the links were mended, and when it learned the last. */

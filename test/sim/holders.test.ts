@@ -27,14 +27,14 @@ function proposals(from: number, count: number): Part[] {
     kind: 'propose',
     client: 0,
     log: 'a',
-    payload: `v${String(from)}.${String(n)}`,
+    payload: `v${from}.${n}`,
   }));
 }
 
 const RESTARTS: Part[] = [1, 2, 3].map((id) => ({
   at: 5_000,
   kind: 'crash',
-  node: `acceptor-${String(id)}`,
+  node: `acceptor-${id}`,
   how: 'power',
   ms: 100,
 }));

@@ -78,12 +78,12 @@ export class SimLearner extends SimNode {
   readonly #starts = new Map<number, number>();
 
   constructor(world: World, id: number) {
-    super(world, `learner-${String(id)}`);
+    super(world, `learner-${id}`);
     this.id = id;
   }
 
   get disk(): string {
-    return hex(this.world.stream(`${this.name}.${String(this.#disk)}`), 32);
+    return hex(this.world.stream(`${this.name}.${this.#disk}`), 32);
   }
 
   /** The newest configuration, if it runs and knows a later one than the first. */
@@ -215,7 +215,7 @@ export class SimLearner extends SimNode {
     const { world, prng } = this;
     for (const [log, held] of this.#heldAtEnd)
       if (!this.#isRotten && !world.oracle.isEnded(log) && (store.progress(log)?.next ?? 0) < held)
-        world.violation(`R3: ${this.name} reported ${log} as held up to slot ${String(held)} and lost some of it`);
+        world.violation(`R3: ${this.name} reported ${log} as held up to slot ${held} and lost some of it`);
     this.#later = store.known.later();
     this.#acceptors = world.membersOf(this.#later);
     const node = new LearnerNode(
@@ -265,7 +265,7 @@ export class SimLearner extends SimNode {
     const { world } = this;
     const start = this.startNumber;
     const clock = this.clock();
-    const client = new SimClient(world, `${this.name} store ${String(start)}`, 'multi', undefined, {
+    const client = new SimClient(world, `${this.name} store ${start}`, 'multi', undefined, {
       name: this.name,
       awake: (run) => {
         this.awake(start, run);
@@ -406,7 +406,7 @@ export class SimLearner extends SimNode {
         if (page === undefined || (page.length === 0 && node.stopped.of(log)?.isDamaged === true)) break;
         for (const { bytes, entry, applied } of page) world.oracle.applied(this.id, log, slot++, bytes, entry, applied);
         this.#shown.set(log, slot);
-        if (page.length === 0) return world.violation(`R11: ${this.name} cannot read slot ${String(slot)} of ${log}`);
+        if (page.length === 0) return world.violation(`R11: ${this.name} cannot read slot ${slot} of ${log}`);
       }
     }
     this.#showCounters(node);
@@ -461,7 +461,7 @@ export class SimLearner extends SimNode {
     const { counters: here } = JSON.parse(Buffer.from(answer).toString()) as CounterList;
     if (JSON.stringify(here) !== JSON.stringify(counters))
       this.world.violation(
-        `R11: after slot ${String(last)} ${this.name} has the counters ${JSON.stringify(here)}, not ${JSON.stringify(counters)}`,
+        `R11: after slot ${last} ${this.name} has the counters ${JSON.stringify(here)}, not ${JSON.stringify(counters)}`,
       );
   }
 
@@ -530,7 +530,7 @@ export class SimLearner extends SimNode {
     this.later(this.prng.pick([0, this.prng.next() * LAST_VOTES_MS]), () => {
       if (!isNewer(newest, this.#later)) return;
       this.world.stir();
-      this.world.say(this.name, `configuration ${String(newest.number)}`);
+      this.world.say(this.name, `configuration ${newest.number}`);
       [this.#later, this.#acceptors] = [newest, this.world.membersOf(newest)];
       this.#streams.clear();
       this.#starts.clear();
@@ -611,7 +611,7 @@ export class SimLearner extends SimNode {
         });
       });
     return {
-      from: `learner ${String(id)}`,
+      from: `learner ${id}`,
       parts,
       close: () => {
         parts.end('it was closed');

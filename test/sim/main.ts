@@ -149,16 +149,16 @@ function ranges(numbers: readonly number[]): string {
     if (last?.[1] === number - 1) last[1] = number;
     else found.push([number, number]);
   }
-  return found.map(([from, to]) => (from === to ? String(from) : `${String(from)}-${String(to)}`)).join(',');
+  return found.map(([from, to]) => (from === to ? String(from) : `${from}-${to}`)).join(',');
 }
 
 /** Shortens the history of a violation and prints it. */
 async function explain(seed: number, violation: string): Promise<object> {
   const until = performance.now() + options.minimiseMs;
   const short = await minimise(drawPlan(seed), violation, () => performance.now() > until);
-  const repeat = `npm run sim -- --seed ${String(seed)} --keep ${ranges(short.keep)} --trace`;
-  say(`\nseed ${String(seed)}: ${violation}`);
-  say(`  commit ${commit() ?? 'unknown'}; the shortest history that still fails, after ${String(short.runs)} runs:`);
+  const repeat = `npm run sim -- --seed ${seed} --keep ${ranges(short.keep)} --trace`;
+  say(`\nseed ${seed}: ${violation}`);
+  say(`  commit ${commit() ?? 'unknown'}; the shortest history that still fails, after ${short.runs} runs:`);
   for (const [i, part] of short.parts.entries()) say(`    ${String(short.keep[i]).padStart(4)}  ${describe(part)}`);
   say(`  it ends in: ${short.violation}`);
   say(`  repeat: ${repeat}`);
@@ -180,8 +180,8 @@ async function one(seed: number, run = runPlan): Promise<number> {
   const recorder = showing && new showing.Recorder();
   const result = await run(plan, { ...trace, ...(keep && { keep }), ...(recorder && { watch: recorder }) });
   say(
-    `seed ${String(seed)}: ${result.violation ?? 'nothing was broken'}; ${String(result.chosen)} slots chosen, ` +
-      `${String(result.answered)} answers, ${String(result.reads)} reads, ${String(result.virtualMs)} virtual ms`,
+    `seed ${seed}: ${result.violation ?? 'nothing was broken'}; ${result.chosen} slots chosen, ` +
+      `${result.answered} answers, ${result.reads} reads, ${result.virtualMs} virtual ms`,
   );
   give(result);
   if (showing !== undefined && recorder !== undefined) await showing.open({ plan, keep, recorder, result }, say);
@@ -189,9 +189,8 @@ async function one(seed: number, run = runPlan): Promise<number> {
 }
 
 function progressLine({ seeds, seconds, violations, holes }: BatchResult): string {
-  const missing =
-    holes.length === 0 ? 'all covered' : `${String(holes.length)} not met: ${holes.slice(0, 3).join(', ')}`;
-  return `${String(seeds)} of ${String(options.seeds)} seeds, ${(seeds / seconds).toFixed(1)} a second, ${String(violations.length)} violations, ${missing}`;
+  const missing = holes.length === 0 ? 'all covered' : `${holes.length} not met: ${holes.slice(0, 3).join(', ')}`;
+  return `${seeds} of ${options.seeds} seeds, ${(seeds / seconds).toFixed(1)} a second, ${violations.length} violations, ${missing}`;
 }
 
 /** How many seeds take a minute at the speed of this run, as a command that goes on at the seed `from`. */
@@ -199,11 +198,11 @@ function minuteLine({ seeds, seconds }: BatchResult, from: number): string {
   const count = Math.max(1, Math.round(Number(((60 * seeds) / seconds).toPrecision(2))));
   const { workers, flags } = options;
   const words = [
-    `--seeds ${String(count)}`,
-    from !== 1 && `--from ${String(from)}`,
+    `--seeds ${count}`,
+    from !== 1 && `--from ${from}`,
     flags.store && '--store',
     flags.changes && '--changes',
-    workers !== availableParallelism() && `--workers ${String(workers)}`,
+    workers !== availableParallelism() && `--workers ${workers}`,
   ];
   return `about a minute on this machine: npm run sim -- ${words.filter((word) => word !== false).join(' ')}`;
 }
@@ -217,9 +216,7 @@ async function many(): Promise<number> {
     if (options.flags.json) return;
     // A violation is told at once; the end, which may be far, explains it.
     if (progress.violations.length > told)
-      process.stderr.write(
-        `broken so far: ${progress.violations.map(({ seed }) => `seed ${String(seed)}`).join(', ')}\n`,
-      );
+      process.stderr.write(`broken so far: ${progress.violations.map(({ seed }) => `seed ${seed}`).join(', ')}\n`);
     told = progress.violations.length;
     if (progress.seconds - saidAt < 5) return;
     saidAt = progress.seconds;
@@ -228,23 +225,23 @@ async function many(): Promise<number> {
     const minutes = Math.round((progress.seconds * seeds) / progress.seeds / 60);
     if (isWarned || progress.seconds < 15 || minutes < 3) return;
     isWarned = true;
-    process.stderr.write(`all will take about ${String(minutes)} minutes; ${minuteLine(progress, from)}\n`);
+    process.stderr.write(`all will take about ${minutes} minutes; ${minuteLine(progress, from)}\n`);
   };
   const { keepGoing, store, changes } = options.flags;
   const batch = new Batch({ seeds, from, workers, keepGoing, store, changes, onProgress });
   const result = await batch.run();
   const { violations, coverage, holes, seconds } = result;
   for (const [what, count] of Object.entries(coverage).sort(([a], [b]) => (a < b ? -1 : 1)))
-    say(`  ${what.padEnd(38)} ${String(count)}`);
+    say(`  ${what.padEnd(38)} ${count}`);
   const explained: object[] = [];
   for (const [i, { seed, violation }] of violations.entries()) {
     if (i < 3 && options.minimiseMs > 0) explained.push(await explain(seed, violation));
-    else say(`seed ${String(seed)}: ${violation}\n  repeat: npm run sim -- --seed ${String(seed)} --trace`);
+    else say(`seed ${seed}: ${violation}\n  repeat: npm run sim -- --seed ${seed} --trace`);
   }
   for (const hole of holes) say(`never happened: ${hole}`);
   say(
-    `${String(result.seeds)} seeds from ${String(from)} in ${seconds.toFixed(1)} s (${(result.seeds / seconds).toFixed(1)} a second), ` +
-      `${String(result.chosen)} slots chosen, ${String(result.answered)} answers, ${String(result.reads)} reads, ${String(violations.length)} violations`,
+    `${result.seeds} seeds from ${from} in ${seconds.toFixed(1)} s (${(result.seeds / seconds).toFixed(1)} a second), ` +
+      `${result.chosen} slots chosen, ${result.answered} answers, ${result.reads} reads, ${violations.length} violations`,
   );
   // Seeds with changes leave some faults to the others.
   const isNotRun = holes.length > 0 && result.seeds >= COVERED_FROM_SEEDS && !changes;
@@ -272,7 +269,7 @@ async function onePlanted(): Promise<number> {
   const run = await planter.load(fault);
   planter.close();
   if (seed !== undefined) return one(seed, run);
-  say(`not found within ${String(options.seedsMax)} seeds; raise --seeds-max`);
+  say(`not found within ${options.seedsMax} seeds; raise --seeds-max`);
   return 1;
 }
 
@@ -285,9 +282,7 @@ async function planted(): Promise<number> {
     },
   });
   const missed = found.filter((each) => each.violation === undefined);
-  say(
-    `${String(found.length)} faults planted, ${String(missed.length)} not found within ${String(options.seedsMax)} seeds`,
-  );
+  say(`${found.length} faults planted, ${missed.length} not found within ${options.seedsMax} seeds`);
   give({ planted: found });
   return missed.length === 0 ? 0 : 1;
 }

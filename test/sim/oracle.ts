@@ -157,7 +157,7 @@ export class Oracle {
     const { ballot } = message;
     const isOwners = ballot.proposer === owner.proposer && ballot.incarnation === owner.incarnation;
     if (ballot.kind === CLASSIC && !isOwners)
-      throw new Violation(`R2: proposer ${String(owner.proposer)} sends an Accept at ${formatBallot(ballot)}`);
+      throw new Violation(`R2: proposer ${owner.proposer} sends an Accept at ${formatBallot(ballot)}`);
     if (configuration > 1 && !this.#isPromised(message, configuration))
       throw new Violation(`R17: an Accept at ${formatBallot(ballot)} has no phase 1 in configuration ${configuration}`);
     this.#values(message.log, configuration, ballot, message.first, message.batch);

@@ -320,7 +320,7 @@ function drawBadEntries(prng: Prng, setup: Setup, parts: Part[]): void {
   if (!prng.chance(0.25)) return;
   for (let n = 1 + prng.below(3); n > 0; n--) {
     const at = prng.next() * setup.faultsMs;
-    const log = `${BAD_LOG}${String(n)}`;
+    const log = `${BAD_LOG}${n}`;
     const entry = prng.pick(['0863', '08', 'ffffff']);
     parts.push({ at, kind: 'bad-entry', acceptor: 1 + prng.below(setup.acceptors), log, entry });
     if (prng.chance(0.6))
@@ -389,7 +389,7 @@ function drawEnd(prng: Prng, setup: Setup, parts: Part[]): void {
 }
 
 function drawCommand(prng: Prng): CounterCommand {
-  const name = `${prng.pick(['a', 'b'])}.${String(prng.below(8))}`;
+  const name = `${prng.pick(['a', 'b'])}.${prng.below(8)}`;
   const kind = prng.next();
   if (kind < 0.1) return { clear: prng.pick(['', 'a', 'b.', name]) };
   if (kind < 0.3) return { set: name, to: prng.below(5), ...(prng.chance(0.5) ? { from: prng.below(5) } : {}) };
@@ -431,8 +431,7 @@ function drawFault(prng: Prng, setup: Setup): Doing {
 }
 
 function nodesOf(setup: Setup): string[] {
-  const many = (role: string, count: number): string[] =>
-    Array.from({ length: count }, (_, i) => `${role}-${String(i + 1)}`);
+  const many = (role: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${role}-${i + 1}`);
   return [
     ...many('acceptor', setup.acceptors),
     ...many('proposer', setup.proposers),

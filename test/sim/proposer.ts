@@ -36,7 +36,7 @@ export class SimProposer extends SimNode {
   #links: { readonly number: number; readonly acceptors: readonly SimAcceptor[] } | undefined;
 
   constructor(world: World, id: number) {
-    super(world, `proposer-${String(id)}`);
+    super(world, `proposer-${id}`);
     this.id = id;
   }
 
@@ -150,7 +150,7 @@ export class SimProposer extends SimNode {
     const acceptors = this.world.membersOf(newest);
     this.#later = newest;
     this.#links = undefined;
-    this.world.say(this.name, `configuration ${String(number)}`);
+    this.world.say(this.name, `configuration ${number}`);
     this.#node?.reconfigure(quorumOf(newest), () => {
       if (this.#later !== newest) return;
       this.#links = { number, acceptors };

@@ -226,27 +226,26 @@ class World {
     if (this.#up.get(p.acceptor) !== p || start === undefined || before === undefined) return;
     if (sameStart(before, start)) return;
     const older = before.start >= start.start || before.position > p.startPosition;
-    if (older)
-      this.problems.push(`acceptor ${String(p.acceptor)} goes on, though ${String(by)} remembers more of its disk`);
+    if (older) this.problems.push(`acceptor ${p.acceptor} goes on, though ${by} remembers more of its disk`);
   }
 
   #judgeSpeaker(p: Process): void {
     const { state } = this.#disk(p.acceptor);
     if (state.roster.kind !== 'complete') {
-      this.problems.push(`acceptor ${String(p.acceptor)} speaks, its own disk says ${state.roster.kind}`);
+      this.problems.push(`acceptor ${p.acceptor} speaks, its own disk says ${state.roster.kind}`);
       return;
     }
     const roster = formatDisks(state.roster.disks);
     for (const [id, disk] of state.roster.disks)
       if (this.#held.get(disk)?.has(roster) !== true)
-        this.problems.push(`acceptor ${String(p.acceptor)} speaks, the disk of ${String(id)} never held the roster`);
+        this.problems.push(`acceptor ${p.acceptor} speaks, the disk of ${id} never held the roster`);
     const witnesses = this.#ids.filter((id) => {
       const seen = this.#disk(id).state.remembered.get(p.acceptor);
       return id !== p.acceptor && seen !== undefined && p.start !== undefined && seen.start >= p.start.start;
     });
     // A witness whose disk was wiped or brought back since is no fault of the speaker; without such faults one must be left.
     if (witnesses.length === 0 && !this.#options.faults && this.#ids.length > 1)
-      this.problems.push(`acceptor ${String(p.acceptor)} speaks, and no other disk remembers its start`);
+      this.problems.push(`acceptor ${p.acceptor} speaks, and no other disk remembers its start`);
   }
 
   #judge(): void {
@@ -287,12 +286,12 @@ class World {
 
   #disk(id: number): SimDisk {
     const disk = this.#disks.get(id);
-    if (disk === undefined) throw new Error(`no disk of ${String(id)}`);
+    if (disk === undefined) throw new Error(`no disk of ${id}`);
     return disk;
   }
 
   #blank(): SimDisk {
-    return { id: `d${String(++this.#drawn)}`, state: EMPTY_ROSTER_STATE, position: -1 };
+    return { id: `d${++this.#drawn}`, state: EMPTY_ROSTER_STATE, position: -1 };
   }
 }
 
@@ -307,8 +306,7 @@ function search(seeds: number, options: Options): { problems: string[]; spoke: n
     world.run(12_000, options.faults);
     spoke += world.everSpoke;
     refused += world.refusals;
-    if (world.problems.length > 0)
-      return { problems: world.problems.map((p) => `seed ${String(seed)}: ${p}`), spoke, refused };
+    if (world.problems.length > 0) return { problems: world.problems.map((p) => `seed ${seed}: ${p}`), spoke, refused };
   }
   return { problems: [], spoke, refused };
 }

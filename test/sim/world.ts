@@ -126,9 +126,8 @@ class Run implements World {
       this.acceptors.push(new SimAcceptor(this, i));
     for (let i = 1; i <= setup.proposers; i++) this.proposers.push(new SimProposer(this, i));
     for (let i = 1; i <= setup.learners; i++) this.learners.push(new SimLearner(this, i));
-    for (let i = 0; i < setup.clients; i++) this.#clients.push(new SimClient(this, `client-${String(i)}`));
-    for (let i = 0; i < FAST_CLIENTS; i++)
-      this.#fastClients.push(new SimClient(this, `fast-client-${String(i)}`, 'fast'));
+    for (let i = 0; i < setup.clients; i++) this.#clients.push(new SimClient(this, `client-${i}`));
+    for (let i = 0; i < FAST_CLIENTS; i++) this.#fastClients.push(new SimClient(this, `fast-client-${i}`, 'fast'));
     this.#twins = ['twin-0', 'twin-1'].map((name) => new SimClient(this, name, 'multi', 'twins'));
     this.#reader = new SimReader(this);
     this.store = setup.store === undefined ? undefined : this.#makeStore();

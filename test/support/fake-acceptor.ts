@@ -181,7 +181,7 @@ export class FakeAcceptor {
         return { known: !this.unknownDisks.has(disk), lost: [] };
       },
       follow: (stream) => {
-        const name = `learner-${String(++this.#names)}`;
+        const name = `learner-${++this.#names}`;
         let follower: Follower | undefined;
         stream.on('data', (bytes: Buffer) => {
           const { hello, messages } = decodeFollowRequest(bytes);

@@ -51,7 +51,7 @@ export class TestCluster {
     const ports = await freePorts(3 + 1 + learners);
     for (const [i, port] of ports.splice(0, 3).entries()) {
       const acceptor = new FakeAcceptor(i + 1);
-      await acceptor.listen(`127.0.0.1:${String(port)}`);
+      await acceptor.listen(`127.0.0.1:${port}`);
       cluster.acceptors.push(acceptor);
     }
     cluster.#ports = ports;
@@ -99,7 +99,7 @@ export class TestCluster {
   }
 
   #config(id: number, changes: Partial<LearnerConfig>): LearnerConfig {
-    const learners = this.#ports.slice(1).map((port, i) => [i + 1, `127.0.0.1:${String(port)}`] as const);
+    const learners = this.#ports.slice(1).map((port, i) => [i + 1, `127.0.0.1:${port}`] as const);
     return {
       cluster: 'test',
       id,
@@ -121,7 +121,7 @@ export class TestCluster {
       // Nobody listens there.
       proposers: new Map([[1, `127.0.0.1:${String(this.#ports[0])}`]]),
       learners: new Map(learners),
-      data: join(this.folder, `learner-${String(id)}`),
+      data: join(this.folder, `learner-${id}`),
       'reads.waiting.max': 1_000,
       'subscribers.max': 20,
       'apply.queue.max': 64 * 1024 * 1024,

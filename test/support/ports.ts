@@ -20,6 +20,6 @@ export async function freePorts(count: number): Promise<number[]> {
     ports.push(port);
     if (await isFree(port)) found.push(port);
   }
-  if (found.length < count) throw new Error(`${String(count)} ports are wanted, ${String(found.length)} are free`);
+  if (found.length < count) throw new Error(`${count} ports are wanted, ${found.length} are free`);
   return found;
 }

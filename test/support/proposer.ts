@@ -83,7 +83,7 @@ export class TestCluster {
     cluster.#id = id;
     const ports = await freePorts(acceptors + 3);
     const addresses = (from: number, to: number): Map<number, string> =>
-      new Map(ports.slice(from, to).map((port, i) => [i + 1, `127.0.0.1:${String(port)}`]));
+      new Map(ports.slice(from, to).map((port, i) => [i + 1, `127.0.0.1:${port}`]));
     const [to, last] = [acceptors + 2, acceptors + 3];
     cluster.#addresses = {
       acceptors: addresses(0, acceptors),
@@ -262,7 +262,7 @@ export class TestCluster {
   #common(role: Members, id: number, ip = '127.0.0.1'): Record<string, string> {
     const list = (of: Members): string =>
       [...this.#addresses[of]]
-        .map(([each, address]) => `${String(each)}=${address.replace('127.0.0.1', this.#hostOf(of, each))}`)
+        .map(([each, address]) => `${each}=${address.replace('127.0.0.1', this.#hostOf(of, each))}`)
         .join(',');
     return {
       cluster: this.#id,

@@ -29,7 +29,7 @@ export async function swallower(): Promise<Swallower> {
     await once(socket, 'connect');
   }
   return {
-    address: `127.0.0.1:${String(port)}`,
+    address: `127.0.0.1:${port}`,
     async stop() {
       for (const socket of kept) socket.destroy();
       await thread.terminate();

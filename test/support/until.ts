@@ -2,7 +2,7 @@
 export async function until(condition: () => boolean, msMax = 300_000): Promise<void> {
   const end = performance.now() + msMax;
   while (!condition()) {
-    if (performance.now() > end) throw new Error(`not within ${String(msMax)} ms: ${condition.toString()}`);
+    if (performance.now() > end) throw new Error(`not within ${msMax} ms: ${condition.toString()}`);
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
 }

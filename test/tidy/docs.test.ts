@@ -32,7 +32,7 @@ describe('docs/rules.md', () => {
   const built = rules.filter((rule) => !rule.includes('**Not built yet.**'));
 
   test('numbers the rules without gaps, and says where each is enforced and tested', () => {
-    expect(rules.map((rule) => /^R\d+/.exec(rule)?.[0])).toEqual(rules.map((_, i) => `R${String(i + 1)}`));
+    expect(rules.map((rule) => /^R\d+/.exec(rule)?.[0])).toEqual(rules.map((_, i) => `R${i + 1}`));
     expect(built.filter((rule) => !/^- Enforced in .*`/m.test(rule) || !/^- Tested by .*`/m.test(rule))).toEqual([]);
   });
 

@@ -196,7 +196,7 @@ function faultOfTest(args: Command): string | undefined {
   const known = PLANTED_FAULTS.filter(
     (fault) => fault.isSeldom !== true && new RegExp(name).test(`finds: ${fault.name}`),
   );
-  return name === 'TEXT' || known.length === 1 ? undefined : `${String(known.length)} tests are named ${name}`;
+  return name === 'TEXT' || known.length === 1 ? undefined : `${known.length} tests are named ${name}`;
 }
 
 /** What `npm start` and `npm run monitor` print for `--help`, and the source of `npm run demo`. */

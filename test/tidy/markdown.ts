@@ -67,7 +67,7 @@ export function differences(page: Page, twin: Page): string[] {
   same('blocks of code', page.blocks.length, twin.blocks.length);
   page.blocks.forEach((block, i) => {
     const other = twin.blocks[i];
-    if (other !== undefined) same(`block ${String(i + 1)}`, essence(block), essence(other));
+    if (other !== undefined) same(`block ${i + 1}`, essence(block), essence(other));
   });
   missing('code', page.codes, twin.codes);
   missing('link', targetsOf(page), targetsOf(twin));

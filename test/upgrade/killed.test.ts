@@ -78,7 +78,7 @@ describe('opened by this build', () => {
 
 /** Of the first store, on the disk of a learner that does not run. */
 async function lastDigestOf(learner: number): Promise<{ version: number; digest: string }> {
-  const rows = new LmdbRows({ folder: join(folder.data, `learner-${String(learner)}`), isReadOnly: true });
+  const rows = new LmdbRows({ folder: join(folder.data, `learner-${learner}`), isReadOnly: true });
   const { number, next, sum } = readLogs(rows).logs.get(storeLog(1))!;
   const digest = toHex(rows.get(keys.checkpoint(number, Math.floor(next / CHECKPOINT_SLOTS)))!);
   await rows.close();

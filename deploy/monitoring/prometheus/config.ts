@@ -18,7 +18,7 @@ export interface PrometheusConfig {
 /** The text of `prometheus.yaml`. */
 export function prometheusConfig(options: PrometheusConfig): string {
   const { cluster, targets, ruleFiles, intervalSeconds = 5, tls } = options;
-  const interval = `${String(intervalSeconds)}s`;
+  const interval = `${intervalSeconds}s`;
   const config = {
     global: { scrape_interval: interval, evaluation_interval: interval, scrape_timeout: interval },
     rule_files: [ruleFiles],

@@ -131,12 +131,9 @@ async function onBallot(
   const ballot = readBallot(request.ballot, 'ballot');
   const members = own.history.find((each) => each.id === id)?.members;
   if (isFast(ballot) || ballot.proposer !== caller)
-    throw new SynodError('INVALID_ARGUMENT', `ballot is no classic ballot of acceptor ${String(caller)}`);
+    throw new SynodError('INVALID_ARGUMENT', `ballot is no classic ballot of acceptor ${caller}`);
   if (members?.some(({ acceptor }) => acceptor === caller) === false)
-    throw new SynodError(
-      'PERMISSION_DENIED',
-      `acceptor ${String(caller)} is no member of configuration ${id}: ask a member`,
-    );
+    throw new SynodError('PERMISSION_DENIED', `acceptor ${caller} is no member of configuration ${id}: ask a member`);
   const successor = request.successor === undefined ? undefined : readConfiguration(request.successor, 'successor');
   return writeRegister(await own.ballot(id, ballot, successor));
 }

@@ -326,7 +326,7 @@ export class Followers {
     if (acceptor !== own)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `this is acceptor ${String(own)}, and learner ${String(id)} has its address for acceptor ${String(acceptor)}. DNS may be late. If this lasts, correct --acceptors there`,
+        `this is acceptor ${own}, and learner ${id} has its address for acceptor ${acceptor}. DNS may be late. If this lasts, correct --acceptors there`,
       );
     const greeted = { learner: id, disk: learnerDisk };
     this.#requireOneDisk(greeted);
@@ -354,7 +354,7 @@ export class Followers {
   #endOldStreams(learner: number): void {
     const streams = [...this.#byToken.values()].filter((each) => each.greeted?.learner === learner);
     for (const old of streams.slice(0, -STREAMS_MAX))
-      this.#fail(old, new SynodError('ABORTED', `learner ${String(learner)} has opened newer streams`));
+      this.#fail(old, new SynodError('ABORTED', `learner ${learner} has opened newer streams`));
   }
 
   #requireOneDisk({ learner, disk }: Greeted): void {
@@ -362,7 +362,7 @@ export class Followers {
       if (greeted?.learner === learner && greeted.disk !== disk)
         throw new SynodError(
           'FAILED_PRECONDITION',
-          `learner ${String(learner)} is connected with disk ${greeted.disk}, and this is disk ${disk}: two processes have the same --id, or the one before has just gone`,
+          `learner ${learner} is connected with disk ${greeted.disk}, and this is disk ${disk}: two processes have the same --id, or the one before has just gone`,
         );
   }
 
@@ -371,7 +371,7 @@ export class Followers {
    * has closed nothing, but is silent.
    */
   #endOtherStarts(learner: number, incarnation: string | undefined): void {
-    const name = `learner ${String(learner)}`;
+    const name = `learner ${learner}`;
     for (const other of this.#byToken.values()) {
       if (other.greeted?.learner !== learner || other.incarnation === incarnation) continue;
       if (this.#ports.clock.now() - other.heardAt < HEARD_MS)

@@ -60,7 +60,7 @@ export class ListedAcceptors {
     if (++listed.doubted === DOUBTED_MAX || (isOther && listed.doubted === 1))
       this.#host.log.warn(
         { acceptor: peer.id, address: peer.address, start: told.start, error: trouble },
-        `a start of acceptor ${String(peer.id)} is not stored, because ${isOther ? 'another process' : 'nobody'} answers at its address (--acceptors)`,
+        `a start of acceptor ${peer.id} is not stored, because ${isOther ? 'another process' : 'nobody'} answers at its address (--acceptors)`,
       );
     return false;
   }

@@ -31,7 +31,7 @@ export class ListedLearners {
     if (this.#directory?.isFixed !== false || this.#directory.members.has(learner)) return;
     if (recorded.some((each) => each.learner === learner)) return;
     const why = this.#directory.trouble ?? 'if this lasts, check --id and --learners';
-    throw new SynodError('UNAVAILABLE', `DNS has not named learner ${String(learner)} to this acceptor yet: ${why}`);
+    throw new SynodError('UNAVAILABLE', `DNS has not named learner ${learner} to this acceptor yet: ${why}`);
   }
 
   /**

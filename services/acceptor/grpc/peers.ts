@@ -31,7 +31,7 @@ export class Peers {
   }
 
   member(acceptor: number, address: string): Member {
-    const key = `${String(acceptor)}@${address}`;
+    const key = `${acceptor}@${address}`;
     const known = this.#members.get(key) ?? {
       member: new Member('acceptor', acceptor, address, this.#host, FOR_VALUES),
       usedAt: 0,

@@ -198,7 +198,7 @@ async function onIntroduce(
   if (introduction.acceptor !== id || place === undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `acceptor ${String(id)} introduces acceptor ${String(introduction.acceptor)}, and the acceptors are ${places.map(({ acceptor }) => acceptor).join(', ')}`,
+      `acceptor ${id} introduces acceptor ${introduction.acceptor}, and the acceptors are ${places.map(({ acceptor }) => acceptor).join(', ')}`,
     );
   const isConfirmed =
     // A certificate with a number proves who speaks.

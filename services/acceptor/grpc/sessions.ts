@@ -109,7 +109,7 @@ export class Sessions {
       },
     });
     const session: Session = {
-      token: `${SESSION}${String(this.#next++)}`,
+      token: `${SESSION}${this.#next++}`,
       context,
       writer,
       stream,
@@ -193,7 +193,7 @@ export class Sessions {
     if (isTaken && this.#ports.isAtAddress?.(owner) !== true)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `proposer ${String(owner.proposer)} runs already, as start ${other.incarnation.slice(0, 8)} from ${before.context.peer}, ` +
+        `proposer ${owner.proposer} runs already, as start ${other.incarnation.slice(0, 8)} from ${before.context.peer}, ` +
           `and this is start ${owner.incarnation.slice(0, 8)}: two processes have the same --id`,
       );
     session.owner = owner;
@@ -205,7 +205,7 @@ export class Sessions {
         other === undefined
           ? 'it opened another session'
           : `another start of it, ${owner.incarnation}, connected ${isTaken ? 'from the address that --proposers gives' : 'while this one was silent'}`;
-      this.#fail(before, new SynodError('ABORTED', `proposer ${String(owner.proposer)}: ${what}`, 'unknown'));
+      this.#fail(before, new SynodError('ABORTED', `proposer ${owner.proposer}: ${what}`, 'unknown'));
     }
     session.stream.write(encodeSessionWelcome(this.#ports.core().welcome()));
     log.info(
@@ -254,7 +254,7 @@ export function newerThan(
   const own = newest?.number ?? 1;
   if (number <= own) return number < own ? newest : undefined;
   onAhead?.();
-  throw new SynodError('UNAVAILABLE', `this acceptor has not heard of configuration ${String(number)} yet`);
+  throw new SynodError('UNAVAILABLE', `this acceptor has not heard of configuration ${number} yet`);
 }
 
 /** The start of a proposer that a header names. Refuses other roles, clusters and configurations (R7). */
@@ -272,7 +272,7 @@ export function checkOwner(message: ToAcceptor, owner: Owner): void {
   if (ownedBy(ballot, owner)) return;
   throw new SynodError(
     'INVALID_ARGUMENT',
-    `${message.kind}.ballot ${formatBallot(ballot)} does not belong to proposer ${String(owner.proposer)} in its start ${owner.incarnation}`,
+    `${message.kind}.ballot ${formatBallot(ballot)} does not belong to proposer ${owner.proposer} in its start ${owner.incarnation}`,
   );
 }
 
@@ -293,7 +293,7 @@ export function busy(accept: Accept): Rejected {
 export function tooSlow(queuedBytes: number): SynodError {
   return new SynodError(
     'RESOURCE_EXHAUSTED',
-    `${String(queuedBytes)} bytes wait for this stream and more do not fit (stream.queue.bytes); connect again and read faster`,
+    `${queuedBytes} bytes wait for this stream and more do not fit (stream.queue.bytes); connect again and read faster`,
     'unknown',
   );
 }

@@ -176,7 +176,7 @@ class AcceptorProcess implements RunningAcceptor {
   get core(): Core {
     const { core, silentBecause = '' } = this.configurations;
     if (core !== undefined) return core;
-    const who = `acceptor ${String(this.#config.id)} does not take part`;
+    const who = `acceptor ${this.#config.id} does not take part`;
     throw new SynodError('UNAVAILABLE', silentBecause.startsWith(who) ? silentBecause : `${who}: ${silentBecause}`);
   }
 
@@ -421,9 +421,8 @@ class AcceptorProcess implements RunningAcceptor {
     const { isMember, isComplete, number, copied, logs, speaks, trouble } = this.configurations.standing;
     if (!isMember || isComplete) return undefined;
     const stuck = speaks && trouble !== '' ? `; ${trouble}` : '';
-    const done =
-      logs === 0 ? 'it has listed no logs to copy so far' : `it has copied ${String(copied)} of ${String(logs)} logs`;
-    return `not yet; ${done} for configuration ${String(number)}${stuck}`;
+    const done = logs === 0 ? 'it has listed no logs to copy so far' : `it has copied ${copied} of ${logs} logs`;
+    return `not yet; ${done} for configuration ${number}${stuck}`;
   }
 
   /** Why nothing becomes durable at the moment; undefined if nothing is wrong. */

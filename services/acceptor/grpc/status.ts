@@ -121,14 +121,14 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     // While a log is written, its last slots are always on their way to the disks.
     const heldTo = log.holders.map((h) => h.held).sort((a, b) => b - a)[wanted - 1] ?? 0;
     const lacking = slotsText(Math.max(log.floor, heldTo), log.highest);
-    return `${lacking}: held by ${String(held)} of ${String(wanted)} learner disks (trim.holders)`;
+    return `${lacking}: held by ${held} of ${wanted} learner disks (trim.holders)`;
   }
   const compared = `learners compare digests every ${String(CHECKPOINT_SLOTS)} slots`;
   const agreedTo = log.holders.map((h) => h.agreed).sort((a, b) => b - a)[wanted - 1] ?? 0;
   // The slots since the last comparison are always kept; more than that, with one comparison under way, is worth a look.
   return end - agreedTo < 2 * CHECKPOINT_SLOTS
-    ? `${slots}: held by ${String(held)} learner disks, dropped after the next comparison (${compared})`
-    : `${slots}: held by ${String(held)} learner disks, whose digests agree below slot ${String(agreedTo)} only (${compared})`;
+    ? `${slots}: held by ${held} learner disks, dropped after the next comparison (${compared})`
+    : `${slots}: held by ${held} learner disks, whose digests agree below slot ${agreedTo} only (${compared})`;
 }
 
 /** The logs that get no new slots because they have used their part. */
@@ -191,5 +191,5 @@ export function lostWith(machine: Acceptor, disk: string): { known: boolean; los
 
 /** The slots from `first` to `last`, both included. */
 function slotsText(first: number, last: number): string {
-  return first === last ? `slot ${String(first)}` : `slots ${String(first)} to ${String(last)}`;
+  return first === last ? `slot ${first}` : `slots ${first} to ${last}`;
 }

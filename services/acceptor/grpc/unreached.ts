@@ -97,7 +97,7 @@ async function unreachedBy(
     };
     try {
       const effect = await effectOn({ role, connection: member.connection, header, timeoutMs, onSilence }, change);
-      return [{ who: `${role} ${String(id)}`, ...effect }];
+      return [{ who: `${role} ${id}`, ...effect }];
     } catch (error) {
       onSilence(error);
       return [];
@@ -134,7 +134,7 @@ async function effectOn(asking: Asking, { present, planned }: Succession): Promi
   const said = await Promise.all(newcomers.map((newcomer) => troubleWith(asking, newcomer)));
   const troubles = newcomers.flatMap(({ acceptor }, at) => {
     const trouble = said[at] ?? '';
-    return trouble === '' ? [] : [`does not reach acceptor ${String(acceptor)} (${shortened(trouble)})`];
+    return trouble === '' ? [] : [`does not reach acceptor ${acceptor} (${shortened(trouble)})`];
   });
   // The change takes nothing from a member that is cut off from all. One that has just started has no links yet.
   const matters = troubles.length > 0 && (heard.length > 0 || (await reachesAny(asking, present)));

@@ -105,7 +105,7 @@ export class Changes {
     if (isSameChange(chosen, planned)) return chosen;
     throw new SynodError(
       'ABORTED',
-      `another change came first: configuration ${String(chosen.number)} (${changeText(this.#own.history, chosen)}, by ${chosen.by}). See whether yours is still needed`,
+      `another change came first: configuration ${chosen.number} (${changeText(this.#own.history, chosen)}, by ${chosen.by}). See whether yours is still needed`,
     );
   }
 
@@ -151,10 +151,7 @@ export class Changes {
   async #replace(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     this.#isReplacing = true;
     try {
-      return await this.change(
-        await this.#replacementOf(lost),
-        `acceptor ${String(this.#own.acceptor)} (replace.after)`,
-      );
+      return await this.change(await this.#replacementOf(lost), `acceptor ${this.#own.acceptor} (replace.after)`);
     } finally {
       this.#isReplacing = false;
     }
@@ -186,7 +183,7 @@ export class Changes {
     if (first === undefined) return undefined;
     return new SynodError(
       'FAILED_PRECONDITION',
-      `${first}${others.length === 0 ? '' : ` (one of ${String(others.length + 1)} objections)`}. Open the network, or make the change (${changeText([present], planned)}) with synodctl and --force`,
+      `${first}${others.length === 0 ? '' : ` (one of ${others.length + 1} objections)`}. Open the network, or make the change (${changeText([present], planned)}) with synodctl and --force`,
     );
   }
 
@@ -249,7 +246,7 @@ export class Changes {
     if (isThere && hasBothQuorums(quorum, setOf(answers))) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `configuration ${String(successor.number)} (${changeText(this.#own.history, successor)}) needs its new members and a quorum (${quorum.name}), and these are not ready: ${failures.join('; ')}`,
+      `configuration ${successor.number} (${changeText(this.#own.history, successor)}) needs its new members and a quorum (${quorum.name}), and these are not ready: ${failures.join('; ')}`,
     );
   }
 
@@ -321,7 +318,7 @@ export class Changes {
     if (isEnough(answers)) return answers;
     throw new SynodError(
       'UNAVAILABLE',
-      `too few acceptors of configuration ${String(present.number)} agree to a change (${quorum.name}): ${withoutReplaceAdvice(failures.join('; '))}`,
+      `too few acceptors of configuration ${present.number} agree to a change (${quorum.name}): ${withoutReplaceAdvice(failures.join('; '))}`,
     );
   }
 
@@ -335,7 +332,7 @@ export class Changes {
 function inTheWay(present: Configuration, found: Configuration, cause: unknown): SynodError {
   return new SynodError(
     'FAILED_PRECONDITION',
-    `configuration ${String(found.number)} (${changeText([present], found)}) may be chosen, so no other change can be made, and the cluster goes on as it is. ` +
+    `configuration ${found.number} (${changeText([present], found)}) may be chosen, so no other change can be made, and the cluster goes on as it is. ` +
       `Acceptors that it names do not run: ${messageOf(cause)}. ${WAY_OUT}`,
   );
 }

@@ -181,7 +181,7 @@ export class Configurations implements Own, Peer {
   get #ownReason(): string | undefined {
     if (this.core !== undefined) return this.core.membership.silentBecause ?? this.#overtaken.because(this.#number);
     if (!this.#isMember) return whyNoMember(this, this.history, this.#refusal);
-    return this.#journals.trouble ?? `it is beginning its journal for configuration ${String(this.#number)}`;
+    return this.#journals.trouble ?? `it is beginning its journal for configuration ${this.#number}`;
   }
 
   get standing(): Standing {
@@ -440,10 +440,7 @@ export class Configurations implements Own, Peer {
     const part = this.partIn(named);
     if (part !== undefined) return part;
     const why = isAhead() && this.#journals.trouble !== undefined ? ` yet: ${this.#journals.trouble}` : '';
-    throw new SynodError(
-      'NOT_FOUND',
-      `${this.#name} has no part in configuration ${String(number)} (${named.id})${why}`,
-    );
+    throw new SynodError('NOT_FOUND', `${this.#name} has no part in configuration ${number} (${named.id})${why}`);
   }
 
   /** R5 holds in each configuration, also in a closed one. `isDoubted`: the caller may not be who it says, so nothing is taken from it. */
@@ -457,10 +454,7 @@ export class Configurations implements Own, Peer {
     this.learn(history);
     const newest = this.history.at(-1);
     if (reserve && newest?.id !== history.at(-1)?.id)
-      throw new SynodError(
-        'FAILED_PRECONDITION',
-        `${this.#name} knows another configuration than number ${String(number)}`,
-      );
+      throw new SynodError('FAILED_PRECONDITION', `${this.#name} knows another configuration than number ${number}`);
     // It could not inherit, and a configuration that is chosen cannot be taken back.
     if (reserve && newest !== undefined && !this.#isMember && !(await this.contacts.reachesQuorum(newest)))
       throw new SynodError(
@@ -511,10 +505,10 @@ export class Configurations implements Own, Peer {
       .map((each) => (each <= stored && this.#isComplete(each) ? this.#parts.get(each) : undefined))
       .find((each) => each !== undefined && each.core.membership.silentBecause === undefined);
     if (part !== undefined && number > 1 && stored >= number) return part.handOver;
-    throw new SynodError('UNAVAILABLE', `it has nothing to hand over for configuration ${String(number)}`);
+    throw new SynodError('UNAVAILABLE', `it has nothing to hand over for configuration ${number}`);
   }
 
   get #name(): string {
-    return `acceptor ${String(this.acceptor)}`;
+    return `acceptor ${this.acceptor}`;
   }
 }

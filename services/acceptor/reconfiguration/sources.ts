@@ -120,7 +120,7 @@ export class Sources {
     if (isEnough(answers)) return new Map((complete ? [complete] : answers).map(([at, answer]) => [at, answer]));
     throw new SynodError(
       'UNAVAILABLE',
-      `too few acceptors of configuration ${String(this.#own.number - 1)} hand over their logs, and no other member has them all: ${failures.join('; ')}`,
+      `too few acceptors of configuration ${this.#own.number - 1} hand over their logs, and no other member has them all: ${failures.join('; ')}`,
     );
   }
 

@@ -101,7 +101,7 @@ function validityOf(authority: X509Certificate, now: Date, days: number | undefi
   if (days !== undefined && wanted > until.getTime())
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `a certificate for ${String(days)} days would outlive its authority, which is valid until ${dayText(until)}: give fewer --days, or none`,
+      `a certificate for ${days} days would outlive its authority, which is valid until ${dayText(until)}: give fewer --days, or none`,
     );
   return {
     from: new Date(Math.max(now.getTime() - EARLIER_MS, from.getTime())),

@@ -82,7 +82,7 @@ export function refuseExisting(dir: string, names: readonly string[]): void {
   const files = names.flatMap((name) => [fileOf(dir, name, 'crt'), fileOf(dir, name, 'key')]);
   const [first, ...more] = files.filter((file) => existsSync(file));
   if (first === undefined) return;
-  const others = more.length === 0 ? '' : ` and ${String(more.length)} more of the files`;
+  const others = more.length === 0 ? '' : ` and ${more.length} more of the files`;
   throw new SynodError(
     'ALREADY_EXISTS',
     `${first}${others} that this would make ${more.length === 0 ? 'is' : 'are'} there already, and nothing is written over: ` +

@@ -56,7 +56,7 @@ function timeWarnings({ from, until }: Facts, now: Date): string[] {
   if (until <= now) return [`it expired on ${dayText(until)}`];
   if (from > now) return [`it is not valid before ${from.toISOString()}`];
   const days = (until.getTime() - now.getTime()) / DAY_MS;
-  return days < SOON_DAYS ? [`it expires on ${dayText(until)}, in less than ${String(Math.ceil(days))} days`] : [];
+  return days < SOON_DAYS ? [`it expires on ${dayText(until)}, in less than ${Math.ceil(days)} days`] : [];
 }
 
 /** `acceptor-3.key` beside `acceptor-3.crt`, and why it is not the certificate's; undefined where there is none. */

@@ -176,7 +176,7 @@ function listedMembers(options: CertOptions): [string, string[]][] {
     if (!list.success)
       throw new UsageError(`${flag} ${list.error.issues[0]?.message ?? 'is wrong'}, not ${JSON.stringify(given)}`);
     return [...list.data].map(([id, address]): [string, string[]] => [
-      `${role}/${String(id)}`,
+      `${role}/${id}`,
       hostsOf([parseHostPort(address)?.host ?? address]),
     ]);
   });
@@ -235,7 +235,7 @@ export function showCertificates(files: readonly string[], { json }: CertOptions
 }
 
 function reportLines({ file, id, hosts, from, until, daysLeft, signedBy, fingerprint, key }: Report): string[] {
-  const left = daysLeft < 0 ? 'expired' : `${String(daysLeft)} days left`;
+  const left = daysLeft < 0 ? 'expired' : `${daysLeft} days left`;
   const keyText = key === null ? 'not beside it' : `${key.file} ${key.fits ? 'fits' : 'does not fit'}`;
   return [
     file,

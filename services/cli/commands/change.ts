@@ -62,7 +62,7 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
   } catch (error) {
     const why = io.signal.aborted ? 'interrupted' : messageOf(error);
     throw new PartialError(
-      `${why}. Configuration ${String(chosen.number)} is agreed, and the acceptors finish the change by themselves. ` +
+      `${why}. Configuration ${chosen.number} is agreed, and the acceptors finish the change by themselves. ` +
         'Delete no disk yet: run this command again to see when it is done',
       EXIT.unknown,
       { number: chosen.number },
@@ -127,7 +127,7 @@ function plannedJson(plan: Plan): object {
 
 function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
   return [
-    `That was the last change: configuration ${String(last.number)}, by ${last.by} at ${whenOf(last) ?? '–'}. Nothing new is begun.`,
+    `That was the last change: configuration ${last.number}, by ${last.by} at ${whenOf(last) ?? '–'}. Nothing new is begun.`,
     ...(replace.length === 0
       ? []
       : ['To replace a disk once more, start its acceptor with an empty data folder first.']),
@@ -144,7 +144,7 @@ async function agree(
   if (unreached !== undefined && force !== true)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${unreached.by} does not reach acceptor ${String(unreached.acceptor)}: open the network first, or give --force`,
+      `${unreached.by} does not reach acceptor ${unreached.acceptor}: open the network first, or give --force`,
     );
   const stops = risksOf(plan).find(({ kind }) => kind === 'stops' || kind === 'unlearned');
   if (stops !== undefined && force !== true)
@@ -174,13 +174,13 @@ function teller(chosen: Configuration, { data }: ChangeOptions, { io, json, endp
   const linesOf = progressLines();
   let isClosed = false;
   if (json) io.out(JSON.stringify({ stage: 'agreed', number, configuration: chosen }));
-  else io.out(`agreed   configuration ${String(number)} (${chosen.id})`);
+  else io.out(`agreed   configuration ${number} (${chosen.id})`);
   return (progress, view) => {
     const { stage, members } = progress;
     if (!isClosed && stage !== 'agreed') {
       isClosed = true;
       if (json) io.out(JSON.stringify({ stage: 'closed', number }));
-      else io.out(`closed   configuration ${String(number - 1)} decides nothing any more`);
+      else io.out(`closed   configuration ${number - 1} decides nothing any more`);
     }
     if (stage !== 'done') {
       const step = isClosed ? 'copying' : 'closing';

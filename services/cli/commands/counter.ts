@@ -45,7 +45,7 @@ export async function clearCounters(
   while (more === true) {
     const next = await execute({ clear: prefix }, context).catch((error: unknown) => {
       const why = context.io.signal.aborted ? 'interrupted' : messageOf(error);
-      const message = `${why}. At least ${String(value)} counters are removed: run the same again`;
+      const message = `${why}. At least ${value} counters are removed: run the same again`;
       throw new PartialError(message, EXIT.unknown);
     });
     value += next.value;
@@ -81,13 +81,13 @@ async function change(name: string, command: CounterCommand, context: Context): 
   else {
     const isBeyond = 'add' in command && !Number.isSafeInteger(value + command.by);
     const why = isBeyond ? 'counters go from −(2^53 − 1) to 2^53 − 1' : 'the condition does not hold';
-    context.io.err(`${showName(name)} is ${String(value)} and was not changed: ${why}`);
+    context.io.err(`${showName(name)} is ${value} and was not changed: ${why}`);
   }
   return done ? OK : EXIT.refused;
 }
 
 function print(name: string, value: number, { io, json }: Context): void {
-  io.out(json ? JSON.stringify({ name, value }) : `${showName(name)} ${String(value)}`);
+  io.out(json ? JSON.stringify({ name, value }) : `${showName(name)} ${value}`);
 }
 
 async function execute(command: CounterCommand, context: Context): Promise<CounterResult> {

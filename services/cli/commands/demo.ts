@@ -43,7 +43,7 @@ export async function demo(name: string, options: DemoOptions, given: Context, k
         // A cluster that was started for the demonstration ends with it.
         if (kill === undefined && stage.unhealed.length > 0)
           io.err(
-            `no answer from ${stage.unhealed.map(memberName).join(', ')}: faults there may last up to ${String(stage.faultMs / 60_000)} minutes; end them with synodctl fault heal`,
+            `no answer from ${stage.unhealed.map(memberName).join(', ')}: faults there may last up to ${stage.faultMs / 60_000} minutes; end them with synodctl fault heal`,
           );
         // Also if it failed: the picture then shows how far it came.
         if (svg !== undefined) writePicture(svg, found.caption ?? found.about.en, stage);

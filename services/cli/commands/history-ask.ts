@@ -33,7 +33,7 @@ export async function askAll(
   if (told.every(({ last }) => last === undefined) && failed !== undefined) throw failed.error;
   // One process may answer at two addresses.
   const processes = told.map(({ proposer, last }) =>
-    last === undefined ? '' : `${String(proposer)} ${String(last.header?.incarnation)}`,
+    last === undefined ? '' : `${proposer} ${String(last.header?.incarnation)}`,
   );
   return told.filter(({ last }, at) => last === undefined || processes.indexOf(processes[at] ?? '') === at);
 }
@@ -67,10 +67,9 @@ async function askOne(
 
 /** How many records a proposer keeps, and since when. */
 export function keptText({ proposer, last, trouble }: Told): string {
-  if (last === undefined) return `without proposer ${String(proposer)}: ${trouble ?? ''}`;
-  const all =
-    ['no proposal: none has', 'the one proposal that'][last.ended] ?? `all ${String(last.ended)} proposals that`;
-  const some = `the last ${String(last.kept)} of ${String(last.ended)} proposals that`;
+  if (last === undefined) return `without proposer ${proposer}: ${trouble ?? ''}`;
+  const all = ['no proposal: none has', 'the one proposal that'][last.ended] ?? `all ${last.ended} proposals that`;
+  const some = `the last ${last.kept} of ${last.ended} proposals that`;
   const kept = `${last.kept === last.ended ? all : some} ended there`;
-  return `proposer ${String(proposer)}, up ${ageText(last.uptimeMs)}, keeps ${kept}`;
+  return `proposer ${proposer}, up ${ageText(last.uptimeMs)}, keeps ${kept}`;
 }

@@ -117,15 +117,15 @@ function sendingText(sending: Sending, protocol: HistoryRow['protocol']): string
     sending;
   const who =
     forwardedBy === null
-      ? `asked of proposer ${String(proposer)}${retry ? ' as a retry' : ''}`
-      : `forwarded by proposer ${String(forwardedBy)} to proposer ${String(proposer)}`;
+      ? `asked of proposer ${proposer}${retry ? ' as a retry' : ''}`
+      : `forwarded by proposer ${forwardedBy} to proposer ${proposer}`;
   const how =
     code === null
-      ? `${end}${slot === null ? '' : ` in slot ${String(slot)}`}${ballot === null ? '' : ` at ${ballot}`}${leader === null ? '' : `, led by proposer ${String(leader)}`}`
+      ? `${end}${slot === null ? '' : ` in slot ${slot}`}${ballot === null ? '' : ` at ${ballot}`}${leader === null ? '' : `, led by proposer ${leader}`}`
       : `${end}, outcome ${outcome ?? 'unknown'}: ${message ?? ''} (${code})`;
-  const also = otherSlot === null ? '' : `, sent in slot ${String(otherSlot)} before`;
+  const also = otherSlot === null ? '' : `, sent in slot ${otherSlot} before`;
   const times =
-    protocol === 'basic' ? countText(rounds, 'ballot') : rounds === 1 ? 'sent once' : `sent ${String(rounds)} times`;
+    protocol === 'basic' ? countText(rounds, 'ballot') : rounds === 1 ? 'sent once' : `sent ${rounds} times`;
   return `${timeText(sending.at, true)}  ${who}: ${how}, after ${ms.toFixed(1)} ms, ${times}${also}`;
 }
 
@@ -142,7 +142,7 @@ function verdict(row: HistoryRow | undefined, slot: number | null, learners: rea
   if (applied) return `It is chosen in slot ${String(slot)} and applied, once.`;
   if (found.length > 0)
     return `It is chosen in slot ${String(slot)}, where learners refused it: it had no effect in that slot.`;
-  if (slot !== null) return `It is chosen in slot ${String(slot)}; no learner that answers shows it.`;
+  if (slot !== null) return `It is chosen in slot ${slot}; no learner that answers shows it.`;
   const unseen = 'no learner that answers shows it in the slots that were searched';
   // Its client may have sent it again, to a proposer that does not answer or has no record of it.
   if (row?.best.outcome === 'none')
@@ -217,16 +217,16 @@ function learnerText(
   { learner, found, applied, from, to, droppedBelow, trouble }: AtLearner,
   slot: number | null,
 ): string {
-  const who = `learner ${String(learner)}`;
+  const who = `learner ${learner}`;
   if (applied === null) return `${who} cannot say: ${trouble ?? ''}`;
   if (found.length > 0)
-    return `${who}: ${found.map((each) => `slot ${String(each.slot)} ${each.effect}${each.ballot === null ? '' : ` at ${each.ballot}`}`).join(', ')}`;
+    return `${who}: ${found.map((each) => `slot ${each.slot} ${each.effect}${each.ballot === null ? '' : ` at ${each.ballot}`}`).join(', ')}`;
   if (slot !== null && applied <= slot)
-    return `${who}: has applied the slots below ${String(applied)} so far, and this one not yet`;
-  const where = to > from ? ` in slots ${String(from)} to ${String(to - 1)}` : '';
+    return `${who}: has applied the slots below ${applied} so far, and this one not yet`;
+  const where = to > from ? ` in slots ${from} to ${to - 1}` : '';
   const dropped =
-    droppedBelow === null ? '' : `; the slots below ${String(droppedBelow)} are dropped, and it may have been in one`;
-  return `${who}: does not have it${where}${dropped}; has applied the slots below ${String(applied)}`;
+    droppedBelow === null ? '' : `; the slots below ${droppedBelow} are dropped, and it may have been in one`;
+  return `${who}: does not have it${where}${dropped}; has applied the slots below ${applied}`;
 }
 
 // ── acceptors ───────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -250,14 +250,14 @@ function acceptorText(
   { acceptor, highest, promised, watermark, floor, trouble }: AtAcceptor,
   slot: number | null,
 ): string {
-  const who = `acceptor ${String(acceptor)}`;
+  const who = `acceptor ${acceptor}`;
   if (trouble !== null) return `${who} does not answer: ${trouble}`;
   if (watermark === null) return `${who}: does not know the log`;
   const ballot = promised === null ? '' : `, promised ${promised}`;
-  const reach = highest === null ? 'never voted' : `its votes reach slot ${String(highest)}`;
+  const reach = highest === null ? 'never voted' : `its votes reach slot ${highest}`;
   const dropped =
     slot !== null && floor !== null && slot < floor
-      ? `; it dropped its vote for slot ${String(slot)}, because learners hold the value`
+      ? `; it dropped its vote for slot ${slot}, because learners hold the value`
       : '';
-  return `${who}: ${reach}, knows those below ${String(watermark)} to be chosen${ballot}${dropped}`;
+  return `${who}: ${reach}, knows those below ${watermark} to be chosen${ballot}${dropped}`;
 }

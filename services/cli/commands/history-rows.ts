@@ -137,12 +137,12 @@ function notesOf(row: HistoryRow): string[] {
     kind === 'decree' || (kind === 'proposal' && protocol === 'fast') ? protocol : kind === 'proposal' ? '' : kind,
     kind === 'session' && best.code !== null ? 'a client sends no value without it' : '',
     told !== null && told.proposer !== best.leader && best.leader !== null
-      ? `forwarded by proposer ${String(told.proposer)}`
+      ? `forwarded by proposer ${told.proposer}`
       : '',
-    asked > 1 ? `sent ${String(asked)} times` : '',
+    asked > 1 ? `sent ${asked} times` : '',
     told !== null && told.end !== best.end ? `its client was told ${told.end}` : '',
     best.othersValue ? 'another value won' : '',
-    best.otherSlot === null ? '' : `sent in slot ${String(best.otherSlot)}, too`,
+    best.otherSlot === null ? '' : `sent in slot ${best.otherSlot}, too`,
     best.message === null ? '' : `${best.code ?? ''}: ${best.message}`,
   ].filter((note) => note !== '');
 }

@@ -59,7 +59,7 @@ export async function history(options: HistoryOptions, given: Context): Promise<
 
 /** `hasHidden`: there are records, but only of sessions that were opened. */
 function noneText(log: string | undefined, slot: number | undefined, hasHidden: boolean): string {
-  const inSlot = slot === undefined ? '' : ` in slot ${String(slot)}`;
+  const inSlot = slot === undefined ? '' : ` in slot ${slot}`;
   const which = log === undefined ? '' : ` for log ${showLine(JSON.stringify(log))}${inSlot}`;
   const none = `There is no proposal to show${which}`;
   if (hasHidden) return `${none}; --all also shows the openings of sessions.`;
@@ -104,7 +104,7 @@ function oneOf(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | 
   if (fitting.length <= 1) return fitting[0];
   const some = fitting.slice(-5).map((row) => `${row.id} in log ${JSON.stringify(row.log)}`);
   throw new UsageError(
-    `--id fits ${String(fitting.length)} proposals: give more of ${formatProposalId({ client: id.client, session: id.session ?? 0, sequence: id.sequence ?? 0 })}, or --log; for example ${some.join(', ')}`,
+    `--id fits ${fitting.length} proposals: give more of ${formatProposalId({ client: id.client, session: id.session ?? 0, sequence: id.sequence ?? 0 })}, or --log; for example ${some.join(', ')}`,
   );
 }
 
@@ -169,5 +169,5 @@ function countRow(count: ProposalCount): CountRow {
 function countText({ protocol, end, code, outcome, count, message }: CountRow): string {
   const reason = code === null ? '' : ` ${code}, outcome ${outcome ?? 'unknown'}; the last: ${message ?? ''}`;
   const how = protocol === 'multi' ? '' : ` (${protocol})`;
-  return `${String(count)} ${end === 'known' ? 'already chosen' : end}${how}${reason}`;
+  return `${count} ${end === 'known' ? 'already chosen' : end}${how}${reason}`;
 }

@@ -62,19 +62,19 @@ async function eachJournal(
   // A crash during a change can leave a part of an old journal.
   const found = all.filter((number) => state === undefined || !isObsolete(state, number));
   for (const number of all.filter((each) => !found.includes(each)))
-    io.err(`the journal of configuration ${String(number)} is no longer needed, and a start deletes it unread`);
+    io.err(`the journal of configuration ${number} is no longer needed, and a start deletes it unread`);
   const newest = state?.history.at(-1)?.number;
   const needed = newest === undefined ? [] : (state?.journals ?? []).map(({ number }) => number);
   const lost = needed.find((number) => !found.includes(number));
   if (lost !== undefined) {
-    io.err(`synodctl: ${folder}: the journal of configuration ${String(lost)} is missing. ${REPLACE_DISK}`);
+    io.err(`synodctl: ${folder}: the journal of configuration ${lost} is missing. ${REPLACE_DISK}`);
     return EXIT.damaged;
   }
   if (found.length === 0 && all.length > 0) return EXIT.ok;
   if (found.length === 0 && newest !== undefined)
     throw new SynodError(
       'NOT_FOUND',
-      `${folder} belongs to a spare, which knows configuration ${String(newest)} and has no journal`,
+      `${folder} belongs to a spare, which knows configuration ${newest} and has no journal`,
     );
   const stamp = found.length === 0 ? await readStamp(disk) : undefined;
   if (stamp?.role === 'acceptor' && stamp.begun) {
@@ -84,18 +84,18 @@ async function eachJournal(
   let code: number = EXIT.ok;
   let left = found.length;
   for (const number of found.length === 0 ? [1] : found) {
-    if (json !== true && (found.length > 1 || number > 1)) io.out(`the journal of configuration ${String(number)}`);
+    if (json !== true && (found.length > 1 || number > 1)) io.out(`the journal of configuration ${number}`);
     try {
       const own = await run(number);
       code = Math.max(code, own);
       if (own === EXIT.damaged && (await startsWithout(disk, state, number)))
         io.err(
-          `but the acceptor has no record of using that journal, and starts without it. Unless its file "configurations" was put back from a copy, keep the disk, and move only the files configuration-${String(number)}.* away`,
+          `but the acceptor has no record of using that journal, and starts without it. Unless its file "configurations" was put back from a copy, keep the disk, and move only the files configuration-${number}.* away`,
         );
     } catch (error) {
       // An acceptor that runs makes one journal and deletes another during a change.
       if (--left <= 0 || !(error instanceof SynodError) || error.code !== 'NOT_FOUND') throw error;
-      io.err(`the journal of configuration ${String(number)} was deleted meanwhile, or has not begun`);
+      io.err(`the journal of configuration ${number} was deleted meanwhile, or has not begun`);
     }
   }
   return code;
@@ -114,7 +114,7 @@ async function withoutReserved(disk: Disk, state: ConfigurationState | undefined
   if (state === undefined || last === undefined || isObsolete(state, last)) return all;
   if (!(await isSpoiledReserve(disk, state, last))) return all;
   io.err(
-    `the journal of configuration ${String(last)} is damaged, but was only made ready for a change; the next change makes it anew`,
+    `the journal of configuration ${last} is damaged, but was only made ready for a change; the next change makes it anew`,
   );
   return all.slice(0, -1);
 }
@@ -157,7 +157,7 @@ async function damageBeside(
   const stamp = await readStamp(disk);
   if (stamp === undefined) return lostStampError().message;
   if (owner !== undefined && !sameIdentity(owner, identityOf(stamp)))
-    return `identity.json names acceptor ${String(stamp.id)} of cluster ${stamp.cluster}, disk ${stamp.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
+    return `identity.json names acceptor ${stamp.id} of cluster ${stamp.cluster}, disk ${stamp.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
   try {
     await checkStamp(disk);
     await requireUnrefused(disk);
@@ -230,7 +230,7 @@ function reportLines(folder: string, report: JournalReport, isDamagedBeside: boo
   const owner =
     identity === undefined
       ? 'unknown owner'
-      : `acceptor ${String(identity.acceptor)} of cluster ${identity.cluster}, disk ${identity.disk}`;
+      : `acceptor ${identity.acceptor} of cluster ${identity.cluster}, disk ${identity.disk}`;
   const rows = segments.map((each) => [
     each.name,
     String(each.first),
@@ -240,7 +240,7 @@ function reportLines(folder: string, report: JournalReport, isDamagedBeside: boo
   ]);
   return [
     `${folder}: ${owner}`,
-    `${String(records)} records with ${String(entries)} entries, positions ${String(first)} to ${String(newest)}`,
+    `${records} records with ${entries} entries, positions ${first} to ${newest}`,
     ...(rows.length === 0 ? [] : table(['segment', 'first', 'used', 'size', 'head'], rows)),
     ...(report.isBeingWritten === true ? [STILL_WRITING] : []),
     `verdict: ${isDamagedBeside ? 'refused (a file beside the journal)' : verdictText(verdict)}`,
@@ -249,7 +249,7 @@ function reportLines(folder: string, report: JournalReport, isDamagedBeside: boo
 
 function verdictText(verdict: Verdict): string {
   const { kind, ...where } = verdict;
-  const details = Object.entries(where).map(([name, value]) => `${name} ${String(value)}`);
+  const details = Object.entries(where).map(([name, value]) => `${name} ${value}`);
   return details.length === 0 ? kind : `${kind} (${details.join(', ')})`;
 }
 
@@ -257,9 +257,9 @@ function itemLine(item: DumpItem): string {
   const place = `${String(item.segment).padStart(4)} ${String(item.offset).padStart(10)}`;
   switch (item.kind) {
     case 'segment':
-      return `${place}  segment from position ${String(item.first)}: ${item.text}`;
+      return `${place}  segment from position ${item.first}: ${item.text}`;
     case 'mark':
-      return `${place}  mark: synced ${String(item.synced)}, oldest ${String(item.oldest)}`;
+      return `${place}  mark: synced ${item.synced}, oldest ${item.oldest}`;
     case 'head':
       return `${place}  head: ${recordText(decodeRecord(item.bytes))}`;
     case 'entry':

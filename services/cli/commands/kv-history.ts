@@ -37,11 +37,11 @@ export async function showKeyHistory(given: string, options: FormOptions, contex
       count++;
       const rev = Number(revision);
       if (kv === undefined)
-        io.out(json ? JSON.stringify({ type: 'del', ...jsonKey(key), revision: rev }) : `${String(rev)}\tdel`);
+        io.out(json ? JSON.stringify({ type: 'del', ...jsonKey(key), revision: rev }) : `${rev}\tdel`);
       else if (json) io.out(JSON.stringify({ type: 'put', ...jsonKeyValue(kv, form) }));
       else {
         const lease = kv.lease === 0n ? '' : `\t(lease ${leaseText(kv.lease)})`;
-        io.out(`${String(rev)}\tput\t${showBytes(kv.value, form)}${lease}`);
+        io.out(`${rev}\tput\t${showBytes(kv.value, form)}${lease}`);
       }
     }
   });
@@ -135,8 +135,7 @@ export async function diffKey(
     io.err(`there is no key ${showKey(key)} at either revision`);
     return EXIT.refused;
   }
-  const title = (kv: KeyValue | undefined): string =>
-    kv === undefined ? 'absent' : `revision ${String(kv.modRevision)}`;
+  const title = (kv: KeyValue | undefined): string => (kv === undefined ? 'absent' : `revision ${kv.modRevision}`);
   io.out(`--- ${showKey(key)}  ${title(before)}`);
   io.out(`+++ ${showKey(key)}  ${title(after)}`);
   for (const line of differences(before?.value, after?.value, form)) io.out(showLine(line));
@@ -166,6 +165,6 @@ export function changedLines(before: readonly string[], after: readonly string[]
   while (end < shorter - start && before.at(-1 - end) === after.at(-1 - end)) end++;
   const [old, fresh] = [before.slice(start, before.length - end), after.slice(start, after.length - end)];
   if (old.length + fresh.length === 0) return [];
-  const place = start + end === 0 ? [] : [`@@ line ${String(start + 1)} @@`];
+  const place = start + end === 0 ? [] : [`@@ line ${start + 1} @@`];
   return [...place, ...old.map((line) => `- ${line}`), ...fresh.map((line) => `+ ${line}`)];
 }

@@ -53,7 +53,7 @@ export async function lock(
       const env = { ...io.env, ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
       const code = await runCommand(program, args, { ...io, env }, held);
       if (!held.isLost) return code;
-      const after = `Its command ended with code ${String(code)}, and may not have finished its work`;
+      const after = `Its command ended with code ${code}, and may not have finished its work`;
       throw new LostError(`${lostText(wish.what, held)}. ${after}`);
     }
     io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showKey(key)}, until Ctrl-C`);
@@ -183,7 +183,7 @@ export async function renewLease(given: string, context: StoreContext): Promise<
   const [ttl = 0] = await changeStore(context, (client) => renewLeases(client, [id], context.place.timeoutMs));
   if (ttl === 0) return noLease(id, context);
   const lease = leaseText(id);
-  context.io.out(context.json ? JSON.stringify({ lease, ttl }) : `${lease} lives for ${String(ttl)} seconds again`);
+  context.io.out(context.json ? JSON.stringify({ lease, ttl }) : `${lease} lives for ${ttl} seconds again`);
   return OK;
 }
 
@@ -209,7 +209,7 @@ export async function showLeases(given: string | undefined, context: StoreContex
         const named = given === undefined ? {} : { keys: keys.map((key) => showBytes(key)) };
         io.out(JSON.stringify({ lease: leaseText(ID), left, ttl, ...named }));
       } else {
-        io.out(`${leaseText(ID)}\t${String(left)} of ${String(ttl)} seconds left`);
+        io.out(`${leaseText(ID)}\t${left} of ${ttl} seconds left`);
         for (const key of keys) io.out(`\t${showKey(key)}`);
       }
     }

@@ -91,9 +91,7 @@ export async function putKey(
   const request = PutRequest.fromPartial({ key, value, lease });
   const { header } = await changeStore(context, (client) => client.call(KVService.put, request));
   const revision = Number(header?.revision ?? 0n);
-  io.out(
-    json ? JSON.stringify({ ...jsonKey(key), revision }) : `${showKey(key)} is set at revision ${String(revision)}`,
-  );
+  io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${showKey(key)} is set at revision ${revision}`);
   return OK;
 }
 
@@ -176,7 +174,7 @@ export async function compactStore(
     io.out(
       revision === undefined
         ? 'there are no more revisions than that'
-        : `what was replaced before revision ${String(revision)} cannot be read any more`,
+        : `what was replaced before revision ${revision} cannot be read any more`,
     );
   return OK;
 }
@@ -248,7 +246,7 @@ function line({ key, value }: KeyValue, form: Form): string {
 }
 
 function deletedText(deleted: bigint): string {
-  return `${String(deleted)} ${deleted === 1n ? 'key' : 'keys'} deleted`;
+  return `${deleted} ${deleted === 1n ? 'key' : 'keys'} deleted`;
 }
 
 function resultLines({ response }: ResponseOp, form: Form): string[] {

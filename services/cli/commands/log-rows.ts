@@ -42,10 +42,10 @@ export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner =
   const none = hasLearner ? `, none ${isCut ? 'of these ' : ''}stopped` : '; no learner tells which are stopped';
   const led = rows.every(({ watermark }) => watermark === null)
     ? 'leaders unknown'
-    : `${String(rows.filter(({ state }) => state === 'led').length)} with a leader`;
+    : `${rows.filter(({ state }) => state === 'led').length} with a leader`;
   if (first === undefined) return `${all}: ${led}${none}`;
   const more = stopped.length > 1 ? ' and others' : '';
-  return `${STOPPED}: ${String(stopped.length)} of ${all} (${showName(first.log)}${more}); the notes say why`;
+  return `${STOPPED}: ${stopped.length} of ${all} (${showName(first.log)}${more}); the notes say why`;
 }
 
 /** A log without a leader gets one with its next proposal. */
@@ -57,13 +57,13 @@ const LEADER_TEXTS: Readonly<Record<LogRow['state'], string>> = {
 };
 
 export function leaderText({ state, leader }: Pick<LogRow, 'state' | 'leader'>): string {
-  return state === 'led' && leader !== null ? `proposer ${String(leader)}` : LEADER_TEXTS[state];
+  return state === 'led' && leader !== null ? `proposer ${leader}` : LEADER_TEXTS[state];
 }
 
 /** `applied` is that of the slowest learner. What is usually the same at all of them, or 0, is a note when it is not. */
 function shownLog(row: LogRow): Row {
   const applied = Object.values(row.applied);
-  const each = Object.entries(row.applied).map(([id, slot]) => `${String(slot)} at learner ${id}`);
+  const each = Object.entries(row.applied).map(([id, slot]) => `${slot} at learner ${id}`);
   return {
     cells: [
       showName(row.log),
@@ -77,7 +77,7 @@ function shownLog(row: LogRow): Row {
     notes: [
       ...row.notes,
       ...(new Set(applied).size > 1 ? [`applied: ${each.join(', ')}`] : []),
-      ...(row.inFlight + row.queued > 0 ? [`${String(row.inFlight)} in flight, ${String(row.queued)} queued`] : []),
+      ...(row.inFlight + row.queued > 0 ? [`${row.inFlight} in flight, ${row.queued} queued`] : []),
     ],
   };
 }

@@ -39,10 +39,9 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
         ...(end === undefined || isLocal ? {} : { to: end }),
       });
       if (isLocal && page.applied < (end ?? 0))
-        context.io.err(`another learner answers now, which has only the slots below ${String(page.applied)}`);
+        context.io.err(`another learner answers now, which has only the slots below ${page.applied}`);
       end = isLocal ? page.applied : (end ?? page.applied);
-      if (from < page.first)
-        context.io.err(`the slots below ${String(page.first)} were dropped; ${whyDropped(options.log)}`);
+      if (from < page.first) context.io.err(`the slots below ${page.first} were dropped; ${whyDropped(options.log)}`);
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;
       if (page.next <= from || (page.next >= end && !isLocal)) return OK;
@@ -50,8 +49,7 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
       if (left > 0) continue;
       if (options.limit !== undefined) return OK;
       const hasMore = from < end || (await read({ from, limit: 1 })).next > from;
-      if (hasMore && tail === undefined)
-        context.io.err(`… and more: --from ${String(from)}, or --limit N for longer pages`);
+      if (hasMore && tail === undefined) context.io.err(`… and more: --from ${from}, or --limit N for longer pages`);
       return OK;
     }
   });
@@ -89,7 +87,7 @@ export async function subscribe(options: LogOptions, context: Context): Promise<
     const { signal } = context.io;
     const from = given ?? (await nextSlot(client, options.log, signal));
     if (given === undefined && from > 0)
-      context.io.err(`waiting for values from slot ${String(from)} on; --from 0 shows earlier ones`);
+      context.io.err(`waiting for values from slot ${from} on; --from 0 shows earlier ones`);
     else void sayIfNew(client, options.log, context);
     const onWaiting = ({ message }: ClientError): void => {
       context.io.err(showLine(`still trying: ${message}`));
@@ -132,7 +130,7 @@ function print(entry: Entry, options: LogOptions, { io, json }: Context): void {
     kind === 'proposal' || kind === 'decree'
       ? `${showValue(entry.value, base64)}${effect === 'applied' ? '' : `  (${effect})`}`
       : `(${kind}${kind === 'session' ? ` of ${client}` : ''})`;
-  io.out(`slot ${String(slot)}  ballot ${ballot ?? '–'}  ${what}`);
+  io.out(`slot ${slot}  ballot ${ballot ?? '–'}  ${what}`);
 }
 
 function whyDropped(log: string): string {

@@ -93,8 +93,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
 
 async function copyFrom(from: StoreClient, to: StoreClient, how: CopyOptions, context: StoreContext): Promise<Copied> {
   const origin = await originOf(from);
-  if (!context.json)
-    context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${String(origin.revision)}`);
+  if (!context.json) context.io.out(`copying ${countText(origin.keys, 'key')} as of revision ${origin.revision}`);
   const unread: string[] = [];
   const records = recordsOf(from, origin, (key) => unread.push(`key ${showKey(key)}: its value is too large`));
   const copied = await copy(records, to, how, context);
@@ -152,16 +151,16 @@ function linesOf(copied: Copied): string[] {
       ? []
       : [`passwords of ${listed(users)}: set them with etcdctl user passwd NAME --user root`]),
     ...refused.slice(0, LINES_MAX),
-    ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} more (--json lists all)`] : []),
+    ...(refused.length > LINES_MAX ? [`and ${refused.length - LINES_MAX} more (--json lists all)`] : []),
   ];
   const login = keptLogin ? 'stays on, with the users that the store had' : `is ${isOpen ? 'off' : 'on'}`;
   return [
-    `${countText(keys, 'key')} (${bytesText(bytes)}) and ${countText(leases, 'lease')} are in the store, at revision ${String(revision)}; login ${login}`,
+    `${countText(keys, 'key')} (${bytesText(bytes)}) and ${countText(leases, 'lease')} are in the store, at revision ${revision}; login ${login}`,
     ...(left.length === 0 ? [] : ['not copied:', ...left.map((line) => `- ${line}`)]),
   ];
 }
 
 function listed(names: readonly string[]): string {
   const more = names.length - LINES_MAX;
-  return `${names.slice(0, LINES_MAX).join(', ')}${more > 0 ? ` and ${String(more)} more` : ''}`;
+  return `${names.slice(0, LINES_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }

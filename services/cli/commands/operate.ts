@@ -22,8 +22,8 @@ export async function moveLeader(log: string, proposer: string, context: Context
   if (context.json) context.io.out(JSON.stringify({ log, from: from ?? null, leader, ballot }));
   else
     context.io.out(
-      `${showName(log)} is led by proposer ${String(leader)} at ballot ${ballot ?? '–'}` +
-        (from === undefined ? '' : from === leader ? ', as before' : ` (before: proposer ${String(from)})`),
+      `${showName(log)} is led by proposer ${leader} at ballot ${ballot ?? '–'}` +
+        (from === undefined ? '' : from === leader ? ', as before' : ` (before: proposer ${from})`),
     );
   if (from !== leader && (await untilInterrupted(areLearnersSilent(context), context.io.signal)) === true)
     context.io.err('no learner answers: if this log has values, its new leader may take no more until one is back');

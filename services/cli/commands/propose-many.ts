@@ -45,7 +45,7 @@ export async function proposeMany(
   const sendAll = async (): Promise<void> => {
     for await (const given of values) {
       if (signal.aborted) return;
-      const value = readValue(given, base64, `line ${String(printer.count + 1)} of standard input: `);
+      const value = readValue(given, base64, `line ${printer.count + 1} of standard input: `);
       stream ??= open();
       const { nextSlot } = printer;
       await stream.write([value]);
@@ -86,7 +86,7 @@ function failureOf(printer: Printer, stopped: Error | undefined): Error | undefi
   const { chosen, unknown, error, count } = printer;
   if (error === undefined) {
     if (stopped === undefined) return undefined;
-    const before = `${String(chosen)} of the ${String(count)} values before it were chosen, and nothing from there on was sent`;
+    const before = `${chosen} of the ${count} values before it were chosen, and nothing from there on was sent`;
     return new PartialError(`${stopped.message}; ${before}`, EXIT.refused);
   }
   // Nothing happened: there is nothing to go on from.
@@ -101,17 +101,17 @@ function failureOf(printer: Printer, stopped: Error | undefined): Error | undefi
 }
 
 function summaryOf({ log, unit, chosen, unknown, error, unknownFrom }: Printer, refused: Ranges, next: number): string {
-  const show = `synodctl log --log ${shellName(log)} --from ${String(unknownFrom)}`;
+  const show = `synodctl log --log ${shellName(log)} --from ${unknownFrom}`;
   return [
-    `${messageOf(error)}. ${String(chosen)} ${unit}s were chosen`,
+    `${messageOf(error)}. ${chosen} ${unit}s were chosen`,
     ...(unknown.length === 0
       ? []
       : [`Whether ${unit} ${rangesText(unknown)} was chosen is not known: look with ${show}`]),
     ...(refused.length === 0 ? [] : [`Not chosen: ${unit} ${rangesText(refused)}`]),
-    `Nothing from ${unit} ${String(next)} on was chosen: go on there`,
+    `Nothing from ${unit} ${next} on was chosen: go on there`,
   ].join('. ');
 }
 
 function rangesText(ranges: Ranges): string {
-  return ranges.map(([from, to]) => (from === to ? String(from) : `${String(from)} to ${String(to)}`)).join(', ');
+  return ranges.map(([from, to]) => (from === to ? String(from) : `${from} to ${to}`)).join(', ');
 }

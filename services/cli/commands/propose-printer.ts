@@ -91,8 +91,8 @@ export class Printer {
       );
       return;
     }
-    const which = this.#sent > 1 || this.#stream !== undefined ? `value ${String(sequence)}  ` : '';
-    io.out(`${showName(this.log)}  ${which}${progressText(progress, ballot)}  after ${String(round(ms))} ms`);
+    const which = this.#sent > 1 || this.#stream !== undefined ? `value ${sequence}  ` : '';
+    io.out(`${showName(this.log)}  ${which}${progressText(progress, ballot)}  after ${round(ms)} ms`);
   }
 
   /** `from`: `nextSlot` before the value was sent. Later answers say nothing of its slot: values that are sent again change their order. */
@@ -157,7 +157,7 @@ export class Printer {
       );
     } else
       io.out(
-        `${showName(log)}  slot ${String(slot)}  ballot ${ballot ?? '–'}  ${showValue(value, this.#base64)}${wayOf(where)}${note}`,
+        `${showName(log)}  slot ${slot}  ballot ${ballot ?? '–'}  ${showValue(value, this.#base64)}${wayOf(where)}${note}`,
       );
   }
 
@@ -184,11 +184,11 @@ function wayOf({ path, rounds }: Proposed): string {
 function progressText(progress: Exclude<Progress, { kind: 'chosen' }>, ballot: string | null): string {
   switch (progress.kind) {
     case 'forwarded':
-      return `forwarded to proposer ${String(progress.to)}`;
+      return `forwarded to proposer ${progress.to}`;
     case 'promised':
-      return `promised by acceptor ${String(progress.acceptor)}  ballot ${ballot ?? '–'}`;
+      return `promised by acceptor ${progress.acceptor}  ballot ${ballot ?? '–'}`;
     case 'accepted':
-      return `accepted by acceptor ${String(progress.acceptor)}  slot ${String(progress.slot)}  ballot ${ballot ?? '–'}`;
+      return `accepted by acceptor ${progress.acceptor}  slot ${progress.slot}  ballot ${ballot ?? '–'}`;
     case 'untold':
       return 'nothing more is told: too many proposals are watched, or this end reads too slowly';
   }

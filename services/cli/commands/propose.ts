@@ -88,5 +88,5 @@ async function source(
 }
 
 function placeOf({ file }: ProposeOptions, number: number): string {
-  return file === undefined ? `VALUE ${String(number)}: ` : `line ${String(number)} of ${showName(file)}: `;
+  return file === undefined ? `VALUE ${number}: ` : `line ${number} of ${showName(file)}: `;
 }

@@ -125,7 +125,7 @@ function showAll(ids: readonly number[], json: boolean, io: Io): number {
     for (const row of rows) io.out(JSON.stringify({ legal: true, ...row }));
     return EXIT.ok;
   }
-  io.out(`Quorum systems of ${String(ids.length)} acceptors, and how many losses each survives.`);
+  io.out(`Quorum systems of ${ids.length} acceptors, and how many losses each survives.`);
   io.out('');
   const head = ['--quorum', 'phase 1', 'survives', 'phase 2', 'survives', 'fast', 'survives'];
   const cells = (phase: PhaseRow | null): string[] => [countText(phase), lossText(phase)];
@@ -157,13 +157,13 @@ function isSixByMajority({ system, acceptors }: SystemRow): boolean {
 function countText(phase: PhaseRow | null): string {
   if (phase === null) return '–';
   const [least, most] = phase.acceptors;
-  return least === most ? String(least) : `${String(least)} to ${String(most)}`;
+  return least === most ? String(least) : `${least} to ${most}`;
 }
 
 function lossText(phase: PhaseRow | null): string {
   if (phase === null) return '–';
   const { survivesAny, survivesAtBest } = phase;
-  return survivesAny === survivesAtBest ? String(survivesAny) : `${String(survivesAny)} to ${String(survivesAtBest)}`;
+  return survivesAny === survivesAtBest ? String(survivesAny) : `${survivesAny} to ${survivesAtBest}`;
 }
 
 function showOne(asked: string, ids: readonly number[], json: boolean, io: Io): number {
@@ -181,7 +181,7 @@ function showOne(asked: string, ids: readonly number[], json: boolean, io: Io): 
     io.out(JSON.stringify({ legal: true, ...row }));
     return EXIT.ok;
   }
-  io.out(showLine(`${row.system} of ${String(ids.length)} acceptors is safe.`));
+  io.out(showLine(`${row.system} of ${ids.length} acceptors is safe.`));
   io.out(`Every phase-1 quorum meets every phase-2 quorum${row.fast === null ? '. There are no fast quorums.' : ','}`);
   if (row.fast !== null) io.out('and every two fast quorums in common.');
   io.out('');

@@ -110,7 +110,7 @@ function refuseUnlisted(source: Source): void {
   if (unlisted.length === 0) return;
   const flags = unlisted.map((log) => `--without ${shellName(log)}`).join(' ');
   const cause = source.ends.has(STORES_LOG)
-    ? `log "${STORES_LOG}" ends here before the stores above number ${String(last)} were created, so their keys`
+    ? `log "${STORES_LOG}" ends here before the stores above number ${last} were created, so their keys`
     : `without log "${STORES_LOG}", the keys of all stores but the default one`;
   throw new SynodError(
     'FAILED_PRECONDITION',
@@ -148,11 +148,9 @@ function holdings(folder: string, identity: StoreIdentity, { ends, disputed, rel
       ? `${folder}: its identity is damaged, so make sure that it is a learner of the right cluster`
       : `${folder}: learner ${learner} of cluster ${cluster}, disk ${disk}`,
     ...(shown.length === 0 ? ['It holds no log.'] : table(['log', 'it holds all slots below'], shown)),
-    ...(more.length === 0
-      ? []
-      : [`and ${String(more.length)} logs more, with ${String(slots)} slots in all (--json lists all)`]),
-    ...(own === 0 ? [] : [`and ${String(own)} of Synod's own`]),
-    ...disputed.map(([log, slot]) => `DISPUTED: ${showName(log)}, at slot ${String(slot)}`),
+    ...(more.length === 0 ? [] : [`and ${more.length} logs more, with ${slots} slots in all (--json lists all)`]),
+    ...(own === 0 ? [] : [`and ${own} of Synod's own`]),
+    ...disputed.map(([log, slot]) => `DISPUTED: ${showName(log)}, at slot ${slot}`),
     ...(disputed.length === 0 ? [] : ABOUT_DISPUTES),
     ...newList(relisted),
   ];
@@ -163,7 +161,7 @@ function newList(relisted: Relisted): string[] {
   return [
     ...table(
       ['new name', 'port, from that of the default store'],
-      relisted.map(({ name, port }) => [name, `+${String(port)}`]),
+      relisted.map(({ name, port }) => [name, `+${port}`]),
     ),
     'These stores lose their names and limits. One that was given the port of a deleted store gets another: compare the ports before clients connect.',
   ];
@@ -206,16 +204,16 @@ async function confirm({ cluster }: Plan, io: Io): Promise<void> {
 
 function next(plan: Plan, learner: number): string[] {
   const { into, cluster, acceptors, quorum } = plan;
-  const learners = learner > USUAL.learner ? ` --learners ${String(learner)}` : '';
+  const learners = learner > USUAL.learner ? ` --learners ${learner}` : '';
   const start = isLocal(plan, learner)
     ? [
-        `${START_WITH} --data ${shellText(into)} --acceptors ${String(acceptors.length)}${learners}${quorum === 'majority' ? '' : ` --quorum ${shellText(quorum)}`}`,
+        `${START_WITH} --data ${shellText(into)} --acceptors ${acceptors.length}${learners}${quorum === 'majority' ? '' : ` --quorum ${shellText(quorum)}`}`,
       ]
     : [
-        `start each acceptor and learner ${String(learner)} with --cluster ${shellText(cluster)}, --quorum ${shellText(quorum)} and its folder here`,
+        `start each acceptor and learner ${learner} with --cluster ${shellText(cluster)}, --quorum ${shellText(quorum)} and its folder here`,
       ];
   return [
-    `${into} holds the data of cluster ${cluster}: acceptors ${acceptors.join(', ')} and learner ${String(learner)}.`,
+    `${into} holds the data of cluster ${cluster}: acceptors ${acceptors.join(', ')} and learner ${learner}.`,
     `Next: ${start.join('')}`,
     'All of these acceptors must be there at the first start, each with its folder. Other learners start with empty folders, and',
     'take everything from this one: it is the only copy until they have.',

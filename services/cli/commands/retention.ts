@@ -47,7 +47,7 @@ export async function showRetention(context: Context): Promise<number> {
     for (const { log, ...kept } of logs) print(log, kept, context);
     after = logs.at(-1)?.log;
     if (more) continue;
-    if (ended > 0 && !context.json) context.io.out(`${String(ended)} ${ended === 1 ? 'log was' : 'logs were'} ended`);
+    if (ended > 0 && !context.json) context.io.out(`${ended} ${ended === 1 ? 'log was' : 'logs were'} ended`);
     return OK;
   }
 }
@@ -61,7 +61,7 @@ async function change(command: RetentionCommand, log: string, context: Context):
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
   print(log, result, context);
   if ('trim' in command && result.below > command.below)
-    context.io.err(`Nothing has changed: the log was trimmed below slot ${String(result.below)} already.`);
+    context.io.err(`Nothing has changed: the log was trimmed below slot ${result.below} already.`);
   await untilInterrupted(warnOfStops(log, result, context), context.io.signal);
   return OK;
 }
@@ -101,11 +101,11 @@ function print(log: string, kept: Retention, { io, json }: Context): void {
 export function keptText({ below, slots, bytes, ended = false }: Retention): string {
   if (ended) return 'ended; nothing is kept, and no log can have this name again';
   const limits = [
-    ...(below === 0 ? [] : [`the slots from ${String(below)} on`]),
-    ...(slots === undefined ? [] : [slots === 1 ? 'the latest slot' : `the latest ${String(slots)} slots`]),
+    ...(below === 0 ? [] : [`the slots from ${below} on`]),
+    ...(slots === undefined ? [] : [slots === 1 ? 'the latest slot' : `the latest ${slots} slots`]),
     ...(bytes === undefined ? [] : [`the latest ${sizeText(bytes)}`]),
   ];
   if (limits.length === 0) return 'no limit; what was dropped earlier stays gone';
-  const more = `up to ${String(CHECKPOINT_SLOTS - 1)} older slots may stay and can still be read`;
+  const more = `up to ${CHECKPOINT_SLOTS - 1} older slots may stay and can still be read`;
   return `learners keep only ${limits.join(', and of these ')}, but ${more}`;
 }

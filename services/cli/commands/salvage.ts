@@ -107,7 +107,7 @@ function linesOf(report: Report): string[] {
   const lines = [
     ...(from === null ? [] : [`The folder is that of learner ${from.learner} of cluster ${from.cluster}.`]),
     `${file} holds ${counts} of log "${log}": ${bytesText(bytes)}`,
-    `They are as of revision ${String(revision)}, from the slots below ${String(next)}. What this learner had not saved is missing: later values, deletions and changes of rights. Another learner may be further.`,
+    `They are as of revision ${revision}, from the slots below ${next}. What this learner had not saved is missing: later values, deletions and changes of rights. Another learner may be further.`,
     ...skipped.map(({ kind, name, why }) => `SKIPPED: ${kind} ${name}: ${why}`),
     wholenessOf(report),
   ];

@@ -35,15 +35,15 @@ export function spareAdvice(
   const isLocal = portBase !== undefined;
   const command = [
     isLocal && 'npx',
-    `synodctl acceptor ${spare === 'lost' ? 'replace' : 'add'} ${String(id)}`,
+    `synodctl acceptor ${spare === 'lost' ? 'replace' : 'add'} ${id}`,
     spare !== 'lost' && !isLocal && `--address ${shellText(place.lasting ?? place.address)}`,
     options.endpoints !== undefined && `--endpoints ${shellText(options.endpoints)}`,
-    isLocal && (portBase !== DEFAULT_PORT_BASE || options.portBase !== undefined) && `--port-base ${String(portBase)}`,
+    isLocal && (portBase !== DEFAULT_PORT_BASE || options.portBase !== undefined) && `--port-base ${portBase}`,
   ].filter((part) => part !== false);
   const what =
     spare === 'lost'
-      ? `Start acceptor ${String(id)} with the data that it had. If that is gone, make it a member again${isLocal ? '' : ' (add --address HOST:PORT if it runs elsewhere now)'}`
-      : `If acceptor ${String(id)} is meant to be a member`;
+      ? `Start acceptor ${id} with the data that it had. If that is gone, make it a member again${isLocal ? '' : ' (add --address HOST:PORT if it runs elsewhere now)'}`
+      : `If acceptor ${id} is meant to be a member`;
   return {
     advice: `${what}:`,
     command: command.join(' '),

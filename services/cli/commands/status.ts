@@ -88,9 +88,9 @@ export async function status(options: StatusOptions, context: Context): Promise<
     else printLogs(sheet, logs);
     const known = Math.max(...rows.map(({ logs }) => logs ?? 0));
     if (options.log === undefined && logs.length === logsMax && known > logsMax)
-      context.io.out(`… of ${String(known)} logs; see --limit, --log, --all or synodctl logs`);
+      context.io.out(`… of ${known} logs; see --limit, --log, --all or synodctl logs`);
     else if (options.log === undefined && options.all !== true && known > logs.length)
-      context.io.out(`and ${String(known - logs.length)} of Synod's own logs (--all)`);
+      context.io.out(`and ${known - logs.length} of Synod's own logs (--all)`);
   }
   if (nobody) return nobodyAnswers(context, members);
   return canDecide === false ? EXIT.refused : OK;
@@ -119,10 +119,10 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
     }
   }
   if (unseen !== undefined && context.json) context.io.err(unseen);
-  if (isCut) context.io.err(`… the first ${String(logsMax)}; more with --limit N`);
+  if (isCut) context.io.err(`… the first ${logsMax}; more with --limit N`);
   for (const { place, id, said, spare } of members)
     if (typeof said === 'string' && spare === undefined)
-      context.io.err(showLine(`without ${place.role} ${String(id)}: ${said}`));
+      context.io.err(showLine(`without ${place.role} ${id}: ${said}`));
   // A script must not take an outage for an empty cluster.
   return rows.length === 0 && isUnsound ? EXIT.refused : OK;
 }
@@ -271,14 +271,14 @@ function configurationLines(row: ConfigurationRow | null): string[] {
   if (row === null) return [];
   const { number, change, acceptors, members } = row;
   const rest = members === null ? '' : `; ${membersText(members)}`;
-  return [`configuration ${String(number)} (${change})  acceptors ${acceptors.join(', ')}${rest}`];
+  return [`configuration ${number} (${change})  acceptors ${acceptors.join(', ')}${rest}`];
 }
 
 /** `quorums  majority: any 2 of 3`; where members were started with several, who has which. */
 function quorumLines(rows: readonly MemberRow[]): string[] {
   const who = new Map<string, string[]>();
   for (const { quorum, role, id } of rows)
-    if (quorum !== null) who.set(quorum, [...(who.get(quorum) ?? []), `${role} ${String(id)}`]);
+    if (quorum !== null) who.set(quorum, [...(who.get(quorum) ?? []), `${role} ${id}`]);
   if (who.size === 1) return [...who.keys()].map((quorum) => `quorums  ${quorum}`);
   return [...who].map(
     ([quorum, members]) => `quorums DIFFER, so that members refuse one another  ${quorum}: ${members.join(', ')}`,
@@ -314,10 +314,7 @@ function queuesOf(said: Said): { name: string; length: number; limit: number }[]
 function notesOf(said: Said, all: boolean): string[] {
   const unheard = said.status.links
     .filter((link) => !isHeard(said, link))
-    .map(
-      (link) =>
-        `does not hear ${['', 'proposer', 'acceptor', 'learner', 'client'][link.role] ?? ''} ${String(link.id)}`,
-    );
+    .map((link) => `does not hear ${['', 'proposer', 'acceptor', 'learner', 'client'][link.role] ?? ''} ${link.id}`);
   switch (said.role) {
     case 'acceptor': {
       const { journal, silentBecause } = said.status;
@@ -326,15 +323,13 @@ function notesOf(said: Said, all: boolean): string[] {
       const isHidden = !all && full === '' && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
       const kept = keptBecause === '' || isHidden ? '' : `kept: ${keptBecause}`;
       const doubts = said.status.links.flatMap(({ id, doubt }) =>
-        doubt === undefined
-          ? []
-          : `learner ${String(id)} is NOT LISTED, so its disk does not count: ${showLine(doubt)}`,
+        doubt === undefined ? [] : `learner ${id} is NOT LISTED, so its disk does not count: ${showLine(doubt)}`,
       );
       return [silentBecause, full, ...doubts, kept, ...unheard];
     }
     case 'proposer': {
       const { led, inFlight } = said.status;
-      return [`leads ${String(led)}, ${String(inFlight)} in flight`, ...unheard];
+      return [`leads ${led}, ${inFlight} in flight`, ...unheard];
     }
     case 'learner': {
       const { stopped, stoppedLogs, stalled, stores, subscribers, lacksProposer } = said.status;
@@ -348,7 +343,7 @@ function notesOf(said: Said, all: boolean): string[] {
         alarmNote(stores.filter(({ isFull }) => isFull).map(({ url }) => url)),
         unservedNote(stores.filter(({ failure }) => failure !== '').length),
         lacksProposer ? 'can call NO PROPOSER (if one runs, check --proposers and firewalls)' : '',
-        subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
+        subscribers === 0 ? '' : `${subscribers} subscribers`,
         ...unheard,
       ];
     }
@@ -359,14 +354,14 @@ function notesOf(said: Said, all: boolean): string[] {
 function alarmNote([first, ...rest]: readonly string[]): string {
   if (first === undefined) return '';
   const where = first === '' ? 'a store' : `the store at ${showLine(first)}`;
-  const more = rest.length === 0 ? '' : ` and ${String(rest.length)} more`;
+  const more = rest.length === 0 ? '' : ` and ${rest.length} more`;
   const endpoint = first === '' ? 'HOST:PORT' : showLine(shellText(first.replace(/^https?:\/\//, '')));
   return `NOSPACE in ${where}${more}: new data is refused (make room, then switch it off with synodctl kv alarm --off --endpoint ${endpoint})`;
 }
 
 function unservedNote(stores: number): string {
   if (stores === 0) return '';
-  return `NOT SERVED here: ${stores === 1 ? 'a store' : `${String(stores)} stores`} (synodctl store list says why)`;
+  return `NOT SERVED here: ${stores === 1 ? 'a store' : `${stores} stores`} (synodctl store list says why)`;
 }
 
 /** Names the first of `count` logs that are in this state at a learner; empty if there are none. */
@@ -374,7 +369,7 @@ function logsNote(state: string, logs: readonly string[], count: number): string
   const [first] = logs;
   if (first === undefined) return '';
   const names = logs.slice(0, STOPPED_MAX).map((log) => showName(log));
-  const more = count > names.length ? ` and ${String(count - names.length)} more` : '';
+  const more = count > names.length ? ` and ${count - names.length} more` : '';
   return `${state} here: ${names.join(', ')}${more} (synodctl status --log ${shellName(first)} says why)`;
 }
 
@@ -389,13 +384,13 @@ function shownMember(row: MemberRow): Row {
   const { role, id, uptimeMs, logs, leads, bytes, bytesMax } = row;
   // What is nearly empty is no news; --json has all of them.
   const busy = row.queues.filter((queue) => queue.length * 50 > queue.limit);
-  const queued = busy.map(({ name, length, limit }) => `${name} ${String(length)}/${String(limit)}`);
+  const queued = busy.map(({ name, length, limit }) => `${name} ${length}/${limit}`);
   const share =
-    bytes === null || bytesMax === null || bytesMax === 0 ? '' : ` (${String(Math.floor((100 * bytes) / bytesMax))}%)`;
+    bytes === null || bytesMax === null || bytesMax === 0 ? '' : ` (${Math.floor((100 * bytes) / bytesMax)}%)`;
   const saidElsewhere = [FAULTS_ON, `leads ${String(leads)}, 0 in flight`];
   return {
     cells: [
-      `${role} ${String(id)}`,
+      `${role} ${id}`,
       row.address,
       row.state,
       uptimeMs === null ? '–' : ageText(uptimeMs),

@@ -68,7 +68,7 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   if (context.json) context.io.out(JSON.stringify(plain(store, isCutShort ? undefined : learners)));
   else if ('delete' in command)
     context.io.out(
-      `store ${store.name} is deleted; learners remove its keys when they end its log. Its port is used again only by store create --port-offset ${String(store.port)}`,
+      `store ${store.name} is deleted; learners remove its keys when they end its log. Its port is used again only by store create --port-offset ${store.port}`,
     );
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
   else if (isCutShort) context.io.out(`store ${store.name} is created; synodctl store list shows its addresses`);

@@ -117,7 +117,7 @@ function logLines({ logs, acceptors, deciding }: View, rows: number): string[] {
           rateText(log.chosenPerSecond),
         ]),
       ),
-    ...(more > 0 ? [`… and ${String(more)} more logs; see synodctl logs`] : []),
+    ...(more > 0 ? [`… and ${more} more logs; see synodctl logs`] : []),
   ];
 }
 

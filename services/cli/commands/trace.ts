@@ -88,7 +88,7 @@ export async function trace(options: TraceOptions, context: Context): Promise<nu
     if (merged.dropped > 0 && context.json) io.out(droppedLine(merged.dropped));
     if (merged.dropped > 0)
       io.err(
-        `${String(merged.dropped)} events are missing: more happened than is told (1,000 at once and 100 a second of each member); --log or --id look closer`,
+        `${merged.dropped} events are missing: more happened than is told (1,000 at once and 100 a second of each member); --log or --id look closer`,
       );
   }
 }
@@ -100,7 +100,7 @@ async function addressesOf(context: Context): Promise<string[]> {
   for (const [role, error] of endpoints.notFound) io.err(showLine(`without the ${role}s: ${error.message}`));
   const asked = endpoints.places.map(async ({ role, id, address, listening }) => {
     const without = (why: string): string[] => {
-      io.err(showLine(`without ${role} ${String(id)}: ${why}`));
+      io.err(showLine(`without ${role} ${id}: ${why}`));
       return [];
     };
     if (!listening) return without(`nobody answers at ${address}`);
@@ -209,12 +209,12 @@ class Output {
     this.#flush();
     const { svg } = this.#options;
     if (svg === undefined) return;
-    const notes = this.#missing === 0 ? [] : [`${String(this.#missing)} more rows are left out`];
+    const notes = this.#missing === 0 ? [] : [`${this.#missing} more rows are left out`];
     const title = `What happened${this.#log === undefined ? '' : ` in log ${showName(this.#log)}`}`;
     const lanes = lanesOf(this.#members);
     const done = this.#options.propose === undefined ? undefined : 'the value is chosen';
     writeSvgFile(svg, svgOf([sceneOf(this.#kept)], { title, lanes, notes }), done);
-    this.#context.io.err(`${showName(svg)}: ${String(this.#kept.length)} rows`);
+    this.#context.io.err(`${showName(svg)}: ${this.#kept.length} rows`);
   }
 
   #flush(): void {

@@ -51,7 +51,7 @@ export class TerminalTeller implements Teller {
   /** A scene begins. Says what will be done, before it is done. */
   scene({ en: text }: Words): void {
     const head = this.#paint(GRAY, this.#chart.head());
-    this.#say({ scene: text }, ['', ...wrap(`${String(++this.#scenes)}. ${text}`, ''), '', head], readingMs(text));
+    this.#say({ scene: text }, ['', ...wrap(`${++this.#scenes}. ${text}`, ''), '', head], readingMs(text));
   }
 
   say({ en: text }: Words): void {
@@ -84,7 +84,7 @@ export class TerminalTeller implements Teller {
   end(claims: number, ms: number, log: string, stays: boolean): void {
     // What happens from now on belongs to no scene.
     this.#ended = true;
-    const text = `All ${String(claims)} statements match the recorded events (${ageText(ms)}).`;
+    const text = `All ${claims} statements match the recorded events (${ageText(ms)}).`;
     const more = `To see what remains: npx synodctl log --log ${log} --all`;
     this.#say({ done: true, claims, log }, ['', text, ...(stays ? [more] : [])]);
   }
@@ -115,7 +115,7 @@ export class TerminalTeller implements Teller {
   }
 
   #paint(color: number, text: string): string {
-    return this.#io.color === true && text !== '' ? `\u001b[${String(color)}m${text}\u001b[0m` : text;
+    return this.#io.color === true && text !== '' ? `\u001b[${color}m${text}\u001b[0m` : text;
   }
 }
 

@@ -47,7 +47,7 @@ function reasonOf(signal: string, said: string, { folder, remedy }: Work): Synod
     const mib = Math.round(heapLimit() / 2 ** 20);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `the heap of ${String(mib)} MiB is too small for ${folder}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${String(4 * mib)}; then try again`,
+      `the heap of ${mib} MiB is too small for ${folder}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${4 * mib}; then try again`,
     );
   }
   if (blamesMemory(said))

@@ -26,7 +26,7 @@ export function dropLimitCommands(store: LearnerStore, ends: ReadonlyMap<string,
   for (const _pause of store.saveSessions(log));
   store.keep(log, { below });
   if (store.progress(log)?.first !== below)
-    throw new SynodError('INTERNAL', `log "${log}" does not begin at slot ${String(below)}, as it should`, 'none');
+    throw new SynodError('INTERNAL', `log "${log}" does not begin at slot ${below}, as it should`, 'none');
 }
 
 function nextDigest(slot: number): number {

@@ -75,7 +75,7 @@ function idsOf(given: string): readonly number[] {
   if (new Set(ids).size !== ids.length) throw new UsageError(`--acceptors names an id twice: ${given}`);
   if (ids.length < ACCEPTORS_MIN || ids.length > ACCEPTORS_MAX)
     throw new UsageError(
-      `--acceptors names ${String(ids.length)}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`,
+      `--acceptors names ${ids.length}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`,
     );
   return [...ids].sort((a, b) => a - b);
 }
@@ -83,8 +83,8 @@ function idsOf(given: string): readonly number[] {
 /** The folders of the new cluster's members. */
 export function foldersOf({ into, acceptors }: Plan, learner: number) {
   return {
-    acceptors: new Map(acceptors.map((id) => [id, join(into, `acceptor-${String(id)}`)] as const)),
-    learner: join(into, `learner-${String(learner)}`),
+    acceptors: new Map(acceptors.map((id) => [id, join(into, `acceptor-${id}`)] as const)),
+    learner: join(into, `learner-${learner}`),
   };
 }
 

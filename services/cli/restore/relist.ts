@@ -33,7 +33,7 @@ export function relisted(logs: Iterable<string>): Relisted {
     .map((number) => {
       const port = portOf(number) <= PORT_OFFSET_MAX ? portOf(number) : lowestFreePort(taken);
       taken.add(port);
-      return { name: `store-${String(number)}`, number, port };
+      return { name: `store-${number}`, number, port };
     });
 }
 
@@ -70,6 +70,6 @@ export function writeList(store: LearnerStore, list: Relisted | undefined): void
   if (store.view(STORES_LOG, lastStoreIn) < (list.at(-1)?.number ?? 0))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${String(list.length)} stores are too many for a list: leave some out with --without`,
+      `${list.length} stores are too many for a list: leave some out with --without`,
     );
 }

@@ -32,7 +32,7 @@ export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, num
     const payload = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
     appendCommands(store, log, first, [payload]);
     if (store.view(log, readHead).compacted <= revision)
-      throw new SynodError('INTERNAL', `the store of log "${log}" is still at revision ${String(revision)}`, 'none');
+      throw new SynodError('INTERNAL', `the store of log "${log}" is still at revision ${revision}`, 'none');
   }
 }
 

@@ -32,7 +32,7 @@ export async function runCommand(
   const tellGuard = (): void => {
     // This clock is the same in all processes, so a line may be read late.
     const endsAt = Number(process.hrtime.bigint()) / 1e6 + lease.endsAt - performance.now();
-    if (target !== undefined) guard?.stdin?.write(`${String(target)} ${String(endsAt)}\n`);
+    if (target !== undefined) guard?.stdin?.write(`${target} ${endsAt}\n`);
   };
   tellGuard();
   lease.onEndsAt(tellGuard);
@@ -97,7 +97,7 @@ const kill = () => {
 const look = () => {
   clearTimeout(timer);
   // A line that waits is read first.
-  timer = setTimeout(() => setImmediate(() => (left() > 0 ? look() : kill())), Math.min(Math.max(0, left()), ${String(TIMER_MS_MAX)}));
+  timer = setTimeout(() => setImmediate(() => (left() > 0 ? look() : kill())), Math.min(Math.max(0, left()), ${TIMER_MS_MAX}));
 };
 require('node:readline').createInterface({ input: process.stdin }).on('close', kill).on('line', (line) => {
   [target, endsAt] = line.split(' ').map(Number);

@@ -13,7 +13,7 @@ import { showKey } from './shown.ts';
 
 /** Of a key with its value, as in an etcd with its default settings. */
 const KEY_VALUE_BYTES_MAX = 1.5 * 1024 * 1024;
-const LONG = `it has more than ${String(STORE_KEY_BYTES_MAX)} bytes`;
+const LONG = `it has more than ${STORE_KEY_BYTES_MAX} bytes`;
 
 export class Fitting {
   /** `bytes`: of keys and values. `ended`: keys that are left out because their leases have ended. */

@@ -43,7 +43,7 @@ export class TextChart {
     const name = row.to.length === 0 ? `${row.from} ` : '';
     const room = this.#width - TIME - LANE * this.#lanes.length;
     const [first = '', ...rest] = wrapWords(name + row.text, room, 2);
-    const paint = (text: string): string => (this.#color ? `\u001b[${String(COLOR[row.part])}m${text}\u001b[0m` : text);
+    const paint = (text: string): string => (this.#color ? `\u001b[${COLOR[row.part]}m${text}\u001b[0m` : text);
     const quiet = this.#lanes.map(() => '│'.padEnd(LANE)).join('');
     return [
       `${time}  ${paint(this.#drawn(row))}${paint(first)}`.trimEnd(),

@@ -45,7 +45,7 @@ export function writeSvgFile(file: string, svg: string, done?: string): void {
 /** Waits while a pipe is full. */
 function writeAll(fd: number, bytes: Buffer): void {
   for (let at = 0, waitedMs = 0; at < bytes.length;) {
-    if (waitedMs >= READER_MS) throw new Error(`its reader has not taken it within ${String(READER_MS / 1_000)} s`);
+    if (waitedMs >= READER_MS) throw new Error(`its reader has not taken it within ${READER_MS / 1_000} s`);
     try {
       at += writeSync(fd, bytes, at);
     } catch (error) {

@@ -113,7 +113,7 @@ class SvgChart {
     this.#prose(this.#wrapped(title), 'ink title');
     this.#heads();
     for (const [at, { sentence, steps }] of this.#scenes.entries()) {
-      if (sentence !== undefined) this.#band(`${String(at + 1)}. ${sentence}`);
+      if (sentence !== undefined) this.#band(`${at + 1}. ${sentence}`);
       for (const step of steps) this.#step(step);
     }
     this.#legend();
@@ -202,7 +202,7 @@ class SvgChart {
     const owners = new Set(this.#hasBars ? steps.flatMap(({ promisedTo }) => promisedTo ?? []) : []);
     const keys = Object.entries(PARTS).filter(([name]) => name !== 'other' && steps.some(({ part }) => part === name));
     if (steps.some(({ shaded }) => shaded.length > 0)) keys.push(['cut off or dead', 'shade']);
-    for (const owner of [...owners].sort()) keys.push([`promised to p${String(owner)}`, barOf(owner)]);
+    for (const owner of [...owners].sort()) keys.push([`promised to p${owner}`, barOf(owner)]);
     this.#rect('lane', 0, this.#y, this.#width, 1);
     this.#y += 10;
     let x = MARGIN;
@@ -240,7 +240,7 @@ class SvgChart {
 }
 
 function barOf(proposer: number): string {
-  return `p${String(proposer % OWNERS)} bar`;
+  return `p${proposer % OWNERS} bar`;
 }
 
 function fixed(n: number): string {

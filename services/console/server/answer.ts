@@ -66,7 +66,7 @@ export class Answers {
     if (running.size >= max)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `the console serves ${String(max)} requests of the kind "${kind}", which is its limit: close some tabs, or try again`,
+        `the console serves ${max} requests of the kind "${kind}", which is its limit: close some tabs, or try again`,
       );
     const work = this.#serve(asked);
     running.add(work);

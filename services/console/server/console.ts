@@ -122,7 +122,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
       if (result.status === 'rejected') log.error({ error: messageOf(result.reason) }, 'a fault could not be undone');
   };
   let closing: Promise<void> | undefined;
-  const url = `${https === undefined ? 'http' : 'https'}://${hostInUrl(options)}:${String(port)}/`;
+  const url = `${https === undefined ? 'http' : 'https'}://${hostInUrl(options)}:${port}/`;
   const signInUrl = login.drawnToken === undefined ? url : `${url}#token=${login.drawnToken}`;
   return { url, signInUrl, close: () => (closing ??= close()) };
 }

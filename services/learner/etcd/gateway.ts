@@ -200,7 +200,7 @@ async function bodyOf(request: IncomingMessage, name: string | undefined): Promi
   try {
     for await (const chunk of request as AsyncIterable<Buffer>) {
       size += chunk.length;
-      if (size > BODY_BYTES_MAX) throw new Error(`the body has more than ${String(BODY_BYTES_MAX)} bytes`);
+      if (size > BODY_BYTES_MAX) throw new Error(`the body has more than ${BODY_BYTES_MAX} bytes`);
       chunks.push(chunk);
       bodies.hold(body, size + PIECE_BYTES * chunks.length);
     }

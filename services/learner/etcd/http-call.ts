@@ -117,7 +117,7 @@ export class HttpCall implements ServedCall {
   /** Undefined where there is no room for the answer, or where it is too large; the call has failed then. */
   #jsonOf(message: Buffer, before = '', after = ''): Buffer | undefined {
     if (message.length > ANSWER_BYTES_MAX) {
-      const why = `the answer has ${String(message.length)} bytes, and by JSON the limit is ${String(ANSWER_BYTES_MAX)}`;
+      const why = `the answer has ${message.length} bytes, and by JSON the limit is ${ANSWER_BYTES_MAX}`;
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `${why}; ask for less at a time, or use gRPC` });
       return undefined;
     }

@@ -30,7 +30,7 @@ function writeMessage(message: DescMessage, reader: BinaryReader, end: number, w
   while (reader.pos < end) {
     const [number] = reader.tag();
     const field = message.fields.find((each) => each.number === number);
-    if (field === undefined) throw new Error(`${message.name} has no field ${String(number)}`);
+    if (field === undefined) throw new Error(`${message.name} has no field ${number}`);
     if (field === last) write(',');
     else write(`${last === undefined ? '{' : `${closing(last)},`}"${field.name}":${isList(field) ? '[' : ''}`);
     last = field;
@@ -58,8 +58,8 @@ function valueOf(field: DescField, reader: BinaryReader): string {
     const number = reader.int32();
     return JSON.stringify(field.enum.value[number]?.name ?? number);
   }
-  if (field.scalar === ScalarType.INT64) return `"${String(reader.int64())}"`;
-  if (field.scalar === ScalarType.UINT64) return `"${String(reader.uint64())}"`;
+  if (field.scalar === ScalarType.INT64) return `"${reader.int64()}"`;
+  if (field.scalar === ScalarType.UINT64) return `"${reader.uint64()}"`;
   if (field.scalar === ScalarType.UINT32) return String(reader.uint32());
   if (field.scalar === ScalarType.BOOL) return String(reader.bool());
   if (field.scalar === ScalarType.STRING) return JSON.stringify(reader.string());

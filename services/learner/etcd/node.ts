@@ -497,7 +497,7 @@ export class StoreNode {
       this.#ports.learner.waiting.countRefusal();
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(readers.taken)} reads wait at all stores together, ${String(readers.takenBy(caller))} of them this caller's; they get half of reads.waiting.max, and one caller a quarter`,
+        `${readers.taken} reads wait at all stores together, ${readers.takenBy(caller)} of them this caller's; they get half of reads.waiting.max, and one caller a quarter`,
       );
     }
     this.#furtherReaders.take(caller);
@@ -581,7 +581,7 @@ export class StoreNode {
       if (place !== this.#swept.place) this.#swept = { place, at: clock.now() };
       // The revision does not rise when users are switched on.
       const before = this.#rights;
-      this.#rights = `${String(rights.isOn)} ${String(rights.revision)}`;
+      this.#rights = `${rights.isOn} ${rights.revision}`;
       if (this.#rights !== before) for (const listener of this.#rightsListeners) listener();
     } catch (error) {
       // What was found damaged just now has stopped the log, and nothing else.

@@ -96,7 +96,7 @@ export class OwnMember {
 }
 
 export function nameOf(learner: number): string {
-  return `learner-${String(learner)}`;
+  return `learner-${learner}`;
 }
 
 /** The unstarted member with this URL, or else one on its host: operators of etcd give another port for peers than for clients. */

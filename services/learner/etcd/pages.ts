@@ -13,7 +13,7 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
   // Anybody may ask, and need not wait for the answer. So callers share a look at the cluster, and leave its places to reads.
   const looks = new Map<string, Promise<string>>();
   const whyUnhealthy = (check: HealthCheck, mayBeFull: boolean): Promise<string> => {
-    const key = `${check} ${String(mayBeFull)}`;
+    const key = `${check} ${mayBeFull}`;
     const look = looks.get(key) ?? store.whyUnhealthy(check, mayBeFull).finally(() => looks.delete(key));
     looks.set(key, look);
     return look;

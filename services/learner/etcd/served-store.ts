@@ -200,7 +200,7 @@ export class ServedStore {
     readMsMax = this.settings.readMsMax ?? Infinity,
   ): SynodError | undefined {
     const ended = (limit: number, why: string): SynodError =>
-      new GaveWay('store.read.time', `this read has taken over ${String(limit)} ms, ${why}`, 'RESOURCE_EXHAUSTED');
+      new GaveWay('store.read.time', `this read has taken over ${limit} ms, ${why}`, 'RESOURCE_EXHAUSTED');
     if (ms > readMsMax) return ended(readMsMax, 'which is the limit: read less at a time, or raise store.read.time');
     if (ms <= READ_MS_WHILE_SHORT || isTooCostly?.() !== true) return undefined;
     return ended(

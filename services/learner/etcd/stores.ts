@@ -189,7 +189,7 @@ export class Stores {
     try {
       const own = port === 0 ? 0 : port + entry.port;
       if (own > PORT_MAX)
-        throw new SynodError('FAILED_PRECONDITION', `its port would be ${String(own)}: choose a lower etcd.listen`);
+        throw new SynodError('FAILED_PRECONDITION', `its port would be ${own}: choose a lower etcd.listen`);
       const url = server.urlAt(hostPortText({ host, port: own }));
       if (this.#config['etcd.url'] !== undefined && !URL.canParse(url))
         throw new SynodError('FAILED_PRECONDITION', `its address would be ${url}: choose a lower port in etcd.url`);

@@ -90,7 +90,7 @@ export class AcceptorStreams {
     if (hears === true || this.knowsAllLogs(quorum)) return;
     throw new SynodError(
       'UNAVAILABLE',
-      `learner ${String(this.#host.header.id)} has heard no quorum of acceptors since its start, so it ${NO_SUBSCRIBERS}: ${hears}`,
+      `learner ${this.#host.header.id} has heard no quorum of acceptors since its start, so it ${NO_SUBSCRIBERS}: ${hears}`,
     );
   }
 

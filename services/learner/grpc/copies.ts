@@ -45,10 +45,7 @@ export async function* inTime(
   for (;;) {
     const coming = messages.next();
     if (!(await within(clock, PATIENCE_MS, coming)))
-      throw new SynodError(
-        'DEADLINE_EXCEEDED',
-        `the copy from ${from} has stood still for ${String(PATIENCE_MS / 1_000)} s`,
-      );
+      throw new SynodError('DEADLINE_EXCEEDED', `the copy from ${from} has stood still for ${PATIENCE_MS / 1_000} s`);
     const next = await coming;
     if (next.done === true) return;
     yield next.value;
@@ -91,7 +88,7 @@ export async function serveCopy(
     const until = clock.now() + UNREAD_MS;
     while (!(await within(clock, LOOK_MS, written))) {
       if (clock.now() >= until)
-        throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${String(UNREAD_MS / 1_000)} s`);
+        throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${UNREAD_MS / 1_000} s`);
       copies.requirePace(request);
     }
     if (!(await written)) return;

@@ -85,7 +85,7 @@ export class Data {
     };
     try {
       const onUnnamed = (number: number): void => {
-        const what = `log number ${String(number)} of the learner's store is damaged, and even its name cannot be read`;
+        const what = `log number ${number} of the learner's store is damaged, and even its name cannot be read`;
         log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
       };
       const store =

@@ -124,7 +124,7 @@ export class Forgetting {
     if (living !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `learner ${String(living.id)} runs and would report its disk again; end its process first`,
+        `learner ${living.id} runs and would report its disk again; end its process first`,
       );
   }
 
@@ -133,13 +133,13 @@ export class Forgetting {
     if (!this.#options.knowsAllLogs())
       throw new SynodError(
         'UNAVAILABLE',
-        `learner ${String(this.#options.header.id)} has not heard from a quorum of acceptors which logs exist, so it cannot tell whether disk ${disk} is needed: try again`,
+        `learner ${this.#options.header.id} has not heard from a quorum of acceptors which logs exist, so it cannot tell whether disk ${disk} is needed: try again`,
       );
     const [log] = this.#options.lacking();
     if (log !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
+        `log ${JSON.stringify(log)} is damaged or incomplete at learner ${this.#options.header.id}, and disk ${disk} may have the only sound copy. ` +
           'Try again once the log is copied, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too',
       );
   }
@@ -154,7 +154,7 @@ export class Forgetting {
     if (disk !== undefined) return disk;
     throw new SynodError(
       'NOT_FOUND',
-      `which disk learner ${String(learner)} has is not known: no acceptor that is heard here has recorded it, so there may be nothing to forget`,
+      `which disk learner ${learner} has is not known: no acceptor that is heard here has recorded it, so there may be nothing to forget`,
     );
   }
 }
@@ -176,7 +176,7 @@ function refusal(id: number, done: readonly number[], error: unknown): SynodErro
   const code = error instanceof SynodError ? error.code : 'INTERNAL';
   return new SynodError(
     code,
-    `acceptor ${String(id)} refuses, and ${before}: ${messageOf(error)}`,
+    `acceptor ${id} refuses, and ${before}: ${messageOf(error)}`,
     done.length === 0 ? 'none' : 'unknown',
     error,
   );

@@ -142,7 +142,7 @@ export class Machines {
     if (result === undefined)
       throw new SynodError(
         'ABORTED',
-        `the command took effect in slot ${String(slot)} of log "${log}", but this learner does not know its result: it copied the state after it from another one, or too many results waited. Ask for the present state`,
+        `the command took effect in slot ${slot} of log "${log}", but this learner does not know its result: it copied the state after it from another one, or too many results waited. Ask for the present state`,
         'unknown',
       );
     return { slot, result };
@@ -160,7 +160,7 @@ export class Machines {
       if (answer.length > RESULT_BYTES_MAX)
         throw new SynodError(
           'FAILED_PRECONDITION',
-          `the answer of the state machine "${request.machine}" has ${String(answer.length)} bytes; the limit is ${String(RESULT_BYTES_MAX)}. Ask for less, or let it answer in pages`,
+          `the answer of the state machine "${request.machine}" has ${answer.length} bytes; the limit is ${RESULT_BYTES_MAX}. Ask for less, or let it answer in pages`,
         );
       this.#slices.handOn(answer.length);
       return { answer, applied: store.progress(log)?.next ?? 0 };
@@ -181,7 +181,7 @@ export class Machines {
 function chosenError(slot: number, error: SynodError): SynodError {
   // The whole is cut off at its end on the way to the caller, and the advice matters more than the words of a module.
   const cause = shortened(error.message.replace(/[.;] try again[^.]*$/i, ''), CAUSE_MAX);
-  const advice = `The command is chosen in slot ${String(slot)} and takes effect when that slot is applied: do not send it again`;
+  const advice = `The command is chosen in slot ${slot} and takes effect when that slot is applied: do not send it again`;
   return new SynodError(error.code, `${cause}. ${advice}`, 'unknown', error);
 }
 
@@ -190,7 +190,7 @@ function requireRoom(node: LearnerNode, log: string): void {
   if (!node.applier.isFarBehind(log)) return;
   throw new SynodError(
     'RESOURCE_EXHAUSTED',
-    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${String(BEHIND_BYTES / 2 ** 20)} MiB, or what apply.queue.max leaves. Try again later`,
+    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${BEHIND_BYTES / 2 ** 20} MiB, or what apply.queue.max leaves. Try again later`,
   );
 }
 
@@ -273,7 +273,7 @@ async function checkRetention(
   if ('keep' in wanted) {
     // Limits may come before the first value. Those of logs that never come would stay for ever.
     if (node.retained < LIMITS.logsMax || store.progress(wanted.keep) !== undefined) return undefined;
-    const message = `there is no log "${wanted.keep}" here, and limits are set for ${String(node.retained)} logs (the limit): set them once it has values`;
+    const message = `there is no log "${wanted.keep}" here, and limits are set for ${node.retained} logs (the limit): set them once it has values`;
     throw new SynodError('RESOURCE_EXHAUSTED', message);
   }
   const log = 'end' in wanted ? wanted.end : wanted.trim;
@@ -292,12 +292,12 @@ async function checkRetention(
   if ('trim' in wanted && wanted.below > end)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `log "${log}" ends before slot ${String(end)}, so it cannot be trimmed below slot ${String(wanted.below)}`,
+      `log "${log}" ends before slot ${end}, so it cannot be trimmed below slot ${wanted.below}`,
     );
   if (!('end' in wanted)) return undefined;
   const all = ((await listOf(RETENTION_LOG)) as RetentionList).ended;
   if (all >= LIMITS.endedLogsMax)
-    throw new SynodError('RESOURCE_EXHAUSTED', `${String(all)} logs were ended (the limit): trim this one instead`);
+    throw new SynodError('RESOURCE_EXHAUSTED', `${all} logs were ended (the limit): trim this one instead`);
   return log;
 }
 

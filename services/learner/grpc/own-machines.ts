@@ -38,7 +38,7 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     const { version = 1 } = machine as StateMachine;
     if (!Number.isSafeInteger(version) || version < 1 || version > VERSION_MAX)
       throw refuse(
-        `has a machine "${name}" whose version is ${inspect(version)}, not a whole number from 1 to ${String(VERSION_MAX)}`,
+        `has a machine "${name}" whose version is ${inspect(version)}, not a whole number from 1 to ${VERSION_MAX}`,
       );
     machines.set(name, machine as StateMachine);
   }

@@ -147,7 +147,7 @@ export class Peers {
   /** Throws UNAVAILABLE for a learner that is not known any more. */
   connectionTo(learner: number): Connection {
     const link = this.links.find(({ id }) => id === learner);
-    if (link === undefined) throw new SynodError('UNAVAILABLE', `learner ${String(learner)} is not known any more`);
+    if (link === undefined) throw new SynodError('UNAVAILABLE', `learner ${learner} is not known any more`);
     return link.member.connection;
   }
 
@@ -198,7 +198,7 @@ export class Peers {
     if (isInUse && this.#node.withoutModule(this.links.map(({ id }) => id)) === undefined) return;
     throw new SynodError(
       'UNAVAILABLE',
-      `learner ${String(without)} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
+      `learner ${without} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
     );
   }
 
@@ -270,12 +270,12 @@ export class Peers {
       throw new SynodError(
         'UNAVAILABLE',
         hello.id === this.#host.header.id
-          ? `learner ${String(hello.id)} itself, or another one with its number, answers at this address: DNS may be late. If this lasts, check --id and --learners`
-          : `DNS has not named learner ${String(hello.id)} here yet (--learners)`,
+          ? `learner ${hello.id} itself, or another one with its number, answers at this address: DNS may be late. If this lasts, check --id and --learners`
+          : `DNS has not named learner ${hello.id} here yet (--learners)`,
       );
     if (link === undefined)
       return refuse(
-        `learner ${String(hello.id)} is not one of the others here (${this.links.map(({ id }) => String(id)).join(', ')}): check --id and --learners`,
+        `learner ${hello.id} is not one of the others here (${this.links.map(({ id }) => String(id)).join(', ')}): check --id and --learners`,
       );
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
     // R11: two learners with the same number would be counted as one. A learner that was cut off does not count as running.
@@ -284,7 +284,7 @@ export class Peers {
     if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `learner ${String(hello.id)} runs already, with disk ${link.saidDisk}, and this is disk ${disk}: two processes have the same --id`,
+        `learner ${hello.id} runs already, with disk ${link.saidDisk}, and this is disk ${disk}: two processes have the same --id`,
       );
     link.saidDisk = disk;
     return link;
@@ -360,7 +360,7 @@ function end({ member, stream }: PeerLink): void {
 /** Counts a new stream of this learner, and ends its oldest if it has too many. */
 function admit(link: PeerLink, fail: (error: SynodError) => void): PeerLink {
   for (const failOld of [...link.inbound.add(fail)].slice(0, -STREAMS_MAX))
-    failOld(new SynodError('ABORTED', `learner ${String(link.id)} has opened newer streams`));
+    failOld(new SynodError('ABORTED', `learner ${link.id} has opened newer streams`));
   return link;
 }
 

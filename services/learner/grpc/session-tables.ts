@@ -65,10 +65,7 @@ export class SessionTables {
       const table = stream.cancelled ? undefined : await this.#export(log, atLeast);
       stopped.require(log);
       if (table !== undefined && !(await within(realClock, this.#sendMsMax, this.#sendTable(log, table, stream))))
-        throw new SynodError(
-          'DEADLINE_EXCEEDED',
-          `the table of sessions was not read within ${String(this.#sendMsMax)} ms`,
-        );
+        throw new SynodError('DEADLINE_EXCEEDED', `the table of sessions was not read within ${this.#sendMsMax} ms`);
       stream.end();
     });
   }
@@ -100,7 +97,7 @@ export class SessionTables {
       const step = await this.#slices.get(log, () => steps.next());
       if (step.done !== true) continue;
       if (step.value !== undefined) return step.value;
-      throw new SynodError('INTERNAL', `the sessions of log "${log}" are not at slot ${String(atLeast)}`);
+      throw new SynodError('INTERNAL', `the sessions of log "${log}" are not at slot ${atLeast}`);
     }
   }
 

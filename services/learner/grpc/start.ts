@@ -92,7 +92,7 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
   if (isFixed(learners) && !learners.has(id))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `--id is ${String(id)}, and --learners names ${[...learners.keys()].join(', ')} only`,
+      `--id is ${id}, and --learners names ${[...learners.keys()].join(', ')} only`,
     );
   const first = quorumSystem(config.quorum, [...config.acceptors.keys()]);
   // The module's own code runs now, and may wait for ever.
@@ -348,9 +348,7 @@ class LearnerProcess implements RunningLearner {
     const absent = whyAbsent === undefined ? '' : `; ${whyAbsent}`;
     const first = `, such as log ${JSON.stringify(logs[0])}`;
     const copying =
-      logs.length === 0
-        ? []
-        : [`copying logs from other learners: ${String(logs.length)} to go${first}${alone}${absent}`];
+      logs.length === 0 ? [] : [`copying logs from other learners: ${logs.length} to go${first}${alone}${absent}`];
     // The module comes last: see `WITHOUT_MODULE`.
     return [...copying, ...module].join('; ') || true;
   }
@@ -366,7 +364,7 @@ class LearnerProcess implements RunningLearner {
         },
         lag: () => {
           const lag = missingSlots();
-          if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
+          if (lag > LAG_SLOTS_MAX) return `catching up: ${lag} slots are missing`;
           return this.#node.overtaken() ?? true;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.

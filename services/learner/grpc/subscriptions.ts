@@ -125,7 +125,7 @@ export class Subscriptions {
       else least = Math.min(least, this.#takenBy(caller));
     // One that has little gives way only to a caller with nothing.
     const kept = least === 0 ? 0 : Math.max(least, this.#sending.max * MODEST_PART);
-    const why = `other subscriptions wait for room: subscribers.size.max is ${String(this.#sending.max)} bytes, of which one caller gets half. Subscribe again, and read faster`;
+    const why = `other subscriptions wait for room: subscribers.size.max is ${this.#sending.max} bytes, of which one caller gets half. Subscribe again, and read faster`;
     const late = new Set<string>();
     for (const [stream, caller] of this.#callers) {
       const untaken = untakenOf(stream);
@@ -152,7 +152,7 @@ export class Subscriptions {
       this.#refused++;
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.length)} subscriptions are open here, ${String(this.#open.takenBy(caller))} of them this caller's; subscribers.max is ${String(this.limit)}, and one caller gets half. Subscribe at another learner`,
+        `${this.length} subscriptions are open here, ${this.#open.takenBy(caller)} of them this caller's; subscribers.max is ${this.limit}, and one caller gets half. Subscribe at another learner`,
       );
     }
     let wake = (): void => undefined;
@@ -222,8 +222,7 @@ export class Subscriptions {
     try {
       if (mustWait) page = await readInTurn();
       const last = page.at(-1)?.slot;
-      if (last === undefined)
-        throw new SynodError('INTERNAL', `slot ${String(from)} of log "${log}" cannot be read here`);
+      if (last === undefined) throw new SynodError('INTERNAL', `slot ${from} of log "${log}" cannot be read here`);
       const next = last + 1;
       const sent = writeTo(stream, { entries: page.filter((e) => all || isShown(e)).map(toLearnedEntry), next });
       // Entries are views of stored batches, which may be far larger than what is counted here.

@@ -52,7 +52,7 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
     if ((options[name] ?? found[name]) !== found[name])
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `the cluster in ${folder} has ${String(found[name])} ${name}, and the option ${name} is ${String(options[name])}: leave the option out, or choose another folder (data)`,
+        `the cluster in ${folder} has ${found[name]} ${name}, and the option ${name} is ${String(options[name])}: leave the option out, or choose another folder (data)`,
       );
   if (found.hasRun === true) requireData(folder, found);
   return found;
@@ -61,9 +61,7 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
 /** A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are lost. */
 function requireData(folder: string, { acceptors, learners }: Identity): void {
   const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
-    Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
-      (name) => !isThere(join(folder, name)),
-    );
+    Array.from({ length: count }, (_, at) => `${role}-${at + 1}`).filter((name) => !isThere(join(folder, name)));
   const [lostAcceptors, lostLearners] = [
     lostOf('acceptor', acceptors, holdsData),
     lostOf('learner', learners, hasStore),
@@ -76,9 +74,7 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
   // A restore keeps the id of the learner that it was made from.
   const unused = readdirSync(folder).find((name) => Number(/^learner-(\d+)$/.exec(name)?.[1]) > learners);
   const further =
-    unused === undefined
-      ? ''
-      : `The folder ${unused} is not in use, because "learners" in ${FILE} is ${String(learners)}. `;
+    unused === undefined ? '' : `The folder ${unused} is not in use, because "learners" in ${FILE} is ${learners}. `;
   throw new SynodError(
     'FAILED_PRECONDITION',
     `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back. ${further}${restore}Deleting the whole folder begins an empty cluster, and loses what the members still hold`,

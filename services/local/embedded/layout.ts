@@ -51,7 +51,7 @@ export function idsUpTo(count: number): number[] {
 
 /** The HTTP address of the local member with this gRPC address. */
 export function httpOf(grpc: string): string {
-  return `${HOST}:${String(portOf(grpc) + 1_000)}`;
+  return `${HOST}:${portOf(grpc) + 1_000}`;
 }
 
 /** The members of a cluster: gRPC ports base + 101, 201 and 301 and up, HTTP ports 1000 above. */
@@ -60,7 +60,7 @@ export function layout(shape: Shape, portBase: number, data: string): Member[] {
 }
 
 export function memberOf(role: Role, id: number, portBase: number, data: string): Member {
-  const grpc = `${HOST}:${String(portBase + FIRST_PORT[role] + id - 1)}`;
+  const grpc = `${HOST}:${portBase + FIRST_PORT[role] + id - 1}`;
   return {
     role,
     id,
@@ -68,12 +68,12 @@ export function memberOf(role: Role, id: number, portBase: number, data: string)
     members: portAbove(grpc, MEMBERS_PORT),
     http: httpOf(grpc),
     etcd: role === 'learner' ? etcdAddress(portBase, id - 1) : undefined,
-    data: role === 'proposer' ? undefined : join(data, `${role}-${String(id)}`),
+    data: role === 'proposer' ? undefined : join(data, `${role}-${id}`),
   };
 }
 
 export function etcdAddress(portBase: number, at: number, isUsual = portBase === DEFAULT_PORT_BASE): string {
-  return `${HOST}:${String((isUsual ? USUAL_ETCD_PORTS[at] : undefined) ?? portBase + ETCD_PORT + at)}`;
+  return `${HOST}:${(isUsual ? USUAL_ETCD_PORTS[at] : undefined) ?? portBase + ETCD_PORT + at}`;
 }
 
 /** A port base that no other process on this machine can reserve until it is released. */

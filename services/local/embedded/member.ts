@@ -53,7 +53,7 @@ export class Member {
   constructor(place: Place, common: Common) {
     const { role, id } = place;
     const { onLog } = common;
-    this.name = `${role}-${String(id)}`;
+    this.name = `${role}-${id}`;
     this.place = place;
     this.#common = common;
     const destination = { write: (line: string) => onLog?.(line) };

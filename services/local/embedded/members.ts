@@ -192,7 +192,7 @@ export class Members {
     const lost = this.all.flatMap(({ run }) => run?.lost?.() ?? []);
     const [first, ...more] = new Set(lost.filter((log) => !isProbeLog(log)));
     if (first === undefined) return;
-    const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${String(more.length)} more` : ''}`;
+    const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${more.length} more` : ''}`;
     const way = `${KEEP_FOLDERS}. See docs/salvage.md`;
     warn(
       new Error(`The cluster starts, although no learner has all values of ${logs}. Calls that need them fail. ${way}`),
@@ -205,7 +205,7 @@ export class Members {
 
   #tooLate(timeoutMs: number): SynodError {
     const reasons = this.all.flatMap(whyNotReady).join('; ');
-    return new SynodError('DEADLINE_EXCEEDED', `not ready after ${String(timeoutMs)} ms: ${reasons}`);
+    return new SynodError('DEADLINE_EXCEEDED', `not ready after ${timeoutMs} ms: ${reasons}`);
   }
 
   /** Resolves with the first thing that `look` finds; with undefined after `timeoutMs`. */
@@ -279,7 +279,7 @@ function isReady(member: Member): boolean {
 /** Whatever is not named here has the default of production. */
 function settingsOf({ cluster, learners }: Identity, places: readonly Place[]): Common['settings'] {
   const list = (of: Role): string =>
-    places.flatMap(({ role, id, grpc }) => (role === of ? `${String(id)}=${grpc}` : [])).join(',');
+    places.flatMap(({ role, id, grpc }) => (role === of ? `${id}=${grpc}` : [])).join(',');
   return {
     cluster,
     acceptors: list('acceptor'),

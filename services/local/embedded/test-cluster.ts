@@ -65,7 +65,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
     const what = log === undefined ? 'the store' : `the log ${JSON.stringify(log)}`;
     throw new SynodError(
       'DEADLINE_EXCEEDED',
-      `no proposer has led ${what} within ${String(timeoutMs)} ms (timeoutMs): a leader comes with a write, and needs a quorum`,
+      `no proposer has led ${what} within ${timeoutMs} ms (timeoutMs): a leader comes with a write, and needs a quorum`,
     );
   }
 
@@ -136,7 +136,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
     try {
       await renewals.without(() => stores.advance(ms));
     } catch (error) {
-      const text = `${messageOf(error)}; some of the ${String(ms)} ms may have passed`;
+      const text = `${messageOf(error)}; some of the ${ms} ms may have passed`;
       throw new SynodError(error instanceof SynodError ? error.code : 'INTERNAL', text, 'unknown', error);
     }
   }
@@ -152,7 +152,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   #inject(members: readonly Member[], others: readonly Member[], action: FaultAction, direction: FaultDirection): void {
     const peers = others.map(({ place: { role, id } }) => ({ role, id }));
     for (const at of members) {
-      const fault = { id: `test-${String(this.#faults.length)}`, action, peers, direction, forMs: 0 };
+      const fault = { id: `test-${this.#faults.length}`, action, peers, direction, forMs: 0 };
       at.run?.host.faults.add(fault);
       this.#faults.push({ at, fault });
     }

@@ -172,7 +172,7 @@ export class AcceptorLinks {
   /** Why acceptors are not connected, by id. */
   troubles(): string[] {
     return this.#links.flatMap(({ member: { id, trouble } }) =>
-      trouble === undefined ? [] : [`acceptor ${String(id)}: ${trouble}`],
+      trouble === undefined ? [] : [`acceptor ${id}: ${trouble}`],
     );
   }
 

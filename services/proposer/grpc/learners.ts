@@ -226,14 +226,14 @@ export class LearnerLinks {
       if (this.#loads.get(log) !== load) return;
     }
     if (step.value.next !== next)
-      throw new SynodError('DATA_LOSS', `it is at slot ${String(step.value.next)}, and not at ${String(next)} as said`);
+      throw new SynodError('DATA_LOSS', `it is at slot ${step.value.next}, and not at ${next} as said`);
     this.#ports.post({ kind: 'sessions', log, next, admission: createAdmission(step.value) });
   }
 
   /** Posts the entry of a slot; undefined if no learner has it. One read serves all who ask meanwhile. Posts nothing if their time ends before its turn. */
   readSlot(log: string, slot: number, timeoutMs: number, caller = ''): void {
     const { clock, post } = this.#ports;
-    const key = `${String(slot)} ${log}`;
+    const key = `${slot} ${log}`;
     const read = this.#reads.get(key) ?? { until: 0, callers: new Set(), hasBegun: false };
     this.#reads.set(key, read);
     read.until = Math.max(read.until, clock.now() + timeoutMs);
@@ -283,7 +283,7 @@ export class LearnerLinks {
       // It was dropped. Whatever it was, the log is a sequence now.
       if (answer.first > slot) return encodeEntry({ kind: 'no-op' });
       const found = answer.entries.find((entry) => entry.slot === slot);
-      if (found === undefined) throw new SynodError('NOT_FOUND', `slot ${String(slot)} is not learned yet`);
+      if (found === undefined) throw new SynodError('NOT_FOUND', `slot ${slot} is not learned yet`);
       return entryOf(found);
     }).catch((error: unknown) => {
       this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the entry of a slot');
@@ -471,6 +471,6 @@ function entryOf(entry: LearnedEntry): Uint8Array {
     case EntryKind.ENTRY_KIND_NO_OP:
       return encodeEntry({ kind: 'no-op' });
     default:
-      throw new SynodError('DATA_LOSS', `a learner sent an entry of kind ${String(kind)}, which is not known here`);
+      throw new SynodError('DATA_LOSS', `a learner sent an entry of kind ${kind}, which is not known here`);
   }
 }

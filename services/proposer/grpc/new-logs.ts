@@ -84,7 +84,7 @@ export class NewLogs {
         const crowded = String(crowdedFrom(this.#count));
         throw new SynodError(
           'RESOURCE_EXHAUSTED',
-          `this caller has made ${String(made)} logs here since the cluster reached ${crowded} of its ${String(this.#count.max)} logs (logs.max at the acceptors), and logs.caller.max is ${String(callerMax)}; use a log that exists, or end logs (synodctl log end) until there are fewer than ${crowded}`,
+          `this caller has made ${made} logs here since the cluster reached ${crowded} of its ${this.#count.max} logs (logs.max at the acceptors), and logs.caller.max is ${callerMax}; use a log that exists, or end logs (synodctl log end) until there are fewer than ${crowded}`,
           outcome,
         );
       }

@@ -154,13 +154,13 @@ export class PeerLinks {
     if (id === this.#ports.header.id)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `this is proposer ${String(id)} itself: two processes have the same --id, or ${this.#isFixed ? '--proposers names an address twice' : 'DNS still gives its address for another proposer'}`,
+        `this is proposer ${id} itself: two processes have the same --id, or ${this.#isFixed ? '--proposers names an address twice' : 'DNS still gives its address for another proposer'}`,
       );
     if (!this.#peers.has(id))
       throw this.#isFixed
-        ? new SynodError('FAILED_PRECONDITION', `proposer ${String(id)} is not among --proposers here`)
+        ? new SynodError('FAILED_PRECONDITION', `proposer ${id} is not among --proposers here`)
         : // DNS may have named this proposer there first.
-          new SynodError('UNAVAILABLE', `DNS has not named proposer ${String(id)} here yet (--proposers)`);
+          new SynodError('UNAVAILABLE', `DNS has not named proposer ${id} here yet (--proposers)`);
     const now = this.#ports.clock.now();
     const other = this.#starts.get(id);
     // A start that was cut off does not count as running: the next one may be at another address.
@@ -169,7 +169,7 @@ export class PeerLinks {
     if (isRunning && other.incarnation !== incarnation && this.#peers.get(id)?.incarnation !== incarnation)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `proposer ${String(id)} runs already, as start ${other.incarnation.slice(0, 8)}, and this is start ${incarnation.slice(0, 8)}: ` +
+        `proposer ${id} runs already, as start ${other.incarnation.slice(0, 8)}, and this is start ${incarnation.slice(0, 8)}: ` +
           'two processes have the same --id',
       );
     this.#starts.set(id, { incarnation, heardAt: now });
@@ -183,17 +183,14 @@ export class PeerLinks {
   #heard(id: number, incarnation = ''): void {
     const start = this.#starts.get(id);
     if (start?.incarnation !== incarnation)
-      throw new SynodError('ABORTED', `proposer ${String(id)}: another start of it has connected`);
+      throw new SynodError('ABORTED', `proposer ${id}: another start of it has connected`);
     this.#peers.get(id)?.member.heard();
     start.heardAt = this.#ports.clock.now();
   }
 
   #receive(from: number, message: PeerMessage): void {
     if (message.kind === 'heartbeat' && message.proposer !== from)
-      throw new SynodError(
-        'INVALID_ARGUMENT',
-        `proposer ${String(from)} sent a heartbeat of proposer ${String(message.proposer)}`,
-      );
+      throw new SynodError('INVALID_ARGUMENT', `proposer ${from} sent a heartbeat of proposer ${message.proposer}`);
     // Its list of logs is asked for again once a heartbeat counts.
     if ((message.kind === 'heartbeat' || message.kind === 'led-change') && this.#isUncallable(from)) return;
     this.#ports.post({ kind: 'peer', from, message });
@@ -213,7 +210,7 @@ export class PeerLinks {
     const answer = {
       kind: 'refused',
       code: 'UNAVAILABLE',
-      message: `proposer ${String(to)}, which leads log "${log}", cannot be reached`,
+      message: `proposer ${to}, which leads log "${log}", cannot be reached`,
       outcome: 'none',
       leader: undefined,
     } as const;

@@ -28,7 +28,10 @@ import type {
   ProposalsChosen,
   ProposalsRefused,
 } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import type { ProposeStreamRequest, ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type {
+  ProposeStreamRequest,
+  ProposeStreamResponse,
+} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { codeNumber } from '../../../shared/wire/status.ts';
 import type { Caller } from '../intake.ts';
 import { audit, checkProposing, leaderElsewhere } from './propose.ts';
@@ -119,7 +122,7 @@ class OpenStream {
       bytesOf: responseBytes,
       queueBytesMax: ports.queueBytesMax,
       onOverflow: (queued) => {
-        const message = `${String(queued)} bytes of answers wait for this client and more do not fit (stream.queue.bytes); read faster`;
+        const message = `${queued} bytes of answers wait for this client and more do not fit (stream.queue.bytes); read faster`;
         this.#fail(new SynodError('RESOURCE_EXHAUSTED', message, 'unknown'));
       },
     });
@@ -146,7 +149,7 @@ class OpenStream {
     const waiting: WaitingStream = {
       holder: { name: this.#context.source, address: '' },
       shed: () => {
-        const message = `more than ${String(bytesMax)} bytes of answers wait for all clients together (${String(FULL_QUEUES_MAX)} times stream.queue.bytes); read faster`;
+        const message = `more than ${bytesMax} bytes of answers wait for all clients together (${String(FULL_QUEUES_MAX)} times stream.queue.bytes); read faster`;
         this.#cutOff(new SynodError('RESOURCE_EXHAUSTED', message, 'unknown'));
       },
     };
@@ -168,7 +171,7 @@ class OpenStream {
     if (message.proposals.length > LISTS_MAX)
       throw new SynodError(
         'INVALID_ARGUMENT',
-        `a message has ${String(message.proposals.length)} lists of proposals, and the limit is ${String(LISTS_MAX)}; put consecutive values into one list, or send more messages`,
+        `a message has ${message.proposals.length} lists of proposals, and the limit is ${String(LISTS_MAX)}; put consecutive values into one list, or send more messages`,
         'unknown',
       );
     if (this.#state.kind === 'new') this.#greet(message);
@@ -268,7 +271,7 @@ class OpenStream {
     if (isFull)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.#unanswered)} proposals of this stream wait for their answers, and its limits are ${String(UNANSWERED_MAX)} proposals and 16 MiB; wait for answers`,
+        `${this.#unanswered} proposals of this stream wait for their answers, and its limits are ${UNANSWERED_MAX} proposals and 16 MiB; wait for answers`,
       );
     this.#ports.roomFor(this.#log).take(this.#context.source, count, bytes, retry);
   }

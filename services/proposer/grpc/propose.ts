@@ -187,7 +187,7 @@ export class Propose {
     const from = leaderOf(log);
     const to = request.to === 0 ? this.#anyBut(from) : request.to;
     if (to !== this.#ports.self && this.#ports.addressOf(to) === undefined)
-      throw new SynodError('NOT_FOUND', `there is no proposer ${String(to)}; synodctl status lists the proposers`);
+      throw new SynodError('NOT_FOUND', `there is no proposer ${to}; synodctl status lists the proposers`);
     if (from === undefined) await this.#requireLog(log, timeoutOf(call) / 2);
     const timeoutMs = timeoutOf(call);
     const { token, answer } = intake.move(log, to);
@@ -195,7 +195,7 @@ export class Propose {
     const late = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
         intake.forget(token);
-        const message = `log "${log}" did not move within ${String(Math.round(timeoutMs))} ms; its leader may not reach a quorum`;
+        const message = `log "${log}" did not move within ${Math.round(timeoutMs)} ms; its leader may not reach a quorum`;
         reject(new SynodError('DEADLINE_EXCEEDED', message, 'unknown'));
       }, timeoutMs);
     });

@@ -321,9 +321,9 @@ class ProposerProcess implements RunningProposer {
     if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
     // Without connections the probes fail as well, but only the connections say why.
     if (!hasBothQuorums(quorum, connected))
-      return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
+      return `connected to ${bitCount(connected)} of ${quorum.size} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
     if (machine.failedProbes < FAILED_PROBES_MAX) return true;
-    return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})`;
+    return `the last ${machine.failedProbes} probes were not answered by a quorum (${quorum.name})`;
   }
 
   /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */

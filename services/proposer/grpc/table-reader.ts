@@ -33,7 +33,7 @@ export class TableReader {
 
   constructor(memory: Shares, learner: number) {
     this.#memory = memory;
-    this.#learner = `learner ${String(learner)}`;
+    this.#learner = `learner ${learner}`;
   }
 
   /** Throws RESOURCE_EXHAUSTED if there is no room for the table now, and DATA_LOSS if it is not as its learner says. */
@@ -42,7 +42,7 @@ export class TableReader {
     const { bytes } = (this.#table ??= this.#begin(message));
     const { chunk, sum } = message;
     if (this.#isWhole || this.#filled + chunk.length > bytes.length)
-      throw this.#fault(`goes on after the ${String(bytes.length)} bytes that it was to have`);
+      throw this.#fault(`goes on after the ${bytes.length} bytes that it was to have`);
     bytes.set(chunk, this.#filled);
     this.#filled += chunk.length;
     this.#hash.update(chunk);
@@ -68,7 +68,7 @@ export class TableReader {
     if (!this.#memory.take(this.#learner, counted))
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `the session table from ${this.#learner} has ${String(bytes)} bytes, and other tables hold ${String(this.#memory.taken)}; the limit is ${String(this.#memory.max)}, of which one learner gets half. It will be asked for again`,
+        `the session table from ${this.#learner} has ${bytes} bytes, and other tables hold ${this.#memory.taken}; the limit is ${this.#memory.max}, of which one learner gets half. It will be asked for again`,
       );
     this.#taken = counted;
     return { next: applied, bytes: new Uint8Array(bytes) };

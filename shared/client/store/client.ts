@@ -307,7 +307,7 @@ export class StoreClient {
 
   #timeIsOver(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
     const { address, unreachable } = last;
-    const limit = `${String(Math.max(0, Math.round(timeoutMs)))} ms (${this.#place.timeoutName ?? '--timeout'})`;
+    const limit = `${Math.max(0, Math.round(timeoutMs))} ms (${this.#place.timeoutName ?? '--timeout'})`;
     const code = unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED';
     return new ClientError(code, `${last.message}; not done within ${limit}`, outcome, {
       address,
@@ -322,7 +322,7 @@ export class StoreClient {
     const late = (): ClientError =>
       new ClientError(
         'UNAVAILABLE',
-        `nobody answers at ${address || 'the store'} within ${String(Math.round(ms))} ms`,
+        `nobody answers at ${address || 'the store'} within ${Math.round(ms)} ms`,
         'none',
         {
           address,

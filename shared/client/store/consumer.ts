@@ -145,7 +145,7 @@ export class StoredConsumer implements Consumer {
     }
     throw new ClientError(
       'FAILED_PRECONDITION',
-      `slot ${String(next - 1)} of log "${log}" does not hold the entry that this consumer committed there, so its position is from another log, as after a restore. ` +
+      `slot ${next - 1} of log "${log}" does not hold the entry that this consumer committed there, so its position is from another log, as after a restore. ` +
         `Put the number of the next slot into the key ${textOf(this.#key)}, or delete that key to begin anew`,
       'none',
     );
@@ -156,7 +156,7 @@ export class StoredConsumer implements Consumer {
     if (next > pass.owed) pass.refused.abort();
     if (pass.refused.signal.aborted || next <= pass.next) return false;
     pass.owed = next;
-    const [key, value] = [this.#key, `${String(next)} ${pass.id}_${markOf(entry)}`];
+    const [key, value] = [this.#key, `${next} ${pass.id}_${markOf(entry)}`];
     const request = {
       compare: [compareOf({ key, modRevision: pass.modRevision }), ...effects.compare],
       success: [operationOf({ put: key, value }), ...effects.success],
@@ -218,7 +218,7 @@ function writtenAt(stored: KeyValue | undefined, value: string): bigint | undefi
 
 /** Tells an entry from all others, also from those of other clusters. */
 function markOf({ client, session, sequence }: Entry): string {
-  return `${client}_${String(session)}_${String(sequence)}`;
+  return `${client}_${session}_${sequence}`;
 }
 
 /** A position is the next slot. A commit adds the id of its writer and the mark of its entry; an operator can move it with a plain put. */

@@ -143,7 +143,7 @@ export class Arrival {
   #compare({ role, id }: Asked, said: Said): string[] {
     const { clock, reaches, isPatient = false, ...self } = this.#options;
     if (!isPatient && said.process?.notReady.length !== 0) return [];
-    const who = `${role} ${String(id)}`;
+    const who = `${role} ${id}`;
     const uptimeMs = clock.now() - this.#startedAt;
     return said.links.flatMap((link) => {
       if (ROLES[link.role] === self.role && link.id === self.id) {
@@ -155,7 +155,7 @@ export class Arrival {
       }
       // Those that do other work reach others for other reasons.
       if (role !== self.role || !link.connected || reaches(link.role, link.id) !== false) return [];
-      return [`${who} reaches ${ROLES[link.role] ?? 'member'} ${String(link.id)}, and this start does not yet`];
+      return [`${who} reaches ${ROLES[link.role] ?? 'member'} ${link.id}, and this start does not yet`];
     });
   }
 }

@@ -226,7 +226,7 @@ export class DnsDirectory implements Directory {
     if (unmet.length === 0) return undefined;
     return this.#known.size >= MEMBERS_MAX
       ? `${String(MEMBERS_MAX)} members are known, and no more are taken`
-      : `DNS gives no address of ${unmet.slice(0, 3).join(', ')}${unmet.length > 3 ? ` and ${String(unmet.length - 3)} more` : ''}`;
+      : `DNS gives no address of ${unmet.slice(0, 3).join(', ')}${unmet.length > 3 ? ` and ${unmet.length - 3} more` : ''}`;
   }
 
   #forget(id: number, { address }: Member): void {

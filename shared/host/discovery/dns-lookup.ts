@@ -60,7 +60,7 @@ export class DnsLookup implements MemberLookup {
     if (records.length > MEMBERS_MAX)
       throw new SynodError(
         'UNAVAILABLE',
-        `DNS names ${String(records.length)} members by ${service}; at most ${String(MEMBERS_MAX)} are taken`,
+        `DNS names ${records.length} members by ${service}; at most ${String(MEMBERS_MAX)} are taken`,
       );
     return Promise.all(
       records.map(async (record) => ({
@@ -145,7 +145,7 @@ export class DnsLookup implements MemberLookup {
         const found = await this.#patiently(() =>
           family === 4 ? this.#resolver.resolve4(target) : this.#resolver.resolve6(target),
         );
-        if (found.length > 0) return found.sort().map((ip) => `${open}${ip}${close}:${String(port)}`);
+        if (found.length > 0) return found.sort().map((ip) => `${open}${ip}${close}:${port}`);
       } catch (error) {
         // A name that is not known by either family stays without an address until it is asked for again.
         if (!isAbsent(error)) return [];

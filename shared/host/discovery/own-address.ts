@@ -59,7 +59,7 @@ export class OwnAddress {
       });
     else if (there.incarnation !== incarnation)
       refuse(
-        `${role} ${String(id)} runs already at ${String(address)}, the address that --${role}s gives for it: two processes have the same --id. ` +
+        `${role} ${id} runs already at ${String(address)}, the address that --${role}s gives for it: two processes have the same --id. ` +
           'Give this one its own --id, or stop the other one first',
       );
   }

@@ -183,7 +183,7 @@ export class Acceptors {
     if (seen !== undefined && !seen.isGuessed && seen.present.number >= chosen.number) return seen;
     const again = seenIn(await this.#getAll([...new Set([...addresses, ...named])]), unnamed);
     if (!again.isGuessed) return again;
-    throw new SynodError('UNAVAILABLE', `no member of configuration ${String(chosen.number)} answers`);
+    throw new SynodError('UNAVAILABLE', `no member of configuration ${chosen.number} answers`);
   }
 
   /** Asks one member after the other, until one answers or refuses for good. Plan and Change may be sent again. */
@@ -217,8 +217,8 @@ export class Acceptors {
     throw new SynodError(
       'UNAVAILABLE',
       addresses.length === 0
-        ? `no member of configuration ${String(number)} answers: ${endpoints}`
-        : `no member of configuration ${String(number)} answers at the given addresses, and the secret is sent to no others. If these are your acceptors, give --endpoints ${shellText(endpoints)}`,
+        ? `no member of configuration ${number} answers: ${endpoints}`
+        : `no member of configuration ${number} answers at the given addresses, and the secret is sent to no others. If these are your acceptors, give --endpoints ${shellText(endpoints)}`,
     );
   }
 

@@ -32,7 +32,7 @@ export async function checkNewcomers(
   );
   const results = await Promise.all(
     asked.map(async (member): Promise<Unreached[] | string> => {
-      const by = `${member.place.role} ${String(member.id)}`;
+      const by = `${member.place.role} ${member.id}`;
       if (typeof member.said === 'string') return `${by} (it does not answer here)`;
       if (clusters.size > 1) return `${by} (members of several clusters answer, so it is not sent the secret)`;
       if (!isVouchedFor(member, members)) return `${by} (no other member names its address)`;

@@ -31,7 +31,7 @@ export async function withLocalAddresses(
   if (portBase === undefined || add.every(({ address }) => address !== undefined)) return wish;
   const first = (await acceptors.look()).history.filter(({ number }) => number === 1).flatMap(idsOf);
   const local = (id: number): string | undefined =>
-    first.includes(id) || id > LOOKED_AT ? undefined : `${HOST}:${String(portBase + FIRST_PORT.acceptor + id - 1)}`;
+    first.includes(id) || id > LOOKED_AT ? undefined : `${HOST}:${portBase + FIRST_PORT.acceptor + id - 1}`;
   return { ...wish, add: add.map(({ acceptor, address }) => ({ acceptor, address: address ?? local(acceptor) })) };
 }
 
@@ -40,7 +40,7 @@ export function legalSystems(ids: readonly number[]): QuorumSystem[] {
   const n = ids.length;
   const settings = [
     'majority',
-    ...Array.from({ length: n }, (_, i) => `sizes:${String(n - i)},${String(i + 1)}`),
+    ...Array.from({ length: n }, (_, i) => `sizes:${n - i},${i + 1}`),
     ...gridsOf(n).filter((each) => !each.startsWith('grid:1x') && !each.endsWith('x1')),
   ];
   const systems = settings.map((setting) => quorumSystem(setting, ids));

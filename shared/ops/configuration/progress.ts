@@ -94,7 +94,7 @@ function standingOf({ standings }: View, member: ConfigurationMember): Standing 
 function whySilent({ standings, history }: View, { acceptor }: ConfigurationMember): string {
   const known = history.flatMap(({ members }) => members.map(({ disk }) => disk));
   if (!standings.some((each) => each.acceptor === acceptor && !known.includes(each.disk))) return '';
-  return `it runs on another disk; if the original disk is lost, run synodctl acceptor replace ${String(acceptor)}`;
+  return `it runs on another disk; if the original disk is lost, run synodctl acceptor replace ${acceptor}`;
 }
 
 function stateOf(standing: Standing | undefined, { number }: Configuration): MemberProgress['state'] {

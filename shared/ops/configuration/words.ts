@@ -49,7 +49,7 @@ export function planLines(plan: Plan): string[] {
     silent.length === 0 ? 'all answer' : outText(silent, lossesOf(each, silent)),
   ];
   return [
-    `Configuration ${String(successor.number)} would follow: ${changeText([present], successor)}.`,
+    `Configuration ${successor.number} would follow: ${changeText([present], successor)}.`,
     ...differencesOf(present, successor).map(({ text }) => `  ${text}`),
     '',
     ...table(
@@ -110,7 +110,7 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
     ...fullThen.map((acceptor) => ({
       kind: 'full' as const,
       acceptor,
-      text: `the disk of acceptor ${String(acceptor)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
+      text: `the disk of acceptor ${acceptor} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
     })),
     ...reachRisks(plan),
     // A cluster that stands still already is not stopped by the change.
@@ -124,7 +124,7 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
 function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {
   const risks = [...new Set(unreached.map(({ acceptor }) => acceptor))].map((acceptor): Remark<Risk> => {
     const who = unreached.filter((each) => each.acceptor === acceptor).map(({ by, why }) => `${by} (${why})`);
-    const text = `acceptor ${String(acceptor)} is not reached by ${who.join(', ')}. A role that reaches no quorum afterwards stops working. Open the network first.`;
+    const text = `acceptor ${acceptor} is not reached by ${who.join(', ')}. A role that reaches no quorum afterwards stops working. Open the network first.`;
     return { kind: 'unreached', acceptor, text };
   });
   const text = `it is not known whether these reach the new acceptors: ${unchecked.join(', ')}.`;
@@ -133,7 +133,7 @@ function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {
 
 function lossText(losses: number): string {
   if (losses < 0) return 'no quorum';
-  return losses === 0 ? 'no loss' : `any ${String(losses)} ${losses === 1 ? 'loss' : 'losses'}`;
+  return losses === 0 ? 'no loss' : `any ${losses} ${losses === 1 ? 'loss' : 'losses'}`;
 }
 
 /** `acceptor 3 is out; survives no further loss` */
@@ -166,7 +166,7 @@ export function progressLines(): (members: readonly MemberProgress[], nowMs: num
       .filter(({ state, logs }) => state === 'copying' && logs > 0)
       .sort((a, b) => a.copied / a.logs - b.copied / b.logs);
     return [
-      `${String(members.length - open.length)} of ${String(members.length)} complete` +
+      `${members.length - open.length} of ${members.length} complete` +
         (slowest === undefined ? '' : `; ${memberText({ ...slowest, trouble: '' })}`),
       ...(nowMs - last.atMs < STALLED_MS ? [] : open.map((member) => `         ${memberText(member)}`)),
     ];
@@ -189,12 +189,12 @@ function memberText({ acceptor, state, copied, logs, trouble }: MemberProgress):
       : state === 'silent'
         ? 'does not answer on its disk'
         : 'does not take part yet';
-  return `acceptor ${String(acceptor)} ${doing}${trouble === '' ? '' : ` (${trouble})`}`;
+  return `acceptor ${acceptor} ${doing}${trouble === '' ? '' : ` (${trouble})`}`;
 }
 
 function copyingText(copied: number, logs: number): string {
   if (logs === 0) return 'is asking which logs to copy';
-  return `has copied ${String(copied)} of ${String(logs)} logs${copied === logs ? ' listed so far' : ''}`;
+  return `has copied ${copied} of ${logs} logs${copied === logs ? ' listed so far' : ''}`;
 }
 
 /** A cluster of `npm start`. */
@@ -232,7 +232,7 @@ export function mayLackFirst({ history, present }: View): boolean {
 
 function leftLocally(left: readonly number[], first: readonly number[], { data }: Local): string[] {
   const [staying, further] = [left.filter((id) => first.includes(id)), left.filter((id) => !first.includes(id))];
-  const folders = further.map((id) => join(data ?? '', `acceptor-${String(id)}`)).join(' and ');
+  const folders = further.map((id) => join(data ?? '', `acceptor-${id}`)).join(' and ');
   return [
     further.length > 0 &&
       `You can delete ${folders}${data === undefined ? ' in the data folder' : ''}. ${START} then stops ${names(further)}.`,

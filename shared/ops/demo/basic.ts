@@ -85,7 +85,7 @@ export async function basic(stage: Stage): Promise<void> {
 async function halfDone(stage: Stage, p1: string): Promise<Ballot> {
   const { acceptors, quorum } = stage;
   const last = acceptors.at(-1) ?? '';
-  const isOwn = ({ proposer }: Ballot): boolean => `p${String(proposer)}` === p1;
+  const isOwn = ({ proposer }: Ballot): boolean => `p${proposer}` === p1;
   await stage.until('a quorum promises the first ballot', (events) =>
     those(events, 'promised').some(({ ballot }) => isOwn(ballot) && promisers(events, ballot).size >= quorum),
   );
@@ -174,5 +174,5 @@ async function overtaken(stage: Stage, p2: string, first: Ballot): Promise<void>
 
 function isAnswer({ value, own }: Decided, wanted: string, isOwn: boolean): Verdict {
   const text = Buffer.from(value).toString();
-  return verdict(text === wanted && own === isOwn, `the answer: ${text}, own: ${String(own)}`);
+  return verdict(text === wanted && own === isOwn, `the answer: ${text}, own: ${own}`);
 }

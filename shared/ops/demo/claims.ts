@@ -122,7 +122,7 @@ export function isChosen(
 }
 
 function votersText(who: Iterable<string>, slot: number, ballot: Ballot): string {
-  return `${named(who)} voted in slot ${String(slot)} at ${shortBallot(ballot)}`;
+  return `${named(who)} voted in slot ${slot} at ${shortBallot(ballot)}`;
 }
 
 /** Before the proposer sent a value for the slot at `ballot`, a promise reported a vote there, at `earlier`, for this value. */
@@ -173,17 +173,17 @@ export function nothingChosen(events: Events, quorum: number): Verdict {
   if (seen !== undefined)
     return verdict(false, `${memberShort(seen.member)} saw ${slotsText(seen.first, seen.count)} chosen`);
   const most = Math.max(0, ...those(events, 'voted').map(({ first, ballot }) => voters(events, first, ballot).size));
-  return verdict(most < quorum, `at most ${String(most)} of the ${String(quorum)} votes that it takes`);
+  return verdict(most < quorum, `at most ${most} of the ${quorum} votes that it takes`);
 }
 
 /** Before the learner learned the slot, it had the votes of `quorum` acceptors at one ballot. */
 export function counted(events: Events, by: string, slot: number, quorum: number): Verdict {
   const [learned] = those(events, 'learned', { by, slot });
-  if (learned === undefined) return verdict(false, `${by} did not learn slot ${String(slot)}`);
+  if (learned === undefined) return verdict(false, `${by} did not learn slot ${slot}`);
   const before = events.slice(0, events.indexOf(learned));
   const votes = those(before, 'received', { by, slot, ballot: learned.ballot, message: 'votes' });
   const who = new Set(votes.map(({ peer }) => memberShort(peer)));
-  return verdict(who.size >= quorum, `${by} had the votes of ${named(who)} when it learned slot ${String(slot)}`);
+  return verdict(who.size >= quorum, `${by} had the votes of ${named(who)} when it learned slot ${slot}`);
 }
 
 /** The learner learned and applied nothing. */
@@ -198,7 +198,7 @@ export function stoodStill(events: Events, by: string): Verdict {
 export function appliedInOrder(events: Events, by: string, end: number): Verdict {
   let next = 0;
   for (const { first, count } of those(events, 'applied', { by })) {
-    if (first !== next) return verdict(false, `${by} applied slot ${String(first)} after ${String(next - 1)}`);
+    if (first !== next) return verdict(false, `${by} applied slot ${first} after ${next - 1}`);
     next += count;
   }
   return verdict(next >= end, `${by} applied ${slotsText(0, next)}, one after the other`);

@@ -125,7 +125,7 @@ export async function checkCluster(name: string, { takes, acceptors }: Demo, rea
   for (const role of ['acceptor', 'proposer', 'learner'] as const) endpoints.reachable(role);
   const down = places.filter(({ listening }) => !listening).map(memberName);
   if (down.length > 0) refuse(`takes every member, and ${down.join(', ')} cannot be reached (${source})`);
-  const start = `${START_WITH}${tls === undefined ? '' : ' --tls'} --faults${acceptors === undefined ? '' : ` --acceptors ${String(acceptors.started)}`}`;
+  const start = `${START_WITH}${tls === undefined ? '' : ' --tls'} --faults${acceptors === undefined ? '' : ` --acceptors ${acceptors.started}`}`;
   // The package has no such script.
   const alone = (how: string): string => (IS_INSTALLED ? '' : `, or ${how}`);
   const another = `start such a cluster with ${start} --data FOLDER --port-base N, and give the demo the same --port-base${alone(`run npm run demo -- ${name} --alone`)}`;
@@ -139,13 +139,11 @@ export async function checkCluster(name: string, { takes, acceptors }: Demo, rea
     });
   for (const [role, least = 1] of Object.entries(takes) as [RoleName, number | undefined][]) {
     const there = endpoints.of(role).length;
-    if (there < least) refuse(`takes ${String(least)} ${role}s, and there are ${String(there)} in ${source}`);
+    if (there < least) refuse(`takes ${least} ${role}s, and there are ${there} in ${source}`);
   }
   const ids = endpoints.of('acceptor').map(({ id }) => id);
   if (acceptors?.of.includes(ids.length) === false)
-    refuse(
-      `takes ${acceptors.of.join(' or ')} acceptors, and there are ${String(ids.length)} in ${source}; ` + another,
-    );
+    refuse(`takes ${acceptors.of.join(' or ')} acceptors, and there are ${ids.length} in ${source}; ` + another);
   const usual = majority(ids).name;
   for (const { said, spare } of await gather(reach, { all: false, logsMax: 1 })) {
     const quorum = typeof said === 'string' || spare !== undefined ? '' : (said.status.process?.quorum ?? '');

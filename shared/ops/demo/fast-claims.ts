@@ -62,7 +62,7 @@ export function isChosenFast(events: Events, place: Place, value: string, fast: 
 /** Fewer than a fast quorum voted at the fast ballot. */
 export function tooFew(events: Events, { slot, ballot }: Place, fast: number): Verdict {
   const who = voters(events, slot, ballot);
-  return verdict(who.size < fast, `${named(who)} voted at ${shortBallot(ballot)}; it takes ${String(fast)}`);
+  return verdict(who.size < fast, `${named(who)} voted at ${shortBallot(ballot)}; it takes ${fast}`);
 }
 
 export type SendingOf = (received: Traced) => Traced | undefined;
@@ -143,10 +143,7 @@ function picked(votes: Votes, quorum: number, sent: string, { acceptors, fast }:
   const must = [...votes].flatMap(([value, who]) => (who.size >= bound ? [value] : []));
   const holds = must.length === 0 ? votes.has(sent) : must.length === 1 && must[0] === sent;
   const why = must.length === 0 ? 'no value has that many' : `that is ${must.join(' and ')}`;
-  return verdict(
-    holds,
-    `${votesText(votes)}; ${String(quorum)} + ${String(fast)} − ${String(acceptors)} = ${String(bound)}: ${why}; sent: ${sent}`,
-  );
+  return verdict(holds, `${votesText(votes)}; ${quorum} + ${fast} − ${acceptors} = ${bound}: ${why}; sent: ${sent}`);
 }
 
 /** The proposer forwarded a proposal to the leader, and got its answer. */
@@ -177,7 +174,7 @@ export function countedSince(before: readonly Member[], now: readonly Member[]):
 
 /** The proposers' metrics show at least these numbers. */
 export function isCounted(sums: ReadonlyMap<string, number>, least: Readonly<Record<string, number>>): Verdict {
-  const found = Object.keys(least).map((name) => `${name.replace('way.', '')} ${String(sums.get(name) ?? 0)}`);
+  const found = Object.keys(least).map((name) => `${name.replace('way.', '')} ${sums.get(name) ?? 0}`);
   const holds = Object.entries(least).every(([name, count]) => (sums.get(name) ?? 0) >= count);
   return verdict(holds, found.join(', '));
 }

@@ -75,11 +75,11 @@ async function twoDelays(stage: Stage, { acceptors, fast: quorum }: Sizes): Prom
   const [p1 = ''] = stage.proposers;
   await stage.scene(
     {
-      en: `A new decree is open at ballot zero: any proposer may send a value, and each acceptor votes for the first one that arrives. ${String(quorum)} of ${String(acceptors)} acceptors are a fast quorum. ${p1} sends "${ONE}".`,
-      zh: `新法令在零号编号上开放：任何提议者都可以发送值，每个接受者投票给最先到达的那个。${String(acceptors)} 个接受者中的 ${String(quorum)} 个构成快速法定人数。${p1} 发送“${ONE}”。`,
+      en: `A new decree is open at ballot zero: any proposer may send a value, and each acceptor votes for the first one that arrives. ${quorum} of ${acceptors} acceptors are a fast quorum. ${p1} sends "${ONE}".`,
+      zh: `新法令在零号编号上开放：任何提议者都可以发送值，每个接受者投票给最先到达的那个。${acceptors} 个接受者中的 ${quorum} 个构成快速法定人数。${p1} 发送“${ONE}”。`,
     },
     {
-      sentence: `Without a leader or phase 1, ${String(quorum)} of ${String(acceptors)} votes choose a value in two message delays.`,
+      sentence: `Without a leader or phase 1, ${quorum} of ${acceptors} votes choose a value in two message delays.`,
       shows: ['accept', 'voted', 'accepted', 'chosen'],
     },
   );
@@ -125,8 +125,8 @@ async function collided(stage: Stage, sizes: Sizes): Promise<number> {
   const order = await cross(stage, p1, p2);
   await stage.scene(
     {
-      en: `Another decree. ${p1} wants ${RED}, ${p2} wants ${BLUE}, at the same time. ${order.en} So no value may get the ${String(sizes.fast)} votes that it takes.`,
-      zh: `另一个法令。${p1} 想要 ${RED}，${p2} 同时想要 ${BLUE}。${order.zh}所以可能没有哪个值能得到所需的 ${String(sizes.fast)} 票。`,
+      en: `Another decree. ${p1} wants ${RED}, ${p2} wants ${BLUE}, at the same time. ${order.en} So no value may get the ${sizes.fast} votes that it takes.`,
+      zh: `另一个法令。${p1} 想要 ${RED}，${p2} 同时想要 ${BLUE}。${order.zh}所以可能没有哪个值能得到所需的 ${sizes.fast} 票。`,
     },
     {
       sentence: 'In another decree, two values split the votes, so a classic ballot has to decide.',
@@ -159,7 +159,7 @@ async function collided(stage: Stage, sizes: Sizes): Promise<number> {
   const decided = await answers;
   await stage.settle();
   const ballot = those(stage.events, 'learned')[0]?.ballot ?? BALLOT_ZERO;
-  const winner = `p${String(ballot.proposer)}`;
+  const winner = `p${ballot.proposer}`;
   stage.claim(
     {
       en: `${winner} recovers with both phases of ballot ${shortBallot(ballot)}. It must take a value that may have been chosen, judging by the votes that the promises report.`,
@@ -178,7 +178,7 @@ async function collided(stage: Stage, sizes: Sizes): Promise<number> {
       en: 'Both clients hear the same value, and one of them that it was its own.',
       zh: '两个客户端得知同一个值，其中一个得知那是它自己的。',
     },
-    verdict(first === second && own === 1, `${String(first)} and ${String(second)}; own: ${String(own)} of 2`),
+    verdict(first === second && own === 1, `${String(first)} and ${String(second)}; own: ${own} of 2`),
   );
   return decided.filter(({ path }) => path === 'recovered').length;
 }
@@ -206,7 +206,7 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
   await stage.applied(Math.max(...slots));
   await stage.settle();
   stage.claim(
-    { en: `They collide in slot ${String(slot)}.`, zh: `它们在槽位 ${String(slot)} 冲突。` },
+    { en: `They collide in slot ${slot}.`, zh: `它们在槽位 ${slot} 冲突。` },
     isCollision(stage.events, place, [RED, BLUE], sizes),
   );
   stage.claim(
@@ -226,8 +226,8 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
   const found = (await stage.values()).filter((value) => value === RED || value === BLUE);
   stage.claim(
     {
-      en: `One value got slot ${String(slot)}, the other one a later slot. Each took effect once.`,
-      zh: `一个值得到槽位 ${String(slot)}，另一个得到后面的槽位。各生效一次。`,
+      en: `One value got slot ${slot}, the other one a later slot. Each took effect once.`,
+      zh: `一个值得到槽位 ${slot}，另一个得到后面的槽位。各生效一次。`,
     },
     verdict(
       isEqual(found.sort(), [BLUE, RED]).holds && Math.min(...slots) === slot && slots[0] !== slots[1],
@@ -271,8 +271,8 @@ async function openedLog(stage: Stage, propose: Propose) {
   await stage.settle();
   stage.claim(
     {
-      en: `At ${shortBallot(ballot)}, from slot ${String(first)} on, acceptors again vote for the first value that arrives.`,
-      zh: `在编号 ${shortBallot(ballot)} 上，从槽位 ${String(first)} 起，接受者又投票给最先到达的值。`,
+      en: `At ${shortBallot(ballot)}, from slot ${first} on, acceptors again vote for the first value that arrives.`,
+      zh: `在编号 ${shortBallot(ballot)} 上，从槽位 ${first} 起，接受者又投票给最先到达的值。`,
     },
     verdict(open().length === stage.acceptors.length, `open: ${named(open())}`),
   );
@@ -286,8 +286,8 @@ async function withoutQuorum(stage: Stage, sizes: Sizes): Promise<void> {
   // With four acceptors, a fast quorum is no larger than a majority. It is only missed if one more acceptor is slow.
   const isLarger = sizes.fast > stage.quorum;
   await stage.scene({
-    en: `${named(away)} cannot reach anybody. ${isLarger ? '' : `Messages from ${p1} to ${slow} are ${String(SLOW_MS)} ms late. `}A majority is left, but no fast quorum in time: that takes ${String(sizes.fast)}.`,
-    zh: `${away.join('、')} 联系不上任何人。${isLarger ? '' : `${p1} 发给 ${slow} 的消息晚到 ${String(SLOW_MS)} 毫秒。`}多数派还在，但来不及凑齐快速法定人数：那需要 ${String(sizes.fast)} 个。`,
+    en: `${named(away)} cannot reach anybody. ${isLarger ? '' : `Messages from ${p1} to ${slow} are ${String(SLOW_MS)} ms late. `}A majority is left, but no fast quorum in time: that takes ${sizes.fast}.`,
+    zh: `${away.join('、')} 联系不上任何人。${isLarger ? '' : `${p1} 发给 ${slow} 的消息晚到 ${String(SLOW_MS)} 毫秒。`}多数派还在，但来不及凑齐快速法定人数：那需要 ${sizes.fast} 个。`,
   });
   await stage.isolate(away);
   if (!isLarger) await stage.hold(SLOW_MS, [p1], [slow]);

@@ -80,7 +80,7 @@ export async function learner(stage: Stage): Promise<void> {
   await stage.heal();
   await stage.applied(end, [late]);
   stage.claim(
-    { en: `It has everything up to slot ${String(end)}.`, zh: `直到槽位 ${String(end)} 的内容它都有了。` },
+    { en: `It has everything up to slot ${end}.`, zh: `直到槽位 ${end} 的内容它都有了。` },
     caughtUp(stage.events.slice(healed), late),
   );
   stage.claim(

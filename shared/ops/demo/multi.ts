@@ -42,7 +42,7 @@ export async function multi(stage: Stage): Promise<void> {
   const { ballot } = await stage.until('a proposer leads', (events) =>
     those(events, 'leader').findLast(({ word }) => word === 'taken'),
   );
-  const leader = `p${String(ballot.proposer)}`;
+  const leader = `p${ballot.proposer}`;
   stage.claim(
     {
       en: `${leader} leads with ballot ${shortBallot(ballot)}: a majority promised it.`,
@@ -96,8 +96,8 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
   await stage.settle();
   stage.claim(
     {
-      en: `Slot ${String(slot)} is half done: ${a1} voted, no majority did, and the leader ${how.en}.`,
-      zh: `槽位 ${String(slot)} 只完成了一半：${a1} 投了票，但不够多数派，而领导者${how.zh}。`,
+      en: `Slot ${slot} is half done: ${a1} voted, no majority did, and the leader ${how.en}.`,
+      zh: `槽位 ${slot} 只完成了一半：${a1} 投了票，但不够多数派，而领导者${how.zh}。`,
     },
     votedAlone(stage.events, slot, ballot, a1),
   );
@@ -120,15 +120,15 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
   await stage.applied(slot);
   const [learned] = those(stage.events, 'learned', { slot });
   const second = learned?.ballot ?? ballot;
-  const next = `p${String(second.proposer)}`;
+  const next = `p${second.proposer}`;
   stage.claim(
     { en: `${next} ran phase 1 with a higher ballot.`, zh: `${next} 用更高的编号走完了第一阶段。` },
     isHigher(second, ballot),
   );
   stage.claim(
     {
-      en: `A promise reported the vote in slot ${String(slot)}, so "${HALF}" may have been chosen there.`,
-      zh: `有一个承诺报告了槽位 ${String(slot)} 的那一票，所以“${HALF}”可能已经在那里被选定。`,
+      en: `A promise reported the vote in slot ${slot}, so "${HALF}" may have been chosen there.`,
+      zh: `有一个承诺报告了槽位 ${slot} 的那一票，所以“${HALF}”可能已经在那里被选定。`,
     },
     foundVote(stage.events, next, second, { slot, earlier: ballot, value: HALF }),
   );
@@ -148,7 +148,7 @@ async function takenOver(stage: Stage, client: SynodClient, leader: string, ball
       en: 'The client hears of the slot in which its first attempt was half done.',
       zh: '客户端得知的槽位，正是它第一次尝试时完成了一半的那个。',
     },
-    verdict(done.slot === slot, `the answer: slot ${String(done.slot)}`),
+    verdict(done.slot === slot, `the answer: slot ${done.slot}`),
   );
   await stage.heal();
   stage.claim(

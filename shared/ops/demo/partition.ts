@@ -35,8 +35,8 @@ export async function partition(stage: Stage): Promise<void> {
   await stage.applied(slot);
   stage.claim(
     {
-      en: `Slot ${String(slot)} is chosen all the same: a majority was there. The client noticed nothing.`,
-      zh: `槽位 ${String(slot)} 照样被选定：多数派还在。客户端毫无察觉。`,
+      en: `Slot ${slot} is chosen all the same: a majority was there. The client noticed nothing.`,
+      zh: `槽位 ${slot} 照样被选定：多数派还在。客户端毫无察觉。`,
     },
     isChosen(stage.events, slot, ballot as Ballot, quorum, minority),
   );
@@ -44,8 +44,8 @@ export async function partition(stage: Stage): Promise<void> {
   const another = acceptors[quorum - 1] ?? '';
   await stage.scene(
     {
-      en: `Now ${another} is cut off as well, and no majority is left. Two clients propose: one gives up after ${String(HASTY_MS / 1_000)} s, the other keeps trying under the same id.`,
-      zh: `现在 ${another} 也被切断，多数派不复存在。两个客户端提议：一个在 ${String(HASTY_MS / 1_000)} 秒后放弃，另一个用同一个 id 不断重试。`,
+      en: `Now ${another} is cut off as well, and no majority is left. Two clients propose: one gives up after ${HASTY_MS / 1_000} s, the other keeps trying under the same id.`,
+      zh: `现在 ${another} 也被切断，多数派不复存在。两个客户端提议：一个在 ${HASTY_MS / 1_000} 秒后放弃，另一个用同一个 id 不断重试。`,
     },
     {
       sentence: `With ${another} cut off as well, no majority is left, and nothing is chosen.`,
@@ -91,12 +91,12 @@ export async function partition(stage: Stage): Promise<void> {
   const sent = those(stage.events.slice(before), 'proposed').length;
   stage.claim(
     {
-      en: `The patient client has its answer: slot ${String(done.slot)}. However often its value was sent, it took effect once.`,
-      zh: `耐心的客户端得到了回答：槽位 ${String(done.slot)}。不管它的值发送了多少次，都只生效一次。`,
+      en: `The patient client has its answer: slot ${done.slot}. However often its value was sent, it took effect once.`,
+      zh: `耐心的客户端得到了回答：槽位 ${done.slot}。不管它的值发送了多少次，都只生效一次。`,
     },
     verdict(
       found.filter((value) => value === PATIENT).length === 1,
-      `proposers took the two values ${String(sent)} times; this one took effect once`,
+      `proposers took the two values ${sent} times; this one took effect once`,
     ),
   );
   stage.claim(

@@ -222,7 +222,7 @@ export class Stage {
     const found = await this.maybe(find, msMax);
     if (found !== undefined) return found;
     requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
-    throw new DemoError(`this did not happen within ${String(msMax / 1_000)} s: ${what}`);
+    throw new DemoError(`this did not happen within ${msMax / 1_000} s: ${what}`);
   }
 
   /** Like `until`, for what need not happen: undefined if it did not in time. */
@@ -420,7 +420,7 @@ function within(row: Row, lanes: readonly string[]): Row[] {
 
 /** Throws an InconclusiveError if events are missing: then nothing is confirmed, and nothing refuted. `lost`: why a trace has a gap. */
 export function requireAllEvents(dropped: number, lost: string | undefined): void {
-  const gap = dropped > 0 ? `${String(dropped)} events were lost on the way` : lost;
+  const gap = dropped > 0 ? `${dropped} events were lost on the way` : lost;
   if (gap !== undefined) throw new InconclusiveError(gap);
 }
 

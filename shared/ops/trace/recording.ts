@@ -196,7 +196,7 @@ export async function readRecording(path: string, eventsMax: number = RECORDING_
       else dropped += read.dropped;
     } catch (error) {
       if (!isWhole && error instanceof SyntaxError && events.length > 0) break;
-      throw noRecording(path, `line ${String(number)}: ${messageOf(error)}`);
+      throw noRecording(path, `line ${number}: ${messageOf(error)}`);
     }
     // Not after every line, because it moves the whole list.
     if (events.length > eventsMax * 1.25) keepLast(events, eventsMax);

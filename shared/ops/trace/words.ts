@@ -20,7 +20,7 @@ export function shortBallot(ballot: Ballot | undefined): string {
 /** `slot 3`, `slots 3–5`, or nothing. */
 export function slotsText(first: number | undefined, count: number): string {
   if (first === undefined || count === 0) return '';
-  return count === 1 ? `slot ${String(first)}` : `slots ${String(first)}–${String(first + count - 1)}`;
+  return count === 1 ? `slot ${first}` : `slots ${first}–${first + count - 1}`;
 }
 
 export function describe(event: Traced): string {
@@ -33,7 +33,7 @@ export function describe(event: Traced): string {
     case 'proposed':
       if (event.word === 'session') return 'opens a session';
       if (event.word === 'fast') return `takes a FAST proposal${idText(event.proposal)}`;
-      return event.count === 1 ? `takes a proposal${idText(event.proposal)}` : `takes ${String(event.count)} proposals`;
+      return event.count === 1 ? `takes a proposal${idText(event.proposal)}` : `takes ${event.count} proposals`;
     case 'answered':
       if (event.word === 'refused') return `answers: ${event.why}`;
       return `answers: chosen in ${slots}${event.why === '' ? '' : `, path ${event.why}`}`;
@@ -60,9 +60,9 @@ export function describe(event: Traced): string {
     case 'rejected':
       return `refused ${event.peer === undefined ? '' : `${memberShort(event.peer)} at `}${b}: ${reasonText(event)}`;
     case 'synced':
-      return `journal durable up to ${String(event.first)}`;
+      return `journal durable up to ${event.first}`;
     case 'trimmed':
-      return `dropped its votes below slot ${String(event.first)}`;
+      return `dropped its votes below slot ${event.first}`;
     case 'learned':
       return `learned ${slots}`;
     case 'applied':
@@ -70,7 +70,7 @@ export function describe(event: Traced): string {
     case 'gap':
       return `misses ${slots} and asks ${event.word === 'finish' ? 'a proposer to finish them' : event.word}`;
     case 'opened':
-      return `${event.member.role === 'proposer' ? 'opens the log' : 'is open'} for any value from slot ${String(event.first)} on at ${b}`;
+      return `${event.member.role === 'proposer' ? 'opens the log' : 'is open'} for any value from slot ${event.first} on at ${b}`;
     case 'closed':
       return `ends ${b}: ${event.why}`;
     case 'collision':
@@ -80,7 +80,7 @@ export function describe(event: Traced): string {
     case 'left':
       return `goes to a leader with FAST proposals: ${LEFT[event.word] ?? event.word}`;
     case 'peer':
-      return `${event.peer.role} ${String(event.peer.id)} is ${event.word}`;
+      return `${event.peer.role} ${event.peer.id} is ${event.word}`;
     case 'pause':
       return `stood still for ${event.why}`;
   }
@@ -109,9 +109,9 @@ function messageText(event: Traced & { kind: 'sent' | 'received' }): string {
     case 'votes':
       return `votes ${b} ${slots}${value}`;
     case 'forward':
-      return `forward #${String(event.number)}`;
+      return `forward #${event.number}`;
     case 'forwarded':
-      return `answer #${String(event.number)}: ${event.word === 'chosen' ? slots : event.why}`;
+      return `answer #${event.number}: ${event.word === 'chosen' ? slots : event.why}`;
     case 'take-over':
       return 'take the log over';
     case 'resign':
@@ -143,7 +143,7 @@ function votesText(votes: readonly TracedVotes[]): string {
 /** ` "pear" and 2 more`, or nothing: a trace has only the first value of a batch. */
 function valuesText({ value, count }: Pick<TracedVotes, 'value' | 'count'>): string {
   if (value === undefined) return '';
-  return ` ${valueText(value)}${count > 1 ? ` and ${String(count - 1)} more` : ''}`;
+  return ` ${valueText(value)}${count > 1 ? ` and ${count - 1} more` : ''}`;
 }
 
 const LEFT: Readonly<Record<string, string>> = {
@@ -192,7 +192,7 @@ function idText(id: ProposalId | undefined): string {
 
 /** `3f9a…:7:1`: what names a proposal, as `--id` takes it but for the length of the client's part. */
 export function proposalText({ client, session, sequence }: ProposalId): string {
-  return `${client.slice(0, 4)}…:${String(session)}:${String(sequence)}`;
+  return `${client.slice(0, 4)}…:${session}:${sequence}`;
 }
 
 /** The log of an event, for lines that are about several. */

@@ -846,5 +846,5 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 }
 
 function ownerKey(owner: Owner): string {
-  return `${String(owner.proposer)}.${owner.incarnation}`;
+  return `${owner.proposer}.${owner.incarnation}`;
 }

@@ -12,8 +12,8 @@ export function whyNeeded(logs: Iterable<LogRecord>, disk: string, wanted: numbe
     const others = [...holders].filter(([other, { held }]) => other !== disk && held >= floor);
     if (floor > 0 && others.length < wanted)
       return (
-        `forgetting learner disk ${disk} would leave fewer than ${String(wanted)} learner disks (trim.holders) known to hold log ` +
-        `"${name}" below its floor, slot ${String(floor)}, which acceptors no longer keep; use --force only if that may be lost`
+        `forgetting learner disk ${disk} would leave fewer than ${wanted} learner disks (trim.holders) known to hold log ` +
+        `"${name}" below its floor, slot ${floor}, which acceptors no longer keep; use --force only if that may be lost`
       );
   }
   return undefined;

@@ -313,7 +313,7 @@ export function identityAt(ballot: Ballot, batch: Batch): { readonly identity?: 
 
 /** Why an Accept at a fast ballot gets no vote although nothing higher is promised; undefined if it may get one. */
 export function notFast(log: LogRecord, { ballot, first, batch, watermark }: Accept): RejectReason | undefined {
-  assert(batch.count === 1, 'R9', () => `${log.name}: ${String(batch.count)} values at a fast ballot`);
+  assert(batch.count === 1, 'R9', () => `${log.name}: ${batch.count} values at a fast ballot`);
   // No one opens ballot zero. It is open in every log that was never prepared.
   const isOpen = ballot.round === 0 || (log.openFrom !== undefined && sameBallot(ballot, log.promised));
   if (!isOpen || first < (log.openFrom ?? 0)) return 'not-open';

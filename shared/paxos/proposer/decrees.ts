@@ -138,7 +138,7 @@ export class Decrees {
             this.#ctx,
             proposal,
             'FAILED_PRECONDITION',
-            `log "${log}" is led by proposer ${String(result.leader)} under Multi-Paxos; a decree needs a log of its own`,
+            `log "${log}" is led by proposer ${result.leader} under Multi-Paxos; a decree needs a log of its own`,
             result.leader,
           );
         return;

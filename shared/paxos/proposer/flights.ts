@@ -239,16 +239,16 @@ export class LeaderFlights {
     let slot = this.#watermark;
     let own = 0;
     for (const { first, batch, voters, proposals } of this.#all) {
-      assert(first === slot, 'R10', () => `slot ${String(slot)} is neither chosen nor in flight`);
-      assert(voters >> quorum.size === 0, 'R9', () => `slot ${String(slot)} has a vote of no acceptor`);
+      assert(first === slot, 'R10', () => `slot ${slot} is neither chosen nor in flight`);
+      assert(voters >> quorum.size === 0, 'R9', () => `slot ${slot} has a vote of no acceptor`);
       if (proposals !== undefined) {
         own++;
-        assert(proposals.length === batch.count, 'R12', () => `values and proposals from slot ${String(slot)} differ`);
+        assert(proposals.length === batch.count, 'R12', () => `values and proposals from slot ${slot} differ`);
       }
       slot += batch.count;
     }
-    assert(slot === this.#next, 'R10', () => `slot ${String(this.#next)} is not the one after the last that was sent`);
-    assert(own <= options.pipeline, 'R14', () => `${String(own)} batches are in flight`);
+    assert(slot === this.#next, 'R10', () => `slot ${this.#next} is not the one after the last that was sent`);
+    assert(own <= options.pipeline, 'R14', () => `${own} batches are in flight`);
     const lowest = this.#all[0];
     assert(lowest === undefined || !quorum.isPhase2(lowest.voters), 'R9', () => `a chosen slot is not answered`);
   }

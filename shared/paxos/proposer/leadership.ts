@@ -72,7 +72,7 @@ export class Leadership {
     checkLog(
       next - start <= LIMITS.slotsAheadMax,
       'R10',
-      () => `a vote in slot ${String(next - 1)} is too far above the watermark`,
+      () => `a vote in slot ${next - 1} is too far above the watermark`,
     );
     const found = phase1.choose(start, next);
     this.ballot = phase1.ballot;

@@ -38,16 +38,16 @@ export class Moves {
     const { self, options, now } = this.#ctx;
     const leader = this.#leaders.of(log);
     if (!this.#election.isAlive(to))
-      return this.#refuse(token, 'FAILED_PRECONDITION', `proposer ${String(to)} is not known to be alive`);
+      return this.#refuse(token, 'FAILED_PRECONDITION', `proposer ${to} is not known to be alive`);
     if (to === self.proposer && leader.isLeading) return this.#confirm(token, to, leader.ballot);
     const other = this.#election.ledBy(log) ?? leader.candidacy.leader;
     if (!leader.isLeading && other !== undefined && other !== to && this.#election.isAlive(other)) {
-      const message = `log "${log}" is led by proposer ${String(other)}; ask it`;
+      const message = `log "${log}" is led by proposer ${other}; ask it`;
       return this.#refuse(token, 'FAILED_PRECONDITION', message, other);
     }
     const before = this.#moves.get(log);
     if (before !== undefined) {
-      const message = `log "${log}" is being moved to proposer ${String(before.to)} already`;
+      const message = `log "${log}" is being moved to proposer ${before.to} already`;
       return this.#refuse(token, 'FAILED_PRECONDITION', message);
     }
     this.#moves.set(log, { token, to, until: now + 4 * options.timeoutMs, isHandedOver: !leader.isLeading });
@@ -131,7 +131,7 @@ export class Moves {
       this.#moves.delete(log);
       if (isMoved) this.#confirm(token, to, ballot);
       else {
-        const message = `proposer ${String(to)} has not taken over log "${log}" in time; synodctl status says whether that proposer reaches enough acceptors. If not, the next proposal elects another leader`;
+        const message = `proposer ${to} has not taken over log "${log}" in time; synodctl status says whether that proposer reaches enough acceptors. If not, the next proposal elects another leader`;
         this.#refuse(token, 'UNAVAILABLE', message);
       }
     }

@@ -188,14 +188,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const { pending, pendingBytes, shares, expired, options } = this.#ctx;
     const own = shares.of(caller, options.hasReserve(log));
     if (own.proposals > Math.ceil(options.inFlightMax / 2))
-      return `${String(own.proposals - 1)} proposals of this caller (half of proposals.in-flight.max)`;
+      return `${own.proposals - 1} proposals of this caller (half of proposals.in-flight.max)`;
     if (own.bytes + expired.bytesOf(caller, options.hasReserve(log)) > options.inFlightBytesMax / 2)
-      return `proposals of ${String(options.inFlightBytesMax / 2)} bytes of this caller (half of the limit)`;
+      return `proposals of ${options.inFlightBytesMax / 2} bytes of this caller (half of the limit)`;
     const factor = options.hasReserve(log) ? 1.25 : 1;
-    if (pending.size > factor * options.inFlightMax)
-      return `${String(pending.size - 1)} proposals (proposals.in-flight.max)`;
+    if (pending.size > factor * options.inFlightMax) return `${pending.size - 1} proposals (proposals.in-flight.max)`;
     return pendingBytes + expired.bytes > factor * options.inFlightBytesMax
-      ? `proposals of ${String(factor * options.inFlightBytesMax)} bytes (the limit)`
+      ? `proposals of ${factor * options.inFlightBytesMax} bytes (the limit)`
       : undefined;
   }
 
@@ -325,7 +324,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const ctx = this.#ctx;
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
-      const late = `not chosen within ${String(Math.round(ctx.now - proposal.since))} ms`;
+      const late = `not chosen within ${Math.round(ctx.now - proposal.since)} ms`;
       refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`);
     }
     this.#decrees.expire();
@@ -447,16 +446,12 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     let progress = 0;
     let bytes = 0;
     for (const [token, proposal] of pending) {
-      assert(
-        !proposal.done && proposal.token === token,
-        'R12',
-        () => `proposal ${String(token)} is answered and pending`,
-      );
+      assert(!proposal.done && proposal.token === token, 'R12', () => `proposal ${token} is answered and pending`);
       if (proposal.progress) progress++;
       bytes += proposal.entry.length;
     }
-    assert(bytes === pendingBytes, 'R14', () => `${String(pendingBytes)} bytes count as pending, not ${String(bytes)}`);
-    assert(progress === watched, 'R14', () => `${String(watched)} proposals count as watched, not ${String(progress)}`);
+    assert(bytes === pendingBytes, 'R14', () => `${pendingBytes} bytes count as pending, not ${bytes}`);
+    assert(progress === watched, 'R14', () => `${watched} proposals count as watched, not ${progress}`);
     this.#leaders.checkInvariants();
   }
 }

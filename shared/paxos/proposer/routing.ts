@@ -102,15 +102,14 @@ export class Routing {
   #handOn(proposal: Proposal, from: number, { log, candidacy }: Leader): boolean {
     if (candidacy.successor === from && this.#election.isAlive(from)) {
       // A campaign for its proposals would take the log back.
-      refuse(this.#ctx, proposal, 'UNAVAILABLE', `log "${log}" was moved to proposer ${String(from)}`, from);
+      refuse(this.#ctx, proposal, 'UNAVAILABLE', `log "${log}" was moved to proposer ${from}`, from);
       return true;
     }
     const named = candidacy.refusedFor ?? candidacy.successor;
     const leads =
       this.#election.ledBy(log) ?? (named !== undefined && this.#election.isAlive(named) ? named : undefined);
     if (leads === undefined || leads === from || leads === this.#ctx.self.proposer) return false;
-    if (proposal.relayed)
-      refuse(this.#ctx, proposal, 'UNAVAILABLE', `proposer ${String(leads)} leads log "${log}"`, leads);
+    if (proposal.relayed) refuse(this.#ctx, proposal, 'UNAVAILABLE', `proposer ${leads} leads log "${log}"`, leads);
     else this.forwarding.forward(proposal, leads);
     return true;
   }
@@ -229,8 +228,8 @@ export class Routing {
     const leader = this.#leaders.of(log);
     if (ballot !== undefined) leader.learn(ballot);
     this.#takeOvers.set(log, this.#ctx.now + EAGER_TIMEOUTS * this.#ctx.options.timeoutMs);
-    if (isHandedOver) this.takeOver(leader, `handed over by proposer ${String(peer)}`);
-    else this.takeOver(leader, `proposer ${String(peer)} is silent`, true);
+    if (isHandedOver) this.takeOver(leader, `handed over by proposer ${peer}`);
+    else this.takeOver(leader, `proposer ${peer} is silent`, true);
   }
 
   /** Takes over a log that waits for that, unless it has found a leader meanwhile. */

@@ -95,8 +95,8 @@ export function bySize(acceptors: Acceptors, phase1: number, phase2: number, fas
   };
   const name =
     text(phase1, phase2, qf) === 'majority'
-      ? `majority: any ${String(phase1)} of ${String(n)}`
-      : `sizes: any ${String(phase1)} of ${String(n)} promise, any ${String(phase2)} choose`;
+      ? `majority: any ${phase1} of ${n}`
+      : `sizes: any ${phase1} of ${n} promise, any ${phase2} choose`;
   const sum = { name, text, weightOf: bitCount, most: n, ids };
   return byWeight(sum, phase1, phase2, qf, fast);
 }
@@ -124,7 +124,7 @@ export function weighted(
     if (!Number.isInteger(weight) || weight < 1 || weight > WEIGHT_MAX)
       throw new SynodError(
         'INVALID_ARGUMENT',
-        `acceptor ${String(id)} has weight ${String(weight)}: a weight is a whole number from 1 to ${String(WEIGHT_MAX)}`,
+        `acceptor ${id} has weight ${weight}: a weight is a whole number from 1 to ${String(WEIGHT_MAX)}`,
       );
   const each = ids.map((id) => weights.get(id) ?? 0);
   const weightOf = (members: number): number =>
@@ -132,10 +132,10 @@ export function weighted(
   const most = weightOf((1 << ids.length) - 1);
   const qf =
     fast ?? (phase1 >= 1 && phase1 <= most ? leastFast(ids.length, heavy(weightOf, phase1), weightOf, most) : most);
-  const head = `weighted:${ids.map((id, position) => `${String(id)}=${String(each[position])}`).join(',')}`;
+  const head = `weighted:${ids.map((id, position) => `${id}=${String(each[position])}`).join(',')}`;
   const text = (q1: number, q2: number, q: number | undefined): string =>
     `${head}:${[q1, q2, ...(q === undefined ? [] : [q])].join(',')}`;
-  const name = `weighted: ${String(phase1)} of ${String(most)} promise, ${String(phase2)} choose`;
+  const name = `weighted: ${phase1} of ${most} promise, ${phase2} choose`;
   const sum = { name, text, weightOf, most, ids };
   return byWeight(sum, phase1, phase2, qf, fast);
 }
@@ -151,8 +151,8 @@ export function grid(acceptors: Acceptors, rows: number, columns: number): Quoru
   if (rows * columns !== n || rows < 1 || columns < 1)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `a grid of ${String(rows)} rows and ${String(columns)} columns has ${String(rows * columns)} acceptors, and there are ${String(n)}; ` +
-        `grids of ${String(n)}: ${gridsOf(n).join(', ')}`,
+      `a grid of ${rows} rows and ${columns} columns has ${rows * columns} acceptors, and there are ${n}; ` +
+        `grids of ${n}: ${gridsOf(n).join(', ')}`,
     );
   const columnMasks = Array.from({ length: columns }, (_, column) =>
     Array.from({ length: rows }, (_row, row) => 1 << (row * columns + column)).reduce((a, b) => a | b, 0),
@@ -160,9 +160,9 @@ export function grid(acceptors: Acceptors, rows: number, columns: number): Quoru
   const isPhase1 = (members: number): boolean => columnMasks.every((column) => (members & column) !== 0);
   const qf = leastFast(n, isPhase1, bitCount, n);
   return build(ids, {
-    name: `grid ${String(rows)}x${String(columns)}: one of each column promises, a whole column chooses`,
-    setting: `grid:${String(rows)}x${String(columns)}`,
-    asked: `grid:${String(rows)}x${String(columns)}`,
+    name: `grid ${rows}x${columns}: one of each column promises, a whole column chooses`,
+    setting: `grid:${rows}x${columns}`,
+    asked: `grid:${rows}x${columns}`,
     phase1: isPhase1,
     phase2: (members) => columnMasks.some((column) => (members & column) === column),
     fast: atLeast(qf),
@@ -174,7 +174,7 @@ export function grid(acceptors: Acceptors, rows: number, columns: number): Quoru
 /** The grids that are possible with this number of acceptors, as settings. */
 export function gridsOf(n: number): string[] {
   const rows = Array.from({ length: n }, (_, i) => i + 1).filter((count) => n % count === 0);
-  return rows.map((count) => `grid:${String(count)}x${String(n / count)}`);
+  return rows.map((count) => `grid:${count}x${n / count}`);
 }
 
 export interface ExplicitSets {
@@ -201,7 +201,7 @@ export function explicit(acceptors: Acceptors, sets: ExplicitSets): QuorumSystem
     `sets:${rules.flatMap((rule) => (rule === undefined ? [] : [setsText(ids, minimalSets(tableOf(n, rule)))])).join('/')}`;
   const listed = (rule: (members: number) => boolean): string => {
     const { length } = minimalSets(tableOf(n, rule));
-    return `${String(length)} listed ${length === 1 ? 'set' : 'sets'}`;
+    return `${length} listed ${length === 1 ? 'set' : 'sets'}`;
   };
   const safePhase2 = meetsAll(n, phase1);
   const safeFast = (): ((members: number) => boolean) => atLeast(leastFast(n, phase1, bitCount, n));
@@ -239,8 +239,8 @@ function byWeight(sum: Sum, q1: number, q2: number, fast: number, given: number 
     const [c1, c2] = [clamp(q1), clamp(q2)];
     const safe = steps.find((q) => q >= c2 && isSafe(ids.length, heavy(weightOf, c1), heavy(weightOf, q))) ?? most;
     throw new UnsafeQuorumsError(
-      `${asked.join(', ')} out of ${String(most)}`,
-      `each must be a whole number from 1 to ${String(most)}`,
+      `${asked.join(', ')} out of ${most}`,
+      `each must be a whole number from 1 to ${most}`,
       [],
       [text(c1, safe, undefined)],
     );
@@ -253,9 +253,7 @@ function byWeight(sum: Sum, q1: number, q2: number, fast: number, given: number 
     phase2: heavy(weightOf, q2),
     fast: heavy(weightOf, fast),
     numbers: (miss) =>
-      miss.phase === 'phase2'
-        ? `; ${String(q1)} + ${String(q2)} is not above ${String(most)}`
-        : `; ${String(q1)} + 2·${String(fast)} is not above 2·${String(most)}`,
+      miss.phase === 'phase2' ? `; ${q1} + ${q2} is not above ${most}` : `; ${q1} + 2·${fast} is not above 2·${most}`,
     nearest: (miss) => {
       const q = (at: number, ok: (rule: (members: number) => boolean) => boolean): number | undefined =>
         steps.find((step) => step > at && ok(heavy(weightOf, step)));
@@ -339,7 +337,7 @@ function refuseMisses(ids: readonly number[], family: Family, tables: Tables): v
       ? `phase-1 quorum ${one} and phase-2 quorum ${others.join()} have no acceptor in common`
       : `phase-1 quorum ${one} and the fast quorums ${others.join(' and ')} have no acceptor in common`;
   throw new UnsafeQuorumsError(
-    `${family.asked} of ${String(ids.length)} acceptors`,
+    `${family.asked} of ${ids.length} acceptors`,
     why + family.numbers(miss),
     sets,
     family.nearest(miss),
@@ -378,10 +376,7 @@ function maskOf(ids: readonly number[], set: readonly number[]): number {
   return set.reduce((mask, id) => {
     const position = ids.indexOf(id);
     if (position >= 0) return mask | (1 << position);
-    throw new SynodError(
-      'INVALID_ARGUMENT',
-      `a quorum names acceptor ${String(id)}, and the configuration has ${list(ids)}`,
-    );
+    throw new SynodError('INVALID_ARGUMENT', `a quorum names acceptor ${id}, and the configuration has ${list(ids)}`);
   }, 0);
 }
 
@@ -408,7 +403,7 @@ function idsOf(acceptors: Acceptors): readonly number[] {
   if (ids.length < ACCEPTORS_MIN || ids.length > ACCEPTORS_MAX)
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `${String(typeof acceptors === 'number' ? acceptors : ids.length)} acceptors: a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)} (3 or 4 survive the loss of one, 5 or 6 of two, 7 of three)`,
+      `${typeof acceptors === 'number' ? acceptors : ids.length} acceptors: a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)} (3 or 4 survive the loss of one, 5 or 6 of two, 7 of three)`,
     );
   return ids;
 }

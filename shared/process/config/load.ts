@@ -157,7 +157,7 @@ function whyUnreadable(error: unknown): string {
   if (error instanceof ReferenceError) return 'it is not valid YAML: a value that begins with * needs quotes';
   if (!(error instanceof YAMLError)) return messageOf(error);
   const [at] = error.linePos ?? [];
-  const where = at === undefined ? '' : ` at line ${String(at.line)}, column ${String(at.col)}`;
+  const where = at === undefined ? '' : ` at line ${at.line}, column ${at.col}`;
   return `it is not valid YAML${where} (${error.code.toLowerCase().replaceAll('_', ' ')})`;
 }
 

@@ -69,9 +69,7 @@ export function integer(about: RangeAbout): Setting<number> {
   const max = about.max ?? Number.MAX_SAFE_INTEGER;
   return setting('N', about, (given) => {
     const value = /^-?\d{1,16}$/.test(given) ? Number(given) : NaN;
-    return value >= min && value <= max
-      ? { value }
-      : { must: `must be a whole number from ${String(min)} to ${String(max)}` };
+    return value >= min && value <= max ? { value } : { must: `must be a whole number from ${min} to ${max}` };
   });
 }
 
@@ -153,7 +151,7 @@ function textWithUnit(value: number, units: Readonly<Record<string, number>>, sm
   const [unit, each] = Object.entries(units)
     .reverse()
     .find(([, u]) => value >= u && value % u === 0) ?? [smallest, 1];
-  return `${String(value / each)}${unit}`;
+  return `${value / each}${unit}`;
 }
 
 export interface HostPort {
@@ -170,7 +168,7 @@ export function parseHostPort(given: string): HostPort | undefined {
 
 /** `host:port` again. */
 export function hostPortText(at: HostPort): string {
-  return `${at.host}:${String(at.port)}`;
+  return `${at.host}:${at.port}`;
 }
 
 export function hostPort(about: About): Setting<HostPort> {
@@ -207,7 +205,7 @@ function readEndpoints(given: string): ReturnType<Read<ReadonlyMap<number, strin
         must: `must be a list such as 1-3=acceptor-*:7101 or 1=127.0.0.1:7101,2=127.0.0.1:7102${part === given ? '' : ` (see ${JSON.stringify(part)})`}`,
       };
     for (const [id, address] of named) {
-      if (found.has(id)) return { must: `must name each id once (${String(id)} is there twice)` };
+      if (found.has(id)) return { must: `must name each id once (${id} is there twice)` };
       if ([...found.values()].includes(address))
         return { must: `must name each address once (${address} is there twice)` };
       found.set(id, address);
@@ -298,7 +296,7 @@ export function urlAbove(url: string, by: number): string {
   if (by === 0) return url;
   const { protocol, hostname, port } = new URL(url);
   const from = port === '' ? (protocol === 'https:' ? 443 : 80) : Number(port);
-  return `${protocol}//${hostname}:${String(from + by)}`;
+  return `${protocol}//${hostname}:${from + by}`;
 }
 
 export const ID_MAX = 65_535;

@@ -108,7 +108,7 @@ function cut(value: unknown): unknown {
   if (typeof value === 'string') return shortened(value, TEXT_MAX);
   if (Array.isArray(value)) {
     const more = value.length - LIST_MAX;
-    return [...value.slice(0, LIST_MAX).map(cut), ...(more > 0 ? [`and ${String(more)} more`] : [])];
+    return [...value.slice(0, LIST_MAX).map(cut), ...(more > 0 ? [`and ${more} more`] : [])];
   }
   if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value;
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, cut(each)]));

@@ -237,7 +237,7 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   // Node leaves a terminal as a descriptor on which a write waits.
   const neverWait = (): unknown => handle?.setBlocking?.(false);
   neverWait();
-  const name = `${String(stat.dev)} ${String(stat.ino)}`;
+  const name = `${stat.dev} ${stat.ino}`;
   const same = ofFiles.get(name);
   if (same !== undefined) {
     made.set(fd, same);

@@ -29,7 +29,7 @@ export class Edges {
   /** Throws `Damage` if the row with this key is damaged, and may be one of the log with this number. */
   check(rows: SeenRows, log: number, key: Uint8Array): void {
     if ((rows.get(key)?.length ?? 0) > 0) return;
-    const name = `${String(log)} ${toHex(key)}`;
+    const name = `${log} ${toHex(key)}`;
     const state = this.#foreign.has(name) ? undefined : rows.get(keys.state(log));
     const entry = state === undefined ? undefined : readState(log, state);
     // Without its progress, a log is new, or its rows are being removed.

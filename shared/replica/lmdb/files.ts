@@ -129,7 +129,7 @@ function damageOf(fd: number): string | undefined {
   const pages = heads.map(pagesOf).reduce((least, each) => (each < least ? each : least));
   const bytes = pages * BigInt(pageSize);
   if (BigInt(size) >= bytes) return undefined;
-  return `data.mdb was cut off: it has ${String(size)} bytes, and at least ${String(bytes)} belong to it`;
+  return `data.mdb was cut off: it has ${size} bytes, and at least ${bytes} belong to it`;
 }
 
 /** Whether LMDB accepts this as the first head. If it does not, lmdb-js ends the process. */

@@ -81,7 +81,7 @@ export async function readLearnerStore(folder: string, without: readonly string[
       throw new SynodError('NOT_FOUND', `${folder} holds a learner's store that was never begun`);
     const unnamed: string[] = [];
     const onUnnamed = (number: number): void => {
-      unnamed.push(`#${String(number)}`);
+      unnamed.push(`#${number}`);
     };
     const store = await LearnerStore.open(rows, { identity, onUnnamed, newHash: () => createHash('sha256') });
     // A learner takes such a log from the others; whoever reads the folder instead of them must not take it for all there is.

@@ -65,7 +65,7 @@ export class FaultTable {
     if (before === undefined && this.#entries.size >= FAULT_LIMITS.faultsMax)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.#entries.size)} faults are in force here, which is the limit; heal some first`,
+        `${this.#entries.size} faults are in force here, which is the limit; heal some first`,
       );
     before?.cancel();
     const cancel =

@@ -161,7 +161,7 @@ export class Certificates {
     } catch (error) {
       this.#addRevoked(readFile);
       const added = this.#revoked.size - this.#loaded.revoked.size;
-      const rest = added === 0 ? '' : `. New revocations hold all the same: ${String(added)}`;
+      const rest = added === 0 ? '' : `. New revocations hold all the same: ${added}`;
       if (!this.#isClosed) this.#note(messageOf(error) + rest);
       return false;
     }

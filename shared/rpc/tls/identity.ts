@@ -36,7 +36,7 @@ export class Identities {
   read(subjectAltName: string | undefined): Caller | string {
     const uris = namesIn(subjectAltName ?? '').flatMap(({ kind, value }) => (kind === 'URI' ? [value] : []));
     const [uri] = uris;
-    if (uri === undefined || uris.length > 1) return `it must have one URI among its names, not ${String(uris.length)}`;
+    if (uri === undefined || uris.length > 1) return `it must have one URI among its names, not ${uris.length}`;
     const { role: name, id: given } = this.#pattern.exec(uri)?.groups ?? {};
     const role = CALLERS.find((each) => each === name);
     const wanted = `its id must look like ${this.#form} (tls.id), not ${uri}`;
@@ -44,7 +44,7 @@ export class Identities {
     if (!isMember(role)) return { role, id: undefined, name: given === undefined ? role : `${role} ${given}` };
     if (given === undefined) return { role, id: undefined, name: `all ${role}s` };
     const id = numberOf(given);
-    return id === undefined ? wanted : { role, id, name: `${role} ${String(id)}` };
+    return id === undefined ? wanted : { role, id, name: `${role} ${id}` };
   }
 }
 

@@ -209,7 +209,7 @@ export class TlsMembership implements Membership {
     const caller = this.#identities.read(subjectAltName);
     if (typeof caller === 'string') return caller;
     if (caller.role === role && (caller.id ?? id) === id) return undefined;
-    return `it is of ${caller.name}, and this is ${role} ${String(id)}`;
+    return `it is of ${caller.name}, and this is ${role} ${id}`;
   }
 
   /** Members are known by their ids, wherever they run. */
@@ -221,9 +221,7 @@ export class TlsMembership implements Membership {
     const caller = this.#identities.read(subjectaltname);
     if (typeof caller === 'string') return new Error(`the certificate of the other side names no member: ${caller}`);
     if (caller.role === role && (id === undefined || caller.id === undefined || caller.id === id)) return undefined;
-    return new Error(
-      `${role} ${String(id ?? '')} was expected, and the certificate of the other side is of ${caller.name}`,
-    );
+    return new Error(`${role} ${id ?? ''} was expected, and the certificate of the other side is of ${caller.name}`);
   }
 }
 

@@ -45,7 +45,7 @@ export function revokedIn(text: string, file: string): string[] {
   if (at < 0) return soundLines(text);
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `line ${String(at + 1)} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX", or begin a comment with #`,
+    `line ${at + 1} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX", or begin a comment with #`,
   );
 }
 

@@ -255,7 +255,7 @@ export function readAccept(m: wire.Accept): Accept {
   // R9: at a fast ballot, values compete for each slot.
   if (isFast(ballot) && batch.count !== 1)
     refuse(
-      `an Accept with ${String(batch.count)} values at the fast ballot ${formatBallot(ballot)}: one value in one slot is taken at fast ballots`,
+      `an Accept with ${batch.count} values at the fast ballot ${formatBallot(ballot)}: one value in one slot is taken at fast ballots`,
     );
   return {
     kind: 'accept',
@@ -380,12 +380,12 @@ function readVoteRanges(ranges: readonly wire.VoteRange[], from: number, until: 
     // The votes of one range came in one Accept. Proposers send them again, and all acceptors would refuse a frame with a larger value.
     if (batch.count > LIMITS.batchValuesMax || batch.bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
       refuse(
-        `promised.votes has ${String(batch.count)} values of ${String(batch.bytes.length)} bytes in one range: no Accept holds that much`,
+        `promised.votes has ${batch.count} values of ${batch.bytes.length} bytes in one range: no Accept holds that much`,
       );
     notBelow(r.first, next, 'promised.votes.first', 'the end of what was reported before');
     next = r.first + r.count;
     if (until !== undefined && next > until)
-      refuse(`promised.votes reach to ${String(next)}, above promised.until, which is ${String(until)}`);
+      refuse(`promised.votes reach to ${next}, above promised.until, which is ${until}`);
     return { first: r.first, ballot: readVoteBallot(r.ballot, 'promised.votes.ballot'), batch };
   });
 }
@@ -459,7 +459,7 @@ function readRejected(m: wire.Rejected): Rejected {
 function readVoted(voted: Uint8Array | undefined, field: string): { readonly voted?: Uint8Array } {
   if (voted === undefined) return {};
   if (Batch.of([voted]).bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
-    refuse(`${field} has ${String(voted.length)} bytes: the limit of a value is ${String(LIMITS.valueBytesMax)}`);
+    refuse(`${field} has ${voted.length} bytes: the limit of a value is ${LIMITS.valueBytesMax}`);
   return { voted: copyOf(voted) };
 }
 

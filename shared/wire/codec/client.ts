@@ -136,8 +136,7 @@ function readProposedLog(log: string, { role }: Header): string {
 /** The id for what a client sent: a key, or an id that belongs neither to a key nor to a proposer. */
 function clientId(bytes: Uint8Array, field: string): string {
   if (bytes.length === CLIENT_KEY_BYTES) return clientIdOf(bytes);
-  if (bytes.length !== ID_BYTES)
-    refuse(`${field} has ${String(bytes.length)} bytes: 32 are needed for a key, or 16 for an id`);
+  if (bytes.length !== ID_BYTES) refuse(`${field} has ${bytes.length} bytes: 32 are needed for a key, or 16 for an id`);
   const id = hexOf(bytes, ID_BYTES, field);
   if (id.startsWith(RESERVED_CLIENT_PREFIX))
     refuse(
@@ -172,7 +171,7 @@ export function readPayload(payload: Uint8Array): Uint8Array {
   if (payload.length === 0) refuse('the value is empty: at least one byte is needed');
   if (payload.length > PAYLOAD_BYTES_MAX)
     refuse(
-      `the value has ${String(payload.length)} bytes: the limit is ${String(PAYLOAD_BYTES_MAX)} bytes (1.5 MiB); it is fixed, the same for every cluster, and no setting`,
+      `the value has ${payload.length} bytes: the limit is ${PAYLOAD_BYTES_MAX} bytes (1.5 MiB); it is fixed, the same for every cluster, and no setting`,
     );
   return payload;
 }
@@ -180,22 +179,18 @@ export function readPayload(payload: Uint8Array): Uint8Array {
 function readSequence(first: number, count: number, acknowledged: number): number {
   if (whole(first, 'sequence') < 1) refuse('sequence is 0: numbers of a session begin at 1');
   if (first <= acknowledged)
-    refuse(
-      `sequence ${String(first)} is not above ${String(acknowledged)}, up to which the client acknowledged its answers`,
-    );
+    refuse(`sequence ${first} is not above ${acknowledged}, up to which the client acknowledged its answers`);
   const last = first + count - 1;
   if (last > LIMITS.sequenceMax)
-    refuse(
-      `sequence ${String(last)} is above ${String(LIMITS.sequenceMax)}, where the numbers of a session end: open a new one`,
-    );
+    refuse(`sequence ${last} is above ${LIMITS.sequenceMax}, where the numbers of a session end: open a new one`);
   if (last - acknowledged > LIMITS.sessionWindow)
     refuse(
-      `sequence ${String(last)} is ${String(last - acknowledged)} above the acknowledged ${String(acknowledged)}: the window of a session is ${String(LIMITS.sessionWindow)}`,
+      `sequence ${last} is ${last - acknowledged} above the acknowledged ${acknowledged}: the window of a session is ${String(LIMITS.sessionWindow)}`,
     );
   return first;
 }
 
 function readProtocol(protocol: number): Protocol {
   if (protocol === 0) return 'multi';
-  return PROTOCOLS[protocol] ?? refuse(`protocol is ${String(protocol)}: BASIC (1), MULTI (2) or FAST (3) is needed`);
+  return PROTOCOLS[protocol] ?? refuse(`protocol is ${protocol}: BASIC (1), MULTI (2) or FAST (3) is needed`);
 }

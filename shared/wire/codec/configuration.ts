@@ -80,7 +80,7 @@ export function readAddress(address: string, field: string): string {
 }
 
 export function readText(text: string, field: string, max = TEXT_MAX): string {
-  if (text.length > max) refuse(`${field} has ${String(text.length)} characters: the limit is ${String(max)}`);
+  if (text.length > max) refuse(`${field} has ${text.length} characters: the limit is ${max}`);
   // It is shown in terminals.
   return /\p{Cc}/u.test(text) ? refuse(`${field} has a control character`) : text;
 }
@@ -93,14 +93,14 @@ export function readNotice(wire: WireConfiguration | undefined): { readonly conf
 /** Throws INVALID_ARGUMENT unless the numbers ascend, and the newest comes with the one before, from which its members inherit. */
 export function readHistory(wire: readonly WireConfiguration[]): Configuration[] {
   if (wire.length > HISTORY_MAX)
-    refuse(`history has ${String(wire.length)} configurations: the limit is ${String(HISTORY_MAX)}`);
+    refuse(`history has ${wire.length} configurations: the limit is ${String(HISTORY_MAX)}`);
   const history = wire.map((each) => readConfiguration(each, 'history'));
   for (const [at, { number, previous }] of history.entries()) {
     const before = history[at - 1];
     const isNext = before?.number === number - 1 && before.id === previous;
     const isLast = at === history.length - 1;
     const mayHaveGap = (!isLast || number === 1) && (before === undefined || before.number < number - 1);
-    if (!isNext && !mayHaveGap) refuse(`configuration ${String(number)} does not follow the one before it in history`);
+    if (!isNext && !mayHaveGap) refuse(`configuration ${number} does not follow the one before it in history`);
   }
   return history;
 }

@@ -56,7 +56,7 @@ export function readFault(wire: WireFault | undefined, draw: () => string): Faul
     refuse(`fault.id is ${JSON.stringify(id)}: 1 to 64 letters, digits, dots, dashes or underscores are needed`);
   if (fault.peers.length === 0) refuse('fault.peers is empty: name whose messages the fault acts on');
   if (fault.peers.length > FAULT_LIMITS.peersMax)
-    refuse(`fault.peers has ${String(fault.peers.length)} entries: the limit is ${String(FAULT_LIMITS.peersMax)}`);
+    refuse(`fault.peers has ${fault.peers.length} entries: the limit is ${String(FAULT_LIMITS.peersMax)}`);
   return {
     id,
     action: readAction(fault),
@@ -74,12 +74,12 @@ function readAction(wire: WireFault): FaultAction {
       return { kind };
     case 'drop':
       if (dropsPerMillion < 1 || dropsPerMillion > MILLION)
-        refuse(`fault.drops_per_million is ${String(dropsPerMillion)}: 1 to ${String(MILLION)} is needed`);
+        refuse(`fault.drops_per_million is ${dropsPerMillion}: 1 to ${String(MILLION)} is needed`);
       return { kind, share: dropsPerMillion / MILLION };
     case 'delay': {
       const max = FAULT_LIMITS.delayMsMax;
-      if (delayMs > max) refuse(`fault.delay_ms is ${String(delayMs)}: the limit is ${String(max)}`);
-      if (jitterMs > max) refuse(`fault.jitter_ms is ${String(jitterMs)}: the limit is ${String(max)}`);
+      if (delayMs > max) refuse(`fault.delay_ms is ${delayMs}: the limit is ${String(max)}`);
+      if (jitterMs > max) refuse(`fault.jitter_ms is ${jitterMs}: the limit is ${String(max)}`);
       if (delayMs + jitterMs === 0) refuse('fault.delay_ms and fault.jitter_ms are 0: such a fault does nothing');
       return { kind, ms: delayMs, jitterMs };
     }
@@ -88,14 +88,14 @@ function readAction(wire: WireFault): FaultAction {
 
 function readForMs(forMs: number): number {
   const max = FAULT_LIMITS.forMsMax;
-  if (whole(forMs, 'fault.for_ms') > max) refuse(`fault.for_ms is ${String(forMs)}: the limit is ${String(max)}`);
+  if (whole(forMs, 'fault.for_ms') > max) refuse(`fault.for_ms is ${forMs}: the limit is ${max}`);
   return forMs;
 }
 
 function readPeer({ role, id }: WireFaultPeer): FaultPeer {
   const name = role === 0 ? undefined : readEnum(ROLES, role, 'fault.peers.role');
   if (id !== 0 && (name === undefined || name === 'client'))
-    refuse(`fault.peers.id is ${String(id)}, and only one of acceptors, proposers or learners has an id`);
+    refuse(`fault.peers.id is ${id}, and only one of acceptors, proposers or learners has an id`);
   return { role: name, id: id === 0 ? undefined : id };
 }
 
@@ -131,9 +131,9 @@ export function actionText(action: FaultAction): string {
     case 'cut':
       return 'cut';
     case 'drop':
-      return `drop ${String(Number((action.share * 100).toFixed(4)))} %`;
+      return `drop ${Number((action.share * 100).toFixed(4))} %`;
     case 'delay':
-      return `delay ${String(action.ms)} ms${action.jitterMs === 0 ? '' : ` + up to ${String(action.jitterMs)} ms`}`;
+      return `delay ${action.ms} ms${action.jitterMs === 0 ? '' : ` + up to ${action.jitterMs} ms`}`;
   }
 }
 
@@ -141,7 +141,7 @@ const DIRECTION_TEXT: Readonly<Record<FaultDirection, string>> = { in: 'from', o
 
 /** One line for a person: `k3: cut from and to proposer 1, until it is healed`. */
 export function faultText({ id, action, peers, direction, forMs }: Fault): string {
-  const until = forMs === 0 ? 'until it is healed' : `for ${String(Math.ceil(forMs / 100) / 10)} s more`;
+  const until = forMs === 0 ? 'until it is healed' : `for ${Math.ceil(forMs / 100) / 10} s more`;
   return `${id}: ${actionText(action)} ${DIRECTION_TEXT[direction]} ${peersText(peers)}, ${until}`;
 }
 
@@ -149,6 +149,6 @@ export function faultText({ id, action, peers, direction, forMs }: Fault): strin
 export function faultsAreOff(role: Role, id: number): SynodError {
   return new SynodError(
     'FAILED_PRECONDITION',
-    `faults are switched off at ${role} ${String(id)}: start it with --faults (the setting faults; npm start -- --faults sets it for all roles)`,
+    `faults are switched off at ${role} ${id}: start it with --faults (the setting faults; npm start -- --faults sets it for all roles)`,
   );
 }

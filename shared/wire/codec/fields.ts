@@ -37,7 +37,7 @@ export function parse<B extends Uint8Array, T>(
   } catch (error) {
     if (error instanceof SynodError) throw error;
     return refuse(
-      `${String(bytes.length)} bytes are not a ${name}: ${error instanceof Error ? error.message : String(error)}`,
+      `${bytes.length} bytes are not a ${name}: ${error instanceof Error ? error.message : String(error)}`,
       error,
     );
   }
@@ -51,19 +51,19 @@ export function need<T>(value: T | undefined, field: string): T {
 /** A whole number from 0 to 2^53 − 1: a slot, a watermark, a count. The generated decoder refuses greater numbers. */
 export function whole(value: number, field: string): number {
   if (!Number.isSafeInteger(value) || value < 0)
-    refuse(`${field} is ${String(value)}: a whole number from 0 to 2^53 − 1 is needed`);
+    refuse(`${field} is ${value}: a whole number from 0 to 2^53 − 1 is needed`);
   return value;
 }
 
 /** The end of a range, which must not be before its beginning. */
 export function notBelow(end: number, begin: number, field: string, beginField: string): number {
-  if (end < begin) refuse(`${field} is ${String(end)}, below ${beginField}, which is ${String(begin)}`);
+  if (end < begin) refuse(`${field} is ${end}, below ${beginField}, which is ${begin}`);
   return end;
 }
 
 /** Consecutive slots, at least one, all below 2^53. */
 export function slotCount(first: number, count: number, field: string): number {
-  if (count < 1) refuse(`${field} is ${String(count)}: at least one slot is needed`);
+  if (count < 1) refuse(`${field} is ${count}: at least one slot is needed`);
   whole(first + count, `the end of ${field}`);
   return count;
 }
@@ -74,7 +74,7 @@ export function logName(name: string): string {
   const size = utf8Size(name);
   if (size < 1) refuse('the log has no name: 1 to 256 bytes of UTF-8 are needed');
   if (size > LIMITS.logNameBytesMax)
-    refuse(`the log's name has ${String(size)} bytes of UTF-8: the limit is ${String(LIMITS.logNameBytesMax)}`);
+    refuse(`the log's name has ${size} bytes of UTF-8: the limit is ${String(LIMITS.logNameBytesMax)}`);
   return refuse(
     `the log's name ${JSON.stringify(name)} is not valid UTF-8, or contains U+FFFD, the replacement character`,
   );
@@ -86,14 +86,13 @@ export function isLogName(name: string): boolean {
 
 /** The number of an acceptor, proposer or learner, from 1. */
 export function member(id: number, field: string): number {
-  if (!Number.isInteger(id) || id < 1 || id > 0xffffffff)
-    refuse(`${field} is ${String(id)}: ids are whole numbers from 1 on`);
+  if (!Number.isInteger(id) || id < 1 || id > 0xffffffff) refuse(`${field} is ${id}: ids are whole numbers from 1 on`);
   return id;
 }
 
 /** Bytes of a fixed length as lower-case hex digits. */
 export function hexOf(bytes: Uint8Array, length: number, field: string): string {
-  if (bytes.length !== length) refuse(`${field} has ${String(bytes.length)} bytes: ${String(length)} are needed`);
+  if (bytes.length !== length) refuse(`${field} has ${bytes.length} bytes: ${length} are needed`);
   return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString('hex');
 }
 
@@ -101,7 +100,7 @@ export function hexOf(bytes: Uint8Array, length: number, field: string): string 
 export function bytesOf(hex: string, length: number, field: string): Uint8Array {
   const bytes = Buffer.from(hex, 'hex');
   if (bytes.length !== length || hex.length !== 2 * length)
-    refuse(`${field} is ${JSON.stringify(hex)}: ${String(2 * length)} hex digits are needed`);
+    refuse(`${field} is ${JSON.stringify(hex)}: ${2 * length} hex digits are needed`);
   return bytes;
 }
 
@@ -170,7 +169,7 @@ export function readIdentity(
   }
   if (identity === undefined || identities.length > 1 || count !== 1)
     refuse(
-      `${field}: votes at the fast ballot ${formatBallot(ballot)} for ${String(count)} slots with ${String(identities.length)} identities: one of each is needed`,
+      `${field}: votes at the fast ballot ${formatBallot(ballot)} for ${count} slots with ${identities.length} identities: one of each is needed`,
     );
   return { identity: hexOf(identity, ID_BYTES, `${field}.identity`) };
 }
@@ -188,13 +187,11 @@ export function readBatch(first: number, count: number, values: Uint8Array, fiel
 /** The limits of one Accept: 1,000 values or 1 MiB, but always enough for one value of any legal size. */
 export function checkBatchLimits(batch: Batch): void {
   if (batch.count > LIMITS.batchValuesMax)
-    refuse(`an Accept with ${String(batch.count)} values: the limit is ${String(LIMITS.batchValuesMax)}`);
+    refuse(`an Accept with ${batch.count} values: the limit is ${String(LIMITS.batchValuesMax)}`);
   const limit =
     batch.count === 1 ? LIMITS.valueBytesMax + FRAME_BYTES : LIMITS.batchBytesMax + batch.count * FRAME_BYTES;
   if (batch.bytes.length > limit)
-    refuse(
-      `an Accept with ${String(batch.bytes.length)} bytes of ${String(batch.count)} values: the limit is ${String(limit)}`,
-    );
+    refuse(`an Accept with ${batch.bytes.length} bytes of ${batch.count} values: the limit is ${limit}`);
 }
 
 /** Overhead of one value in a batch: a tag and a length of up to four bytes. */
@@ -212,13 +209,13 @@ export function readOrNone(value: number | undefined, field: string): number {
 /** A position in a journal, −1 for none. Learners store the number after it, which must be exact, too. */
 export function readPosition(value: number | undefined, field: string): number {
   const position = readOrNone(value, field);
-  if (position === Number.MAX_SAFE_INTEGER) refuse(`${field} is ${String(position)}: a position is below 2^53 − 1`);
+  if (position === Number.MAX_SAFE_INTEGER) refuse(`${field} is ${position}: a position is below 2^53 − 1`);
   return position;
 }
 
 /** Looks up the number of an enum. Refuses 0 and unknown numbers. */
 export function readEnum<T>(table: readonly (T | undefined)[], value: number, field: string): T {
-  return table[value] ?? refuse(`${field} is ${String(value)}, which is not known here`);
+  return table[value] ?? refuse(`${field} is ${value}, which is not known here`);
 }
 
 /** The value of an empty bytes field. */

@@ -159,6 +159,6 @@ function checkCaller({ role, id }: Header, caller: Caller): void {
   if (isMember || role === 'client') return;
   throw new SynodError(
     'PERMISSION_DENIED',
-    `the message names ${role} ${String(id)} as its sender, and comes from ${caller.name}`,
+    `the message names ${role} ${id} as its sender, and comes from ${caller.name}`,
   );
 }

@@ -28,11 +28,11 @@ export interface HistoryDemand {
 
 export function readHistoryRequest(m: HistoryRequest): HistoryDemand {
   if (m.client.length > ID_BYTES)
-    refuse(`client has ${String(m.client.length)} bytes: the id of a client has ${String(ID_BYTES)}`);
+    refuse(`client has ${m.client.length} bytes: the id of a client has ${String(ID_BYTES)}`);
   if (m.limit > HISTORY_LIMIT_MAX)
     throw new SynodError(
       'OUT_OF_RANGE',
-      `limit is ${String(m.limit)}: one answer holds at most ${String(HISTORY_LIMIT_MAX)} records; ask on with before`,
+      `limit is ${m.limit}: one answer holds at most ${String(HISTORY_LIMIT_MAX)} records; ask on with before`,
     );
   return {
     header: readClientHeader(m.header),

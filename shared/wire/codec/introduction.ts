@@ -107,7 +107,7 @@ export function decodeRosterState(bytes: Uint8Array): RosterState {
   const remembered = new Map<number, Remembered>();
   for (const r of record.remembered) {
     const acceptor = member(r.acceptor, 'remembered.acceptor');
-    if (remembered.has(acceptor)) refuse(`acceptor ${String(acceptor)} is remembered twice`);
+    if (remembered.has(acceptor)) refuse(`acceptor ${acceptor} is remembered twice`);
     remembered.set(acceptor, readRemembered(r, 'remembered'));
   }
   return {
@@ -140,7 +140,7 @@ export function writeDisks(disks: Disks | undefined): wire.RosterMember[] {
 function readRoster(state: number, members: readonly wire.RosterMember[], field: string): Roster {
   if (state === 1)
     return members.length === 0 ? { kind: 'none' } : refuse(`${field} has members and says that it is none`);
-  if (state !== 2 && state !== 3) return refuse(`${field}.state is ${String(state)}, which is not known here`);
+  if (state !== 2 && state !== 3) return refuse(`${field}.state is ${state}, which is not known here`);
   const disks = readDisks(members, field) ?? refuse(`${field} is empty`);
   return { kind: state === 2 ? 'pending' : 'complete', disks };
 }
@@ -150,7 +150,7 @@ export function readDisks(members: readonly wire.RosterMember[], field: string):
   const disks = new Map<number, string>();
   for (const m of members) {
     const acceptor = member(m.acceptor, `${field}.acceptor`);
-    if (disks.has(acceptor)) refuse(`${field} names acceptor ${String(acceptor)} twice`);
+    if (disks.has(acceptor)) refuse(`${field} names acceptor ${acceptor} twice`);
     disks.set(acceptor, hexOf(m.disk, ID_BYTES, `${field}.disk`));
   }
   return disks.size === 0 ? undefined : disks;

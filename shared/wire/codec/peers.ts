@@ -193,9 +193,7 @@ const CALLER_LENGTH_MAX = 1_024;
 function readForward(m: wire.Forward): Forward {
   if (m.entry.length === 0) refuse('forward.entry is empty');
   if (m.entry.length > LIMITS.valueBytesMax)
-    refuse(
-      `forward.entry has ${String(m.entry.length)} bytes: the limit of a value is ${String(LIMITS.valueBytesMax)}`,
-    );
+    refuse(`forward.entry has ${m.entry.length} bytes: the limit of a value is ${LIMITS.valueBytesMax}`);
   const { retry, relayed, timeoutMs, progress, fast } = m;
   const incarnation = hexOf(m.incarnation, INCARNATION_BYTES, 'forward.incarnation');
   return {

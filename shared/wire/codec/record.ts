@@ -49,7 +49,7 @@ function decoded<T>(bytes: Uint8Array, convert: (r: disk.AcceptorRecord['record'
     const why = error instanceof Error ? error.message : String(error);
     throw new SynodError(
       'DATA_LOSS',
-      `a journal entry of ${String(bytes.length)} bytes cannot be read (${why}): it was written by a newer program, or the disk is damaged`,
+      `a journal entry of ${bytes.length} bytes cannot be read (${why}): it was written by a newer program, or the disk is damaged`,
       'none',
       error,
     );

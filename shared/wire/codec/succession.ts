@@ -161,7 +161,7 @@ export function readListed({ source, names, more, learners }: wire.ListResponse,
 }
 
 export function readWanted(logs: readonly wire.WantedLog[]): Wanted[] {
-  if (logs.length > WANTED_MAX) refuse(`logs has ${String(logs.length)} entries: the limit is ${String(WANTED_MAX)}`);
+  if (logs.length > WANTED_MAX) refuse(`logs has ${logs.length} entries: the limit is ${String(WANTED_MAX)}`);
   if (new Set(logs.map(({ log }) => log)).size < logs.length) refuse('logs names a log twice');
   return logs.map(({ log, from }) => ({ log: logName(log), from: whole(from, 'logs.from') }));
 }

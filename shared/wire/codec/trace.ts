@@ -144,7 +144,7 @@ export interface TraceFilter {
 export function readFollow(request: TraceServiceFollowRequest): TraceFilter {
   const { log, proposal, queueEvents, values, idle, stores } = request;
   const max = TRACE_LIMITS.queueEventsMax;
-  if (queueEvents > max) refuse(`queue_events is ${String(queueEvents)}: the limit is ${String(max)}`);
+  if (queueEvents > max) refuse(`queue_events is ${queueEvents}: the limit is ${String(max)}`);
   return {
     log: log === '' ? undefined : logName(log),
     proposal: readProposal(proposal),

@@ -156,7 +156,7 @@ async function timed(what: string, run: () => Promise<unknown>): Promise<void> {
   const start = performance.now();
   await run();
   const ms = (performance.now() - start).toFixed(0);
-  if (WANTED !== undefined) process.stderr.write(`${String(KEYS)} keys: ${what}: ${ms} ms\n`);
+  if (WANTED !== undefined) process.stderr.write(`${KEYS} keys: ${what}: ${ms} ms\n`);
 }
 
 test('keys come and go as they are written, also one that is no UTF-8, and a Pod is shown by its fields', async () => {
@@ -190,7 +190,7 @@ test('an edit does not replace what somebody else wrote until the user says so, 
   expect(await page.getByRole('dialog').locator('del, ins').allTextContents()).toEqual(['− red', '+ mine']);
   const { revision } = await put('app/colour', 'theirs', { lease });
   await press(page, 'Save');
-  await page.getByText(`somebody else wrote the key at revision ${String(revision)}`).waitFor();
+  await page.getByText(`somebody else wrote the key at revision ${revision}`).waitFor();
   expect(await textOf('app/colour')).toBe('theirs');
   await press(page, 'Cancel');
   await page.getByText('+ theirs').waitFor();
@@ -259,8 +259,8 @@ test('a key is created and deleted, and history that is compacted is said to be'
   await page.getByText('The key was created at revision').waitFor();
   const { revision } = await put('old/key', 'second');
   await raw.call(KVService.compact, { revision: BigInt(revision), physical: true });
-  await page.goto(`${served.url}#/store?key=old/key&rev=${String(revision - 1)}`);
-  await page.getByText(`Revision ${String(revision - 1)} is compacted`).waitFor();
+  await page.goto(`${served.url}#/store?key=old/key&rev=${revision - 1}`);
+  await page.getByText(`Revision ${revision - 1} is compacted`).waitFor();
   await page.getByText('Older values are compacted').waitFor();
   await page.getByRole('link', { name: 'current' }).click();
   await page.getByText('second', { exact: true }).waitFor();
@@ -362,7 +362,7 @@ test('a page takes as many requests and keys with many keys as with few, and a s
 });
 
 test('a watch that cannot follow says how much it has skipped', async () => {
-  await fill(0, 3_000, (at) => `burst/${at < 100 ? 'few' : 'many'}/${String(at)}`);
+  await fill(0, 3_000, (at) => `burst/${at < 100 ? 'few' : 'many'}/${at}`);
   const page = await open('in=burst/');
   await page.getByText('0 changes since').waitFor();
   await synod.store.transaction({ then: [{ delete: 'burst/few/', prefix: true }] });

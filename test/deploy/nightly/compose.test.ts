@@ -86,11 +86,11 @@ describe('compose.yaml', () => {
     '$name is published where npm start would have it, on this machine alone',
     ({ role, id, service }) => {
       const port = PORT[role];
-      const published = `${String(port + id - 1)}:${String(port)}`;
-      const http = `${String(port + 1_000 + id - 1)}:${String(port + 1_000)}`;
+      const published = `${port + id - 1}:${port}`;
+      const http = `${port + 1_000 + id - 1}:${port + 1_000}`;
       const etcd = port === 7301 ? [`127.0.0.1:${id === 1 ? '' : id}2379:2379`] : [];
       expect(service.ports).toEqual([`127.0.0.1:${published}`, `127.0.0.1:${http}`, ...etcd]);
-      expect(service.healthcheck!.test.at(-1)).toContain(`port: ${String(port + 1_000)}, path: '/readyz'`);
+      expect(service.healthcheck!.test.at(-1)).toContain(`port: ${port + 1_000}, path: '/readyz'`);
     },
   );
 

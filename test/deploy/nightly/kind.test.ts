@@ -116,7 +116,7 @@ describe('the judge', () => {
     { value: 'load 3', at: 70, failed: 'x', outcome: 'unknown' },
     { value: 'load 4', at: 75, slot: 4 },
   ];
-  const entries = [1, 2, 4, 5].map((slot) => ({ value: `load ${String(slot)}`, slot }));
+  const entries = [1, 2, 4, 5].map((slot) => ({ value: `load ${slot}`, slot }));
 
   test('takes answers that are in their slots; an unknown one may be there or not, and so may the last', () => {
     expect(faultsOf(answers, entries)).toEqual([]);

@@ -259,15 +259,15 @@ traced('the system calls', () => {
 
   test.each(UNITS)('of the %s are allowed by its unit', async (role) => {
     const [grpc = 0, http = 0, other = 0, store = 0] = await freePorts(4);
-    const at = `127.0.0.1:${String(grpc)}`;
-    const elsewhere = [2, 3].map((id) => `${String(id)}=127.0.0.${String(id)}:${String(other)}`).join(',');
+    const at = `127.0.0.1:${grpc}`;
+    const elsewhere = [2, 3].map((id) => `${id}=127.0.0.${id}:${other}`).join(',');
     const list = `1=${at},${elsewhere}`;
     const env = {
       ...environmentOf(unitOf(role), made.path),
-      SYNOD_ETCD_LISTEN: `127.0.0.1:${String(store)}`,
-      SYNOD_ENDPOINTS: `learner=127.0.0.2:${String(other)}`,
+      SYNOD_ETCD_LISTEN: `127.0.0.1:${store}`,
+      SYNOD_ENDPOINTS: `learner=127.0.0.2:${other}`,
       SYNOD_LISTEN: at,
-      SYNOD_HTTP: `127.0.0.1:${String(http)}`,
+      SYNOD_HTTP: `127.0.0.1:${http}`,
       SYNOD_DATA: join(folder, role),
       SYNOD_ACCEPTORS: list,
       SYNOD_PROPOSERS: list,

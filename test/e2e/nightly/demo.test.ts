@@ -133,7 +133,7 @@ test('a demonstration that is ended in the middle leaves no fault behind', async
   });
   const ended = new Promise((resolve) => child.once('close', resolve));
   await eventually('a fault of the demonstration is in force', async () => {
-    if (child.exitCode !== null) throw new Error(`it ended by itself, with ${String(child.exitCode)}`);
+    if (child.exitCode !== null) throw new Error(`it ended by itself, with ${child.exitCode}`);
     const all = await Promise.all(harness.cluster.members.map(({ grpc }) => faults.list(grpc, 60_000)));
     return all.some((each) => each.faults.some(({ id }) => id.startsWith('demo-')));
   });

@@ -43,9 +43,9 @@ const SPEAKS_MS = 30_000;
 /** Configurations of a cluster of acceptors on free ports. */
 async function cluster(size: number): Promise<AcceptorConfig[]> {
   const ports = await freePorts(size);
-  const acceptors = ports.map((port, i) => `${String(i + 1)}=127.0.0.1:${String(port)}`).join(',');
+  const acceptors = ports.map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
   return ports.map((port, i) =>
-    configOf({ id: String(i + 1), listen: `127.0.0.1:${String(port)}`, http: '127.0.0.1:0', acceptors }),
+    configOf({ id: String(i + 1), listen: `127.0.0.1:${port}`, http: '127.0.0.1:0', acceptors }),
   );
 }
 

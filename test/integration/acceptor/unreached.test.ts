@@ -16,7 +16,10 @@ import {
   ProposerServiceService,
   ProposerServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { LearnerServiceService, LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import {
+  LearnerServiceService,
+  LearnerServiceStatusResponse,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { messageOf } from '../../support/message.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { SECRET } from '../../support/secret.ts';

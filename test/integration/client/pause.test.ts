@@ -18,7 +18,7 @@ test('a proposer that stands still for 2.5 s gets a value once, over the same co
     for (const each of [near, far]) sockets.push(each.on('error', () => undefined));
   });
   await once(relay.listen(0, '127.0.0.1'), 'listening');
-  const address = `127.0.0.1:${String((relay.address() as AddressInfo).port)}`;
+  const address = `127.0.0.1:${(relay.address() as AddressInfo).port}`;
   jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'] });
   const synod = connect({ proposers: [address], timeoutMs: 60_000, attemptMs: 60_000 });
   try {

@@ -39,7 +39,7 @@ const members = (...list: [string, string][]): void => {
 test('an address listens only while a server is there', async () => {
   const member = createServer();
   await new Promise<void>((resolve) => member.listen(0, '127.0.0.1', resolve));
-  const address = `127.0.0.1:${String((member.address() as AddressInfo).port)}`;
+  const address = `127.0.0.1:${(member.address() as AddressInfo).port}`;
   expect(await listens(address)).toBe(true);
   await new Promise((resolve) => member.close(resolve));
   expect(await listens(address)).toBe(false);
@@ -49,7 +49,7 @@ test('a server that takes connections and reads none, like a frozen one, listens
   const sockets: Socket[] = [];
   const frozen = createServer({ pauseOnConnect: true }, (socket) => sockets.push(socket));
   await new Promise<void>((resolve) => frozen.listen(0, '127.0.0.1', resolve));
-  const address = `127.0.0.1:${String((frozen.address() as AddressInfo).port)}`;
+  const address = `127.0.0.1:${(frozen.address() as AddressInfo).port}`;
   expect([await listens(address), await responds(address, 100)]).toEqual([true, false]);
   for (const socket of sockets) socket.destroy();
   await new Promise((resolve) => frozen.close(resolve));
@@ -60,7 +60,7 @@ test.each([
   ['with TLS', () => ({ tls: makeCertificate() })],
 ])('the server of a member responds %s, and counts no refusal for it', async (_, options) => {
   const member = new GrpcServer({ routes: new Map(), limits: { firstRequestMsMax: 3_600_000 }, ...options() });
-  const address = `127.0.0.1:${String(await member.listen('127.0.0.1', 0))}`;
+  const address = `127.0.0.1:${await member.listen('127.0.0.1', 0)}`;
   expect([await responds(address, 3_600_000), [...member.refusals]]).toEqual([true, []]);
   await member.close(0);
 });
@@ -95,12 +95,12 @@ describe('a lookup of members', () => {
   });
 
   test('takes no answer that names more members than the limit', async () => {
-    members(...Array.from({ length: 257 }, (_, i): [string, string] => [`l-${String(i + 1)}`, '127.0.0.1:1']));
+    members(...Array.from({ length: 257 }, (_, i): [string, string] => [`l-${i + 1}`, '127.0.0.1:1']));
     await expect(lookup().find(name())).rejects.toThrow(
       'DNS names 257 members by _grpc._tcp.synod-learner.test; at most 256 are taken',
     );
     expect(server.asked.filter((each) => each.startsWith('l-'))).toEqual([]);
-    members(...Array.from({ length: 256 }, (_, i): [string, string] => [`l-${String(i + 1)}`, '127.0.0.1:1']));
+    members(...Array.from({ length: 256 }, (_, i): [string, string] => [`l-${i + 1}`, '127.0.0.1:1']));
     expect(await lookup().find(name())).toHaveLength(256);
   });
 

@@ -10,7 +10,7 @@ import { TestCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 
-const nameOf = (role: string, id: number): string => `${role}-${String(id)}.test`;
+const nameOf = (role: string, id: number): string => `${role}-${id}.test`;
 
 let names: CachedNames;
 let cluster: TestCluster;

@@ -50,7 +50,7 @@ test('a proposer that lists its own address loses its place at acceptors and pee
   const second = await cluster.startProposer(1, { listen, proposers: `1=${listen},2=${peer.address}` });
   cleanups.push(() => second.stop(0));
   const placeOf = ({ links }: typeof peer): string =>
-    `${String(links.acceptors.connected)} ${String(links.peers.links().find(({ id }) => id === 2)?.connected)}`;
+    `${links.acceptors.connected} ${String(links.peers.links().find(({ id }) => id === 2)?.connected)}`;
   await until(() => placeOf(second) === '7 true');
   const listed = await cluster.startProposer(1);
   await until(() => placeOf(listed) === '7 true' && placeOf(second) === '0 false');

@@ -36,8 +36,8 @@ import { SECRET } from '../../support/secret.ts';
 
 afterEach(cleanUp);
 
-const local = (port: number): string => `127.0.0.1:${String(port)}`;
-const list = (ports: readonly number[]): string => ports.map((port, i) => `${String(i + 1)}=${local(port)}`).join(',');
+const local = (port: number): string => `127.0.0.1:${port}`;
+const list = (ports: readonly number[]): string => ports.map((port, i) => `${i + 1}=${local(port)}`).join(',');
 
 async function startAll(): Promise<{ acceptors: Started[]; learners: RunningLearner[] }> {
   const folder = mkdtempSync(join(tmpdir(), 'synod-learner-'));
@@ -85,7 +85,7 @@ test('what acceptors vote for is learned, read, reported as held, and trimmed on
 
   for (let first = 0; first < 600; first += 100) {
     const entries = Array.from({ length: 100 }, (_, i) =>
-      first + i === 0 ? open() : command(0, first + i, `v${String(first + i)}`, first + i - 1),
+      first + i === 0 ? open() : command(0, first + i, `v${first + i}`, first + i - 1),
     );
     const message = accept(1, first, [], { log: 'x', batch: Batch.of(entries), watermark: first });
     for (const connection of connections) await callAccept(connection, message, header);

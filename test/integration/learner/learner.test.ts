@@ -51,7 +51,7 @@ const read = (changes: Partial<ReadRequest> = {}): Promise<string[]> =>
       { header: undefined, log: 'x', from: 0, limit: 0, linearizable: false, all: false, ...changes },
       call,
     )
-    .then(({ entries }) => entries.map((e) => `${String(e.slot)}:${Buffer.from(e.payload).toString()}`));
+    .then(({ entries }) => entries.map((e) => `${e.slot}:${Buffer.from(e.payload).toString()}`));
 
 class Subscriber {
   readonly seen: string[] = [];
@@ -62,7 +62,7 @@ class Subscriber {
     this.next = from;
     this.#stream = on.serverStream(service.subscribe, { header: undefined, log: 'x', from, all: false });
     this.#stream.on('data', (message: SubscribeResponse) => {
-      for (const e of message.entries) this.seen.push(`${String(e.slot)}:${Buffer.from(e.payload).toString()}`);
+      for (const e of message.entries) this.seen.push(`${e.slot}:${Buffer.from(e.payload).toString()}`);
       this.next = message.next;
     });
     this.#stream.on('error', () => undefined);

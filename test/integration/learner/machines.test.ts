@@ -214,7 +214,7 @@ test.each([
     command(0, 1, JSON.stringify({ keep: 'log1', slots: 1 })),
     command(0, 2, JSON.stringify({ end: 'log2' })),
     // Among these, no search stops beside the changed key. That would end the learner before it looks at the limits.
-    ...Array.from({ length: 40 }, (_, at) => command(0, 3 + at, JSON.stringify({ end: `other${String(at)}` }))),
+    ...Array.from({ length: 40 }, (_, at) => command(0, 3 + at, JSON.stringify({ end: `other${at}` }))),
   ]);
   await until(() => before.progress('log3')?.held === 300 && before.progress(RETENTION_LOG)?.held === 43);
   await cluster.stopLearner(1);

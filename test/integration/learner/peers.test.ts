@@ -31,7 +31,7 @@ function voteMany(slots: number, voters = cluster.acceptors, log = 'x', from = 0
   for (let first = from; first < slots; first += batch) {
     const count = Math.min(batch, slots - first);
     const entries = Array.from({ length: count }, (_, i) =>
-      first + i === 0 ? open() : command(0, first + i, `v${String(first + i)}`, first + i - 1),
+      first + i === 0 ? open() : command(0, first + i, `v${first + i}`, first + i - 1),
     );
     cluster.vote(log, first, entries, voters);
   }

@@ -207,7 +207,7 @@ describe('progress', () => {
     let [told, records]: [Progress[], ProposalRecord[]] = [[], []];
     // On a machine that stalls, the client tries again, and each attempt has a record.
     for (let n = 0; n === 0 || (records.length > 1 && n < 10); n++) {
-      const log = `d${String(n)}`;
+      const log = `d${n}`;
       told = [];
       await deciding.decide(log, Buffer.from('x'), { onProgress: (each) => told.push(each) });
       ({ records } = await ask(1, { log }));

@@ -98,7 +98,7 @@ test('logs whose session tables never come leave places for other logs', async (
     return Object.assign(new PassThrough(), { cancel: () => undefined }) as never;
   });
   const timeouts = (): unknown[] => asking.mock.calls.map(([, , call]) => call?.timeoutMs);
-  const hopeless = Array.from({ length: 64 }, (_, i) => `hopeless${String(i)}`);
+  const hopeless = Array.from({ length: 64 }, (_, i) => `hopeless${i}`);
   for (const log of hopeless) links.loadSessions(log, 1);
   await until(() => {
     for (const log of hopeless) links.loadSessions(log, 1);
@@ -146,8 +146,8 @@ test('a slot is read once for all who ask, a few for one caller, and not when no
   const asking = jest.spyOn(Connection.prototype, 'unary');
   // The links also ask for the status of learners now and then, which names no log.
   const asked = (): unknown[] => asking.mock.calls.flatMap(([, request]) => (request as { log?: string }).log ?? []);
-  for (let i = 0; i < 100; i++) links.readSlot(`a${String(i % 4)}`, 0, 60_000, 'greedy');
-  for (let i = 0; i < 100; i++) links.readSlot(`over${String(i)}`, 0, -1, 'greedy');
+  for (let i = 0; i < 100; i++) links.readSlot(`a${i % 4}`, 0, 60_000, 'greedy');
+  for (let i = 0; i < 100; i++) links.readSlot(`over${i}`, 0, -1, 'greedy');
   links.readSlot('last', 0, 60_000, 'greedy');
   expect(asked()).toEqual(['a0', 'a1', 'a2', 'a3']);
   // The control: another caller does not wait, even for a slot that stands in the line of the first.

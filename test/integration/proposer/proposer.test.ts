@@ -279,7 +279,7 @@ describe('leadership', () => {
     const move = (at: number, to: number): Promise<unknown> =>
       cluster.client(at).unary(Service.moveLeader, { header: undefined, log: 'a', to }, { timeoutMs: 60_000 });
     const error = await failure(move(3 - leader, 3 - leader));
-    expect(error.message).toContain(`led by proposer ${String(leader)}`);
+    expect(error.message).toContain(`led by proposer ${leader}`);
     expect(await move(leader, 0)).toMatchObject({ from: leader, leader: 3 - leader });
     await until(() => cluster.proposers.get(3 - leader)?.node.machine.leaderOf('a') === 3 - leader);
     expect(await failure(move(leader, 7))).toMatchObject({ code: 'NOT_FOUND', outcome: 'none' });
@@ -400,7 +400,7 @@ describe('a stream of proposals', () => {
       count: number,
       change: { acknowledged?: number; retry?: boolean; progress?: boolean } = {},
     ): void => {
-      const payloads = Array.from({ length: count }, (_, i) => Buffer.from(`v${String(firstSequence + i)}`));
+      const payloads = Array.from({ length: count }, (_, i) => Buffer.from(`v${firstSequence + i}`));
       const proposals = [{ firstSequence, payloads, acknowledged: 0, retry: false, progress: false, ...change }];
       stream.write({ hello: undefined, proposals });
     };

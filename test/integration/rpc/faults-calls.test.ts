@@ -146,7 +146,7 @@ function open(): Open {
   return opened;
 }
 
-const numbered = (n: number): Buffer => Buffer.from(`message ${String(n)}`);
+const numbered = (n: number): Buffer => Buffer.from(`message ${n}`);
 const texts = (frames: readonly Buffer[]): string[] => frames.map(String).filter((text) => text.startsWith('message'));
 const numbers = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, i) => String(numbered(from + i)));

@@ -29,7 +29,7 @@ const votes = (acceptor: number, log: string): number =>
 async function votesAgain(acceptor: number, log: string): Promise<void> {
   for (const end = performance.now() + 300_000; performance.now() < end;)
     if ((await cluster.propose(1, { log })).slot === votes(acceptor, log)) return;
-  throw new Error(`acceptor ${String(acceptor)} does not vote again`);
+  throw new Error(`acceptor ${acceptor} does not vote again`);
 }
 
 describe('an acceptor that is cut off', () => {

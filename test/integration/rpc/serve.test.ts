@@ -705,7 +705,7 @@ describe('a persistent stream', () => {
     const taken: Socket[] = [];
     const mute = createServer((socket) => taken.push(socket));
     await new Promise<void>((done) => mute.listen(0, '127.0.0.1', done));
-    const address = `127.0.0.1:${String((mute.address() as AddressInfo).port)}`;
+    const address = `127.0.0.1:${(mute.address() as AddressInfo).port}`;
     cleanups.push(() => {
       for (const socket of taken) socket.destroy();
     });

@@ -110,7 +110,7 @@ function drawChanges(prng: Prng, setup: Setup, acceptors: number, parts: Part[])
     for (const ms of isMove ? [300, 900] : []) parts.push({ at: at + ms, kind: 'retire', isEmptied: true });
     parts.push(...leftOpen(quorums, at));
     quorums = change(at, members, prng.chance(0.85));
-    drawBurst(prng, setup, at, `late-${String(number)}`, parts);
+    drawBurst(prng, setup, at, `late-${number}`, parts);
     for (let i = prng.below(3); i > 0; i--) parts.push({ at, ...drawAmbush(prng, setup) });
   }
 }
@@ -144,7 +144,7 @@ function drawBurst(prng: Prng, setup: Setup, begin: number, fresh: string, parts
     for (let client = prng.below(3); client >= 0; client--) {
       const payload = hex(prng, 8);
       if (i % 2 === 0) parts.push({ at, kind: 'fast-propose', client, log: 'f', payload });
-      else parts.push({ at, kind: 'fast-decree', client, log: `${fresh}.${String(i)}`, payload });
+      else parts.push({ at, kind: 'fast-decree', client, log: `${fresh}.${i}`, payload });
     }
   }
 }

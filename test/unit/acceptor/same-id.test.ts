@@ -41,7 +41,7 @@ async function acceptor(queueBytesMax = 1_000) {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, bound) => resolve(bound));
   });
   cleanups.push(() => server.forceShutdown());
-  const address = `127.0.0.1:${String(port)}`;
+  const address = `127.0.0.1:${port}`;
   /** A start of proposer 1, once it was welcomed or refused. */
   const hello = async (digit: string) => {
     const opened = openSession(to({ address }), proposer({ incarnation: digit.repeat(16) }));

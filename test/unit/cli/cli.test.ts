@@ -517,7 +517,7 @@ describe('exit codes', () => {
     const web = createServer((_request, response) => response.end('hello'));
     await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
     cleanups.push(() => void web.close());
-    const address = `127.0.0.1:${String((web.address() as AddressInfo).port)}`;
+    const address = `127.0.0.1:${(web.address() as AddressInfo).port}`;
     const page = await synodctl(['log', '--endpoints', `learner=${address}`]);
     expect([page.code, page.err]).toEqual([
       4,
@@ -650,7 +650,7 @@ describe('operating', () => {
     const silent = createTcpServer((socket) => cleanups.push(() => void socket.destroy())).listen(0, '127.0.0.1');
     await once(silent, 'listening');
     cleanups.push(() => void silent.close());
-    const swallows = `127.0.0.1:${String((silent.address() as AddressInfo).port)}`;
+    const swallows = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
     const endpoints = `proposer=${swallows},proposer=${proposer.address}`;
     expect(await synodctl(['leader', 'move', 'orders', '2', '--endpoints', endpoints])).toMatchObject({
       code: 0,

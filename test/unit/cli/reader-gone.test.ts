@@ -37,7 +37,7 @@ test('all values are proposed, whoever reads what became of them', async () => {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   child.stdin.on('error', () => undefined);
-  child.stdin.end(Array.from({ length: VALUES }, (_, at) => `value ${String(at)}\n`).join(''));
+  child.stdin.end(Array.from({ length: VALUES }, (_, at) => `value ${at}\n`).join(''));
   await once(child.stdout, 'data');
   child.stdout.destroy();
   const [code] = (await once(child, 'exit')) as [number | null];

@@ -75,7 +75,7 @@ async function silentAddress(): Promise<string> {
   server.on('stream', (stream) => stream.on('error', () => undefined));
   cleanups.push(() => server.close());
   await once(server, 'listening');
-  return `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 async function storeClient(): Promise<{ client: StoreClient; connection: Connection; address: string }> {
@@ -319,7 +319,7 @@ test('the two connections of an address take turns neither too often nor at the 
 test('calls go back to the connection that stands if the balancer refuses a new one', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const address = `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const targets = [address, deadAddress()];
   const open = (): Connection => Object.assign(connect(targets.shift()!), { address });
   const link = new Link(open, new ManualClock());

@@ -99,7 +99,7 @@ describe('a burst of calls', () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
     await synod.propose('a', 'first');
     const held: (() => void)[] = (one.heldOpenings = []);
-    const calls = Array.from({ length: 70 }, (_, i) => synod.propose(`log-${String(i)}`, 'x'));
+    const calls = Array.from({ length: 70 }, (_, i) => synod.propose(`log-${i}`, 'x'));
     await until(() => held.length >= 64);
     await synod.propose('a', 'behind them on the connection');
     expect(held).toHaveLength(64);

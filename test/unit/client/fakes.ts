@@ -77,7 +77,7 @@ export class FakeLog {
   }
 
   apply(client: Uint8Array, session: number, sequence: number, value: Uint8Array): number {
-    const id = `${Buffer.from(client).toString('hex')}/${String(session)}/${String(sequence)}`;
+    const id = `${Buffer.from(client).toString('hex')}/${session}/${sequence}`;
     const known = this.#slots.get(id);
     if (known !== undefined && this.deduplicates) return known;
     const slot = this.values.length;
@@ -451,7 +451,7 @@ function statusOf({
 function bind(server: Server): Promise<string> {
   return new Promise((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) => {
-      if (error === null) resolve(`127.0.0.1:${String(port)}`);
+      if (error === null) resolve(`127.0.0.1:${port}`);
       else reject(error);
     });
   });
@@ -461,7 +461,7 @@ let deadAddresses = 0;
 
 /** An address at which nobody listens, and not the one before. No server that asks for any free port is given such a low one. */
 export function deadAddress(): string {
-  return `127.0.0.1:${String(2 + (deadAddresses++ % 5))}`;
+  return `127.0.0.1:${2 + (deadAddresses++ % 5)}`;
 }
 
 function shown(client: Uint8Array): Buffer {

@@ -102,7 +102,7 @@ async function cutShort(share: number, code: ClientError['code']): Promise<strin
     { ...options, timeoutName: '--timeout', clock, random: { next: () => 0 }, connect: () => Promise.resolve() },
     ({ timeoutMs }) => {
       now += timeoutMs * share;
-      const text = `not chosen within ${String(timeoutMs)} ms`;
+      const text = `not chosen within ${timeoutMs} ms`;
       return Promise.reject(new ClientError(code, text, 'none', { address: ADDRESS }));
     },
   );

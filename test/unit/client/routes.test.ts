@@ -241,7 +241,7 @@ test('synodctl waits for a slow lookup at an address that is not the last one, t
 
 test('names that were not found take turns, and other names do not wait for them', async () => {
   const held = heldLookups();
-  const absent = Array.from({ length: 8 }, (_, at) => connecting(`absent-${String(at)}.test:1`));
+  const absent = Array.from({ length: 8 }, (_, at) => connecting(`absent-${at}.test:1`));
   for (const { end } of held.splice(0)) end();
   for (const connection of absent) {
     await connection.connects(60_000);

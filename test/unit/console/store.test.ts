@@ -83,7 +83,7 @@ test.each(['', 'a', '/', '\xff', '\xff\xff'])(
 );
 
 test('a page of fifty folders makes the store count its keys a few times, and not fifty times', async () => {
-  const keys = Array.from({ length: 10_000 }, (_, at) => `team-${String(at % 500).padStart(3, '0')}/${String(at)}`);
+  const keys = Array.from({ length: 10_000 }, (_, at) => `team-${String(at % 500).padStart(3, '0')}/${at}`);
   const { seek, work } = storeWith(keys);
   const { rows, next, total } = await listKeys(seek, { folder: '', find: '', from: '' });
   expect([rows.length, next, total]).toEqual([PAGE_ROWS, 'team-050/', 10_000]);
@@ -91,7 +91,7 @@ test('a page of fifty folders makes the store count its keys a few times, and no
 });
 
 test('a search goes on after its last match, and does not look into the name of the folder', async () => {
-  const keys = Array.from({ length: 1_000 }, (_, at) => `7/${String(at)}`).sort();
+  const keys = Array.from({ length: 1_000 }, (_, at) => `7/${at}`).sort();
   const { seek } = storeWith(keys);
   const found: string[] = [];
   for (let from: string | undefined = ''; from !== undefined;) {
@@ -135,7 +135,7 @@ test('feeds that begin together share a client, which is closed after the last o
   const [clock, closed] = [new ManualClock(), [] as string[]];
   let opened = 0;
   const clients = new SharedClients(async (store) => {
-    const name = `${store}${String(++opened)}`;
+    const name = `${store}${++opened}`;
     return { name, close: () => closed.push(name) };
   }, clock);
   const feeds = [clients.take('a'), clients.take('a'), clients.take('b')];
@@ -166,7 +166,7 @@ test('a store sees one connection for every 16 feeds that begin together', async
   };
   server.addService({ range: KVService.range, memberList: ClusterService.memberList }, { range, memberList });
   const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
-  const setting = { env: { SYNOD_ENDPOINT: `127.0.0.1:${String(port)}` }, patienceMs: 60_000 } as unknown as Setting;
+  const setting = { env: { SYNOD_ENDPOINT: `127.0.0.1:${port}` }, patienceMs: 60_000 } as unknown as Setting;
   const route = storeRoutes(setting)['store.keys'];
   const wish = { store: DEFAULT_STORE, folder: '', find: '', from: '' };
   try {
@@ -183,7 +183,7 @@ test('a store sees one connection for every 16 feeds that begin together', async
 
 test('a store that cannot be opened fails the feeds that wait, and the next one tries again', async () => {
   let tries = 0;
-  const clients = new SharedClients(() => Promise.reject(new Error(`try ${String(++tries)}`)), new ManualClock());
+  const clients = new SharedClients(() => Promise.reject(new Error(`try ${++tries}`)), new ManualClock());
   const feeds = [clients.take('a'), clients.take('a')];
   for (const { client, release } of feeds) await expect(client.finally(release)).rejects.toThrow('try 1');
   await expect(clients.take('a').client).rejects.toThrow('try 2');

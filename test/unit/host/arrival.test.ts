@@ -45,7 +45,7 @@ function start(role: 'acceptor' | 'proposer' | 'learner', id: number, others = (
         const status = (): Promise<Said> => (answer === undefined ? Promise.reject(gone) : Promise.resolve(answer));
         return { role: who as Asked['role'], id: Number(number), status };
       }),
-    reaches: (toRole, to) => reached.get(`${String(toRole)} ${String(to)}`),
+    reaches: (toRole, to) => reached.get(`${toRole} ${to}`),
   });
   arrival.start();
   return arrival;

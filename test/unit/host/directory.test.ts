@@ -43,7 +43,7 @@ beforeEach(() => {
 });
 
 const member = (id: number, ...ips: string[]): Named => ({
-  target: `synod-learner-${String(id)}.synod-learner.default.svc.cluster.local`,
+  target: `synod-learner-${id}.synod-learner.default.svc.cluster.local`,
   addresses: ips.map((ip) => `${ip}:7301`),
 });
 

@@ -65,11 +65,10 @@ async function faultOf(disk: MemoryDisk, told: Told): Promise<string | undefined
     return String(error);
   }
   const found = await positions(journal);
-  if (journal.first > told.trimmedBelow) return `begins with ${String(journal.first)}, above the trim`;
+  if (journal.first > told.trimmedBelow) return `begins with ${journal.first}, above the trim`;
   const head = heads[0] === undefined ? 0 : new DataView(heads[0].buffer, heads[0].byteOffset).getUint32(0, true);
   if (head < journal.first) return 'its head is older than its first entry';
-  if (journal.newest < told.synced)
-    return `ends with ${String(journal.newest)}, and ${String(told.synced)} was reported`;
+  if (journal.newest < told.synced) return `ends with ${journal.newest}, and ${told.synced} was reported`;
   if (journal.newest >= told.appended + 1) return 'holds more than was appended';
   const expected = range(journal.first, journal.newest + 1);
   if (found.length !== expected.length || found.some((p, i) => p !== expected[i])) return 'has a hole';
@@ -92,7 +91,7 @@ async function repairs(disk: MemoryDisk): Promise<boolean> {
   const next = full.kill();
   const again = await open(next, { create: false });
   await settled();
-  if (again.journal.newest !== newest) throw new Error(`${String(newest)} became ${String(again.journal.newest)}`);
+  if (again.journal.newest !== newest) throw new Error(`${newest} became ${again.journal.newest}`);
   if (again.verdict.kind === 'torn') throw new Error('what was torn is still there');
   return (
     (await next.list()).filter((name) => name.endsWith('.seg')).length ===
@@ -146,7 +145,7 @@ describe('a crash between any two operations of the disk', () => {
     for (; !finished; operation++) {
       for (const seed of range(0, 4)) {
         const { fault, done } = await dieAt(operation, seed, 'none');
-        if (fault !== undefined) throw new Error(`operation ${String(operation)}, seed ${String(seed)}: ${fault}`);
+        if (fault !== undefined) throw new Error(`operation ${operation}, seed ${seed}: ${fault}`);
         finished = done;
       }
     }
@@ -174,7 +173,7 @@ describe('a crash between any two operations of the disk', () => {
             if (space === 'full' && (await repairs(last))) inPlace++;
             last.capacity = Infinity;
             const fault = await faultOf(last, told);
-            if (fault !== undefined) throw new Error(`${String(first)}, ${String(seed)}, ${String(second)}: ${fault}`);
+            if (fault !== undefined) throw new Error(`${first}, ${seed}, ${second}: ${fault}`);
           }
         }
       }

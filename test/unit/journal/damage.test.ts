@@ -66,7 +66,7 @@ describe('every bit', () => {
           continue;
         }
         // Where nothing was written a sector that is not blank looks like the rest of a torn write; no entry is lost by that.
-        if (at < used + SECTOR) throw new Error(`bit ${String(bit)} of byte ${String(at)}: ${report.verdict.kind}`);
+        if (at < used + SECTOR) throw new Error(`bit ${bit} of byte ${at}: ${report.verdict.kind}`);
         expect(report.verdict.kind).toBe('torn');
         expect(entries).toEqual(whole);
       }
@@ -82,7 +82,7 @@ describe('every length', () => {
       const disk = new MemoryDisk();
       disk.put(FIRST, bytes.subarray(0, size));
       const { report } = await look(disk);
-      if (report.verdict.kind !== 'refused') throw new Error(`cut at ${String(size)}: ${report.verdict.kind}`);
+      if (report.verdict.kind !== 'refused') throw new Error(`cut at ${size}: ${report.verdict.kind}`);
     }
   });
 

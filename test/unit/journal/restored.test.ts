@@ -130,9 +130,7 @@ describe('the folder of a restored acceptor', () => {
   });
 
   test('takes as many logs as there may be, in one segment', async () => {
-    const ends = Object.fromEntries(
-      Array.from({ length: 1_500 }, (_, i) => [`log ${'x'.repeat(200)} ${String(i)}`, i + 1]),
-    );
+    const ends = Object.fromEntries(Array.from({ length: 1_500 }, (_, i) => [`log ${'x'.repeat(200)} ${i}`, i + 1]));
     await writeRestored(disk, plan(ends));
     const report = await verifyJournal(disk);
     expect([report.verdict.kind, report.segments.length, report.entries]).toEqual(['clean', 1, 1_500]);

@@ -57,7 +57,7 @@ export async function readAll(journal: Journal, from = 0, to = Infinity): Promis
 export async function positions(journal: Journal, from = 0, to = Infinity): Promise<number[]> {
   return (await readAll(journal, from, to)).map(([position, bytes]) => {
     const named = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true);
-    if (named !== position) throw new Error(`position ${String(position)} holds the entry of ${String(named)}`);
+    if (named !== position) throw new Error(`position ${position} holds the entry of ${named}`);
     return position;
   });
 }

@@ -72,7 +72,7 @@ test('a large deletion that is not settled takes no key of the state that follow
 
 test('each state takes the place of all keys and leases before it, is written on, and leaves no row behind', () => {
   store.run({ $case: 'publish', value: Member.create({ ID: 1n, name: 'learner-1' }) });
-  const many = Array.from({ length: 3_000 }, (_, i) => key(`many/${String(i)}`));
+  const many = Array.from({ length: 3_000 }, (_, i) => key(`many/${i}`));
   for (let round = 0; round < 3; round++) {
     store.grant(8, 100);
     store.put('old', 'x', { lease: 8n });

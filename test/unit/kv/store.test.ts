@@ -304,7 +304,7 @@ describe('a lease', () => {
 describe('a compaction', () => {
   test('frees the space of what was replaced and deleted, in small steps', () => {
     const store = new TestStore();
-    for (let i = 0; i < 50; i++) store.put(`k${String(i % 5)}`, 'x'.repeat(100));
+    for (let i = 0; i < 50; i++) store.put(`k${i % 5}`, 'x'.repeat(100));
     store.delete('k0');
     store.put('last', '1');
     const before = store.head.bytes;
@@ -678,7 +678,7 @@ function withRanges(count: number) {
 
 test('many permissions are decoded once for all reads and writes, and again when one has changed', () => {
   const ranges = (last: string): [string, string][] =>
-    [...Array.from({ length: 400 }, (_, i) => `once${String(i)}/`), last].map((name) => [name, `${name}x`]);
+    [...Array.from({ length: 400 }, (_, i) => `once${i}/`), last].map((name) => [name, `${name}x`]);
   // The same names, revision and sizes.
   const [store, other] = [new TestStore(), new TestStore()];
   const asker = addAnn(store, ranges('y'));
@@ -707,7 +707,7 @@ test('the kept permissions of many tiny roles count by the memory of their rows 
   const decode = jest.spyOn(Role, 'decode');
   const isDecoded = (set: number): boolean => {
     decode.mockClear();
-    grantedBy(roles, Permission_Type.READ, () => `tiny ${String(set)}`);
+    grantedBy(roles, Permission_Type.READ, () => `tiny ${set}`);
     return decode.mock.calls.length > 0;
   };
   for (let set = 0; set < 50; set++) isDecoded(set);
@@ -723,7 +723,7 @@ describe('a lease with very many keys', () => {
     store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } }, as);
     const hang = (key: string, by: typeof as): unknown =>
       store.run({ $case: 'put', value: PutRequest.fromPartial({ key: utf8(key), lease: 1n }) }, by);
-    for (let i = 0; i < 500; i++) hang(`a${String(i)}`, as);
+    for (let i = 0; i < 500; i++) hang(`a${i}`, as);
     let looked = 0;
     const rows: ReadableRows = {
       get: (key) => (looked++, store.rows.get(key)),

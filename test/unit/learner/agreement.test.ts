@@ -425,7 +425,7 @@ test('what a learner says of a log that is not here is no answer to any question
 
 test('of many idle logs, those on which others do not agree yet are told of first', () => {
   const agreement = new Agreement(2);
-  const logs = Array.from({ length: 3_000 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, first: 0 }));
+  const logs = Array.from({ length: 3_000 }, (_, i) => ({ log: `log-${i}`, next: 5, held: 5, first: 0 }));
   const mine = Buffer.alloc(32, 1);
   for (const { log } of logs.slice(0, -1)) agreement.compare(2, log, 5, mine, mine);
   const told: string[] = [];
@@ -455,7 +455,7 @@ test('of many idle logs, those on which others do not agree yet are told of firs
 
 test('of very many disputes, each is asked about in its turn', () => {
   const agreement = new Agreement(3);
-  for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${String(i)}`, 5, A, B);
+  for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${i}`, 5, A, B);
   const told = new Set<string>();
   const comparison = new Comparison({
     now: () => 0,
@@ -469,7 +469,7 @@ test('of very many disputes, each is asked about in its turn', () => {
 });
 
 test('a large idle log does not wait behind many small ones, since it keeps more of the journals', () => {
-  const logs = Array.from({ length: 3_000 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, bytes: 10 }));
+  const logs = Array.from({ length: 3_000 }, (_, i) => ({ log: `log-${i}`, next: 5, held: 5, bytes: 10 }));
   logs.push({ log: 'large', next: 5, held: 5, bytes: 500_000 });
   const told: string[] = [];
   const comparison = new Comparison({
@@ -527,7 +527,7 @@ describe('a log that has come to rest', () => {
 
   test('is compared in the next tick, with thousands of others, and one that is still written is not', () => {
     const learner = resting();
-    for (let i = 0; i < 3_000; i++) learner.comparison.changed(`log-${String(i)}`);
+    for (let i = 0; i < 3_000; i++) learner.comparison.changed(`log-${i}`);
     const counts = [1, 2, 3, 4].map(() => {
       learner.comparison.changed('busy');
       return learner.tick().length;
@@ -555,7 +555,7 @@ describe('a log that has come to rest', () => {
 });
 
 test('idle logs on which learners agree are all told of again, in turn', () => {
-  const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, first: 0 }));
+  const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${i}`, next: 5, held: 5, first: 0 }));
   const told = new Set<string>();
   const comparison = new Comparison({
     now: () => 0,

@@ -876,7 +876,7 @@ test.each([
 });
 
 test('a store does not wait behind the plain logs that came before it, nor a plain log behind stores', async () => {
-  const [plain, ofStore] = [(n: number) => `plain-${String(n)}`, (n: number) => machineLog(`store.${String(n)}`)];
+  const [plain, ofStore] = [(n: number) => `plain-${n}`, (n: number) => machineLog(`store.${n}`)];
   for (const [many, one] of [
     [plain, ofStore],
     [ofStore, plain],

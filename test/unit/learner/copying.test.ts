@@ -38,7 +38,7 @@ test('logs that are asked for once are all copied, a few at a time, although som
     },
     onDone: () => failed++,
   } as unknown as CopyingPorts);
-  const logs = Array.from({ length: 10 }, (_, i) => `log-${String(i)}`);
+  const logs = Array.from({ length: 10 }, (_, i) => `log-${i}`);
   for (const log of logs) copying.ask(log);
   expect(opened).toEqual(logs.slice(0, 4));
   // It was asked again, and still has one turn.
@@ -83,7 +83,7 @@ test('a log is lost once every other learner said that it has no more of it, not
     ...WITHOUT_LOGS,
     learners: () => [2 + (asked++ % 2)],
     open: (learner: number, { log }: CopyQuestion): Copy => ({
-      from: `learner ${String(learner)}`,
+      from: `learner ${learner}`,
       parts: (async function* () {
         const to = ends.get(learner) ?? 0;
         yield { $case: 'header', value: { log, from: 0, to, layout: 0, digest: new Uint8Array(0) } };
@@ -137,7 +137,7 @@ test.each([1, 2, 3, 4])('each of %i logs whose copies fail in step is asked of e
     ...WITHOUT_LOGS,
     learners: () => [2, 3],
     open: (learner: number, { log }: CopyQuestion) => {
-      asked.add(`${log} at ${String(learner)}`);
+      asked.add(`${log} at ${learner}`);
       return openCopy(fails);
     },
     onDone: () => failed++,

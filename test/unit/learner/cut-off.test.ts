@@ -72,7 +72,7 @@ async function listening(code: status): Promise<{ address: string; code: status;
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => resolve(bound));
   });
   toClose.push(() => server.forceShutdown());
-  fake.address = `127.0.0.1:${String(port)}`;
+  fake.address = `127.0.0.1:${port}`;
   return fake;
 }
 

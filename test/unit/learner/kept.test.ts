@@ -209,7 +209,7 @@ describe('a session table that is not in memory', () => {
   });
 
   test('of many small logs is loaded one at a time to drop entries, and its rows do not pile up (R14)', async () => {
-    const [small, logs] = [new MemoryDisk(), Array.from({ length: 12 }, (_, i) => `small-${String(i)}`)];
+    const [small, logs] = [new MemoryDisk(), Array.from({ length: 12 }, (_, i) => `small-${i}`)];
     const opens = Array.from({ length: 3_000 }, (_, i) => open(i));
     let store = await started(small);
     for (const log of logs)

@@ -110,7 +110,7 @@ test.each([
 });
 
 test('a small table passes large ones, of which eight are on their way at a time', async () => {
-  const large = Array.from({ length: 20 }, (_, at) => `x${String(at)}`);
+  const large = Array.from({ length: 20 }, (_, at) => `x${at}`);
   expect(await servedAmong([...large, 'small'])).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 20]);
 });
 

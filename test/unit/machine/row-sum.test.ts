@@ -7,7 +7,7 @@ import type { SumVersion } from '../../../shared/machine/row-sum.ts';
 function sumOf(version: SumVersion, key: Uint8Array, value: Uint8Array): string {
   const sum = new RowSum(version);
   sum.add({ key, value });
-  return `${String(sum.high)} ${String(sum.low)}`;
+  return `${sum.high} ${sum.low}`;
 }
 
 const counting = (from: number, to: number): Uint8Array => Uint8Array.from({ length: to - from }, (_, at) => from + at);

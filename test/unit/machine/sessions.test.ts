@@ -333,7 +333,7 @@ describe('over any log', () => {
         log.forEach((entry, slot) => {
           const applied = sessions.apply(slot, entry);
           if (entry.kind !== 'command') return;
-          const id = `${entry.client}/${String(entry.session)}/${String(entry.sequence)}`;
+          const id = `${entry.client}/${entry.session}/${entry.sequence}`;
           if (applied.kind === 'applied') {
             expect(effects.has(id)).toBe(false);
             effects.set(id, slot);
@@ -354,9 +354,7 @@ describe('over any log', () => {
   test('negative control: without the table the same logs give a number two effects', () => {
     const twice = fc.check(
       fc.property(logs, (log) => {
-        const ids = log.flatMap((e) =>
-          e.kind === 'command' ? [`${e.client}/${String(e.session)}/${String(e.sequence)}`] : [],
-        );
+        const ids = log.flatMap((e) => (e.kind === 'command' ? [`${e.client}/${e.session}/${e.sequence}`] : []));
         return new Set(ids).size === ids.length;
       }),
     );

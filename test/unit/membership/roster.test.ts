@@ -10,12 +10,7 @@ import type {
 } from '../../../shared/membership/introduction.ts';
 import { EMPTY_ROSTER_STATE, contradiction, remember } from '../../../shared/membership/introduction.ts';
 import type { RosterEffect, RosterEvent } from '../../../shared/membership/roster.ts';
-import {
-  ANNOUNCE_EVERY_MS,
-  ASK_EVERY_MS,
-  OBJECTION_MS,
-  RosterKeeper,
-} from '../../../shared/membership/roster.ts';
+import { ANNOUNCE_EVERY_MS, ASK_EVERY_MS, OBJECTION_MS, RosterKeeper } from '../../../shared/membership/roster.ts';
 
 const DISKS: Disks = new Map([
   [1, 'd1'],
@@ -31,7 +26,7 @@ function stored(roster: Roster, start = 4, remembered: [number, Remembered][] = 
 }
 
 function intro(acceptor: number, roster: Roster, more: Partial<Introduction> = {}): Introduction {
-  return { acceptor, disk: `d${String(acceptor)}`, roster, start: 7, draw: 70 + acceptor, position: 10, ...more };
+  return { acceptor, disk: `d${acceptor}`, roster, start: 7, draw: 70 + acceptor, position: 10, ...more };
 }
 
 /** One acceptor with a clock; persists are made durable only when a test says so. */
@@ -40,7 +35,7 @@ class Bench {
   now = 1_000;
   effects: RosterEffect[] = [];
 
-  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3]) {
+  constructor(acceptor = 1, disk = `d${acceptor}`, acceptors: readonly number[] = [1, 2, 3]) {
     this.keeper = new RosterKeeper({ acceptor, disk, acceptors });
   }
 

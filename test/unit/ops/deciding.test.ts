@@ -527,7 +527,7 @@ describe('members that others are configured with', () => {
     } as const;
     const all = withConfigured([{ place, id: 2, said: 'down' }, ...members], { roles: ['acceptor'], source: '' });
     const rows = all.flatMap(({ place: { role }, id, said, spare }) =>
-      role === 'acceptor' ? `${String(id)} ${spare ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
+      role === 'acceptor' ? `${id} ${spare ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
     );
     expect(rows.sort()).toEqual(expected);
   });

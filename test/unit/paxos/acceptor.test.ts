@@ -583,7 +583,7 @@ describe('a log that was ended', () => {
   test('is dropped although another learner has called very many logs ended that nobody else does', () => {
     const a = new AcceptorRig();
     for (let i = 0; i < 10_000; i++)
-      a.step({ kind: 'learner', from: 's', disk: 'disk-3', message: { kind: 'ended', log: `log-${String(i)}` } });
+      a.step({ kind: 'learner', from: 's', disk: 'disk-3', message: { kind: 'ended', log: `log-${i}` } });
     for (const disk of ['disk-1', 'disk-2']) a.step(told(disk));
     expect(refusal(a.answer(prepare(classic(1)))).reason).toBe('ended');
   });

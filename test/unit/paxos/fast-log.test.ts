@@ -109,9 +109,7 @@ describe('Any at an acceptor', () => {
       rig
         .step({ kind: 'proposer', from: stream, owner: owner(1), message })
         .flatMap((e) =>
-          e.kind === 'reply' && e.message.kind === 'accepted'
-            ? [`${e.to} ${String(e.message.voted !== undefined)}`]
-            : [],
+          e.kind === 'reply' && e.message.kind === 'accepted' ? [`${e.to} ${e.message.voted !== undefined}`] : [],
         );
     from('opener', any(F, 0));
     expect(from('other', accept(F, 0, 'x'))).toEqual(['other false', 'opener true'].reverse());

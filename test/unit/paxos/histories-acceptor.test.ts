@@ -6,7 +6,7 @@ import type { Promised, ToAcceptor, VoteRange } from '../../../shared/paxos/mess
 
 const LOG = 'a';
 function ballot(round: number, proposer: number): Ballot {
-  return { round, proposer, incarnation: `000000000000000${String(proposer)}`, kind: CLASSIC };
+  return { round, proposer, incarnation: `000000000000000${proposer}`, kind: CLASSIC };
 }
 function value(text: string): Batch {
   return Batch.of([new TextEncoder().encode(text)]);
@@ -40,8 +40,8 @@ class Bench {
     return effects;
   }
   from(proposer: number, message: ToAcceptor): AcceptorEffect[] {
-    const owner = { proposer, incarnation: `000000000000000${String(proposer)}` };
-    return this.step({ kind: 'proposer', from: `p${String(proposer)}`, owner, message });
+    const owner = { proposer, incarnation: `000000000000000${proposer}` };
+    return this.step({ kind: 'proposer', from: `p${proposer}`, owner, message });
   }
   load(): AcceptorEffect[] {
     const load = this.loads.shift();
@@ -68,7 +68,7 @@ describe('old votes are loaded while the watermark rises', () => {
   test('a promise that waited for a load reports every vote of the slots it claims to report (R10)', () => {
     const bench = new Bench();
     const b1 = ballot(1, 1);
-    for (let slot = 0; slot < 10; slot++) bench.accept(1, b1, slot, `v${String(slot)}`, 0);
+    for (let slot = 0; slot < 10; slot++) bench.accept(1, b1, slot, `v${slot}`, 0);
     bench.from(1, { kind: 'tell', log: LOG, watermark: 5 });
     // Another proposer finishes [0, 10): slots 0 to 4 are old and are loaded.
     bench.now += 1000;
@@ -149,7 +149,7 @@ describe('votes that are written again at the end of the journal', () => {
   test('are all of them, although the watermark rises while the old ones are read (R3, R10)', () => {
     const bench = new Bench();
     const b1 = ballot(1, 1);
-    for (let slot = 0; slot < 10; slot++) bench.accept(1, b1, slot, `v${String(slot)}`, 0);
+    for (let slot = 0; slot < 10; slot++) bench.accept(1, b1, slot, `v${slot}`, 0);
     bench.from(1, { kind: 'tell', log: LOG, watermark: 5 });
     bench.step({ kind: 'compact', below: 1_000 });
     expect(bench.loads).toHaveLength(1);
@@ -178,7 +178,7 @@ describe('votes that are written again at the end of the journal', () => {
       bench.from(1, { kind: 'accept', log: 'busy', ballot: b1, first, batch: value('b'), watermark: first });
     };
     for (let slot = 0; slot < 8; slot++) {
-      bench.accept(1, b1, slot, `v${String(slot)}`, slot);
+      bench.accept(1, b1, slot, `v${slot}`, slot);
       for (let i = 0; i < 2_500; i++) busy(slot * 2_500 + i);
     }
     const before = bench.position;

@@ -30,7 +30,7 @@ const LOG = 'a';
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const value = (text: string): Batch => Batch.of([bytes(text)]);
 const text = (b: Batch): string[] => b.values().map((v) => new TextDecoder().decode(v));
-const owner = (proposer: number) => ({ proposer, incarnation: `000000000000000${String(proposer)}` });
+const owner = (proposer: number) => ({ proposer, incarnation: `000000000000000${proposer}` });
 const ballot = (round: number, proposer: number): Ballot => ({ round, ...owner(proposer), kind: CLASSIC });
 
 /** An acceptor with a journal; loads wait until a test lets them go. */
@@ -247,13 +247,13 @@ class Cluster {
   perform(id: number, effects: ProposerEffect[]): void {
     for (const e of effects) {
       if (e.kind === 'answer') this.answers.push({ at: id, token: e.token, answer: e.answer });
-      if (e.kind === 'to-peer' && !this.cut.has(`${String(id)}-${String(e.to)}`)) {
+      if (e.kind === 'to-peer' && !this.cut.has(`${id}-${e.to}`)) {
         if (e.message.kind === 'forward') this.forwards++;
         this.#queue.push(() => this.post(e.to, { kind: 'peer', from: id, message: e.message }));
       }
       if (e.kind === 'to-acceptor')
         for (const [i, d] of this.acceptors.entries())
-          if ((e.to === undefined || e.to === i) && !this.deaf.has(`${String(id)}-${String(i)}`))
+          if ((e.to === undefined || e.to === i) && !this.deaf.has(`${id}-${i}`))
             this.#queue.push(() => {
               for (const m of [...d.hear(id, e.message, this.now), ...d.load()])
                 this.#queue.push(() => this.post(id, { kind: 'acceptor', from: i, message: m }));
@@ -301,7 +301,7 @@ describe('routing', () => {
     const other = 3 - leader;
     expect(leader).not.toBe(0);
     // The leader's answers no longer reach the other: whatever it forwards may well be chosen.
-    cluster.cut.add(`${String(leader)}-${String(other)}`);
+    cluster.cut.add(`${leader}-${other}`);
     cluster.post(other, {
       kind: 'propose',
       token: 7,
@@ -501,7 +501,7 @@ describe('a learner', () => {
     const head = (log: string) => ({ kind: 'head', log, highest: 0, watermark: 0, floor: 0 }) as const;
     // Votes of one slot, at a single acceptor that is gone for good: nobody finishes them.
     for (let i = 0; i < 64; i++)
-      learner.step({ kind: 'acceptor', from: 0, message: head(`stuck-${String(i)}`) }, { now: 0, random: 0 });
+      learner.step({ kind: 'acceptor', from: 0, message: head(`stuck-${i}`) }, { now: 0, random: 0 });
     learner.step({ kind: 'acceptor', from: 1, message: head('good') }, { now: 0, random: 0 });
     let asked = false;
     for (let now = 0; now < 60_000; now += 25)
@@ -530,8 +530,8 @@ test('a learner whose source lacks the votes asks those that voted for their val
   const log: string[] = [];
   const note = (now: number, effects: ReturnType<Learner['step']>): void => {
     for (const e of effects) {
-      if (e.kind === 'finish') log.push(`finish at ${String(now)}`);
-      if (e.kind === 'fetch' && e.message.values && e.to !== 0) log.push(`values at ${String(now)}`);
+      if (e.kind === 'finish') log.push(`finish at ${now}`);
+      if (e.kind === 'fetch' && e.message.values && e.to !== 0) log.push(`values at ${now}`);
     }
   };
   for (const from of [1, 2])
@@ -608,7 +608,7 @@ test('an answer for one of many decrees walks over that decree alone', () => {
   const moment = { now: 0, random: 0.5 };
   const prepares: Prepare[] = [];
   for (let token = 1; token <= 500; token++) {
-    const propose = { kind: 'propose', token, log: `d${String(token)}`, entry: bytes('x') } as const;
+    const propose = { kind: 'propose', token, log: `d${token}`, entry: bytes('x') } as const;
     for (const e of p.step({ ...propose, protocol: 'basic', retry: false, timeoutMs: 1e6 }, moment))
       if (e.kind === 'to-acceptor' && e.message.kind === 'prepare') prepares.push(e.message);
   }
@@ -658,7 +658,7 @@ test('an operator who moves a log hears of it also when leadership is lost meanw
   });
   cluster.run(500);
   const leader = [1, 2].find((id) => cluster.proposers.get(id)?.ledCount === 1) ?? 0;
-  for (const i of [0, 1, 2]) cluster.deaf.add(`${String(leader)}-${String(i)}`);
+  for (const i of [0, 1, 2]) cluster.deaf.add(`${leader}-${i}`);
   cluster.post(leader, {
     kind: 'propose',
     token: 2,
@@ -678,7 +678,7 @@ test('names of logs that the cluster refuses are not kept', () => {
   const p = new Proposer(owner(1), majority(3), [1], NO_OP);
   let now = 0;
   for (let i = 0; i < 1_000; i++) {
-    const log = `no-${String(i)}`;
+    const log = `no-${i}`;
     p.step(
       { kind: 'propose', token: i, log, entry: bytes('x'), protocol: 'multi', retry: false, timeoutMs: 100 },
       { now, random: 0.5 },
@@ -849,7 +849,7 @@ class Small {
 
   #checkOneValue({ ballot: { round }, first, batch }: Accept): void {
     for (const [i, sent] of text(batch).entries()) {
-      const key = `slot ${String(first + i)} in round ${String(round)}`;
+      const key = `slot ${first + i} in round ${round}`;
       if ((this.#sent.get(key) ?? sent) !== sent) throw new Error(`R2: two values for ${key}`);
       this.#sent.set(key, sent);
     }

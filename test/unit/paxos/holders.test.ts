@@ -16,7 +16,7 @@ const VOTE: AcceptorRecord = {
   batch,
   watermark: 2,
 };
-const [ONE, TWO] = [1, 2].map((learner) => ({ learner, disk: `disk-${String(learner)}` })) as [Learner, Learner];
+const [ONE, TWO] = [1, 2].map((learner) => ({ learner, disk: `disk-${learner}` })) as [Learner, Learner];
 
 interface Learner {
   readonly learner: number;

@@ -805,7 +805,7 @@ describe('R10: finishing below the watermark', () => {
     rig.from(2, promised(ballot, { from: 2, highest }));
     expect(rig.take('accept').map(({ first, batch }) => [first, batch.count])).toEqual(sent);
     rig.propose('z');
-    expect(sentBy(rig)).toEqual([`${String(highest + 1)} z`]);
+    expect(sentBy(rig)).toEqual([`${highest + 1} z`]);
   });
 
   test('what it cannot finish, as an acceptor promised a higher ballot, is finished at a new one where a quorum is there for that', () => {

@@ -52,7 +52,7 @@ const SYSTEMS: readonly (readonly [string, QuorumSystem])[] = [
   weighted(5, new Map([[1, 3], [2, 2], [3, 2], [4, 1], [5, 1]]), 6, 4), // prettier-ignore
   explicit(4, { phase1: [[1, 2], [3, 4]], phase2: [[1, 3], [2, 4]] }), // prettier-ignore
   explicit(4, { phase1: [[1, 2, 3]], phase2: [[1], [2]], fast: [[1, 2], [1, 3]] }), // prettier-ignore
-].map((system) => [`${system.setting} of ${String(system.size)}`, system] as const);
+].map((system) => [`${system.setting} of ${system.size}`, system] as const);
 
 describe('quorums', () => {
   test.each(SYSTEMS)('%s meet as R7 asks, and everybody together is a quorum', (_name, system) => {

@@ -183,13 +183,9 @@ test.each([
   `;
     const folder = mkdtempSync(join(tmpdir(), 'synod-output-'));
     writeFileSync(join(folder, 'role.mjs'), script);
-    const child = spawn(
-      process.execPath,
-      ['--import', urlOf('../replica/typescript.mjs'), join(folder, 'role.mjs')],
-      {
-        stdio: ['ignore', 'pipe', 'pipe'],
-      },
-    );
+    const child = spawn(process.execPath, ['--import', urlOf('../replica/typescript.mjs'), join(folder, 'role.mjs')], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     let said = '';
     let read = '';
     child.stderr.on('data', (text: Buffer) => (said += text.toString()));
@@ -264,14 +260,7 @@ test('a start survives a standard error that cannot be written, and does not end
       await new Promise(() => undefined);
     });
   `;
-  const args = [
-    '--no-warnings',
-    '--import',
-    urlOf('../replica/typescript.mjs'),
-    '--input-type=module',
-    '-e',
-    script,
-  ];
+  const args = ['--no-warnings', '--import', urlOf('../replica/typescript.mjs'), '--input-type=module', '-e', script];
   const child = spawn(process.execPath, args);
   let said = '';
   child.stdout.on('data', (text: Buffer) => (said += text.toString()));

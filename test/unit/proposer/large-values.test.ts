@@ -161,7 +161,7 @@ function overloaded(busyLogsMax = Infinity) {
 
 test('200 new logs whose acceptors need two seconds for one phase of all are each led after one campaign', () => {
   const { seen, propose, pass } = overloaded();
-  for (let i = 0; i < 200; i++) propose(`log-${String(i)}`, encodeEntry({ kind: 'open-session', client: CLIENT }));
+  for (let i = 0; i < 200; i++) propose(`log-${i}`, encodeEntry({ kind: 'open-session', client: CLIENT }));
   pass(10_000);
   expect(seen).toEqual({ campaigns: 200, chosen: 200 });
 });
@@ -205,7 +205,7 @@ describe('the time that late answers add', () => {
   /** So many logs have sent a request at time 0, and these acceptors have answered the first. */
   function asked(logs: number, answered: readonly number[]): Lateness {
     const lateness = new Lateness(majority(3), 500);
-    for (let i = 0; i < logs; i++) lateness.sent(leadPrepare(`log-${String(i)}`, BALLOT_ZERO, {}));
+    for (let i = 0; i < logs; i++) lateness.sent(leadPrepare(`log-${i}`, BALLOT_ZERO, {}));
     for (const acceptor of answered) lateness.heard(acceptor, 'log-0');
     return lateness;
   }
@@ -260,7 +260,7 @@ describe('what is answered is not kept (R14)', () => {
     ['they keep them while the proposals wait (control)', 60_000, 70],
   ])('%s', (_, timeoutMs, kept) => {
     const rig = new ProposerRig();
-    const logs = Array.from({ length: 70 }, (_, i) => `log-${String(i)}`);
+    const logs = Array.from({ length: 70 }, (_, i) => `log-${i}`);
     for (const log of logs) rig.propose('first', { log });
     converse(rig, owner(1), new Acceptors());
     rig.out.length = 0;
@@ -282,11 +282,11 @@ describe('what is answered is not kept (R14)', () => {
     /** No acceptor answers. Returns how many values are sent, of one for each of these callers. Each expires at once. */
     function flood(callers: readonly (string | undefined)[]): { rig: ProposerRig; sent: Accept[] } {
       const rig = new ProposerRig(owner(1), [], { inFlightBytesMax: 8.5 * MIB });
-      for (const i of callers.keys()) rig.propose('first', { log: `log-${String(i)}` });
+      for (const i of callers.keys()) rig.propose('first', { log: `log-${i}` });
       converse(rig, owner(1), new Acceptors());
       rig.out.length = 0;
       for (const [i, caller] of callers.entries()) {
-        rig.propose('', { log: `log-${String(i)}`, entry, caller, timeoutMs: 1 });
+        rig.propose('', { log: `log-${i}`, entry, caller, timeoutMs: 1 });
         rig.tick(1);
       }
       return { rig, sent: rig.take('accept') };

@@ -181,7 +181,7 @@ describe('the logs in which one caller has proposals under way', () => {
     /** The log and the token of each proposal that has reached the machine. */
     const posted: string[] = [];
     const intake = new Intake({
-      post: (event) => event.kind === 'propose' && posted.push(`${event.log}${String(event.token)}`),
+      post: (event) => event.kind === 'propose' && posted.push(`${event.log}${event.token}`),
       stoppedBecause: () => undefined,
       pacing: new Pacing(clock, 1024 * 1024),
       busyLogs,

@@ -29,7 +29,7 @@ function rig() {
       { onAnswer: (_token, answer) => answers.push(answer) },
     );
   const burst = (logs: number, bytes = LARGE.length): number[] =>
-    Array.from({ length: logs }, (_, i) => propose(`burst-${String(i)}`, bytes));
+    Array.from({ length: logs }, (_, i) => propose(`burst-${i}`, bytes));
   const pass = (ms: number): void => {
     for (let left = ms; left > 0; left -= 100) {
       now += 100;
@@ -87,7 +87,7 @@ describe('pacing', () => {
     const tokens = [...Array<string>(20).fill('ann'), last].map((source, i) =>
       intake.submit(
         {
-          log: `log-${String(i)}`,
+          log: `log-${i}`,
           entry: LARGE,
           protocol: 'multi',
           retry: false,
@@ -201,7 +201,7 @@ describe('pacing', () => {
   });
 
   test.each([
-    ['in logs of their own', (at: number) => `own-${String(at)}`],
+    ['in logs of their own', (at: number) => `own-${at}`],
     ['in the log of another caller', () => 'shared'],
   ])('what many callers have given up %s holds up only themselves', (_where, logOf) => {
     const { intake, posted } = rig();
@@ -209,7 +209,7 @@ describe('pacing', () => {
       const demand = { entry: LARGE, protocol: 'multi', retry: false, timeoutMs: DAY_MS } as const;
       void intake.ask({ ...demand, log, origin: { source, isCancelled: false } });
     };
-    for (let at = 0; at < 50; at++) propose(`impatient-${String(at % 5)}`, logOf(at));
+    for (let at = 0; at < 50; at++) propose(`impatient-${at % 5}`, logOf(at));
     // Each that is given up may start another.
     for (const { token } of posted) intake.settle(token, LATE);
     const started = posted.length;

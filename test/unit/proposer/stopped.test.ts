@@ -91,7 +91,7 @@ async function learnerWith(
   cleanups.push(() => {
     server.forceShutdown();
   });
-  return Object.assign(learner, { address: `127.0.0.1:${String(port)}` });
+  return Object.assign(learner, { address: `127.0.0.1:${port}` });
 }
 
 test('a log takes no values once every learner has stopped or lost it; one that starts again counts for a minute by what it said last', async () => {

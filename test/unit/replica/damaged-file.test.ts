@@ -186,7 +186,7 @@ test('a page that would end whoever scans it is named to a restore, which can ta
   const rows = new LmdbRows({ folder });
   const value = Buffer.from('in the first log');
   await rows.commit(
-    Array.from({ length: 600 }, (_, at) => ({ key: keys.machine(1, Buffer.from(`row-${String(1_000 + at)}`)), value })),
+    Array.from({ length: 600 }, (_, at) => ({ key: keys.machine(1, Buffer.from(`row-${1_000 + at}`)), value })),
   );
   await rows.close();
   const file = join(folder, 'data.mdb');
@@ -329,7 +329,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   });
 
   test.each([true, false])('a copy replaces a damaged log only if all keys are in order (%s)', async (isInOrder) => {
-    const folder = await withRows(`replaced-${String(isInOrder)}`);
+    const folder = await withRows(`replaced-${isInOrder}`);
     const rows = new LmdbRows({ folder });
     await rows.commit([{ key: keys.batch(1, 2_700), value: undefined }]);
     await rows.close();
@@ -337,7 +337,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     for (const _pause of store.check());
     expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
     if (!isInOrder) misplace(folder, 'key-1234');
-    const other = await openLearnerStore({ folder: copy(`other-${String(isInOrder)}`), identity: IDENTITY });
+    const other = await openLearnerStore({ folder: copy(`other-${isInOrder}`), identity: IDENTITY });
     const out = other.copyOut('x');
     const taken = store.copyIn(out.header);
     await taken.add([...out.rows]);

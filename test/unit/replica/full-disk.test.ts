@@ -159,7 +159,7 @@ function fill(left = 256 * 1024): void {
   test('saves a change of more rows than the disk has pages, because no page is written twice', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'many') });
     const changes = Array.from({ length: 5_000 }, (_, i) => ({
-      key: Buffer.from(`row ${String(i)}`),
+      key: Buffer.from(`row ${i}`),
       value: Buffer.from('x'),
     }));
     await rows.commit(changes.slice(0, 1));
@@ -313,7 +313,7 @@ function fill(left = 256 * 1024): void {
         const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload })]);
         return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
       };
-      for (let slot = 0; slot < 12; slot++) await write('large', slot, Buffer.alloc(300_000, `value ${String(slot)};`));
+      for (let slot = 0; slot < 12; slot++) await write('large', slot, Buffer.alloc(300_000, `value ${slot};`));
       if (isDamaged) {
         const file = join(options.folder, 'data.mdb');
         const fd = openSync(file, 'r+');
@@ -355,7 +355,7 @@ function fill(left = 256 * 1024): void {
 
   test('does not count on pages that a snapshot still reads', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'read') });
-    const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`row ${String(i)}`));
+    const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`row ${i}`));
     await rows.commit(keys.map((key) => ({ key, value: Buffer.alloc(100_000) })));
     const snapshot = rows.snapshot();
     await rows.commit(keys.map((key) => ({ key, value: undefined })));
@@ -372,7 +372,7 @@ function fill(left = 256 * 1024): void {
     const keys: Buffer[] = [];
     expect(rows.isNearlyFull).toBe(false);
     while (!rows.isNearlyFull) {
-      keys.push(Buffer.from(`row ${String(keys.length)}`));
+      keys.push(Buffer.from(`row ${keys.length}`));
       await rows.commit(keys.slice(-1).map((key) => ({ key, value: Buffer.alloc(100_000) })));
     }
     await rows.commit(keys.map((key) => ({ key, value: undefined })));

@@ -71,7 +71,7 @@ const everything = (store: LearnerStore, log?: string): unknown => ask(store, { 
 function someCommands(count: number): CounterCommand[] {
   const prng = new Prng(3);
   return Array.from({ length: count }, () => {
-    const name = `${prng.pick(['a', 'b'])}.${String(prng.below(30))}`;
+    const name = `${prng.pick(['a', 'b'])}.${prng.below(30)}`;
     return prng.chance(0.03) ? { clear: prng.pick(['a', 'b.1']) } : add(name, prng.below(9) - 4);
   });
 }
@@ -150,7 +150,7 @@ describe('a log with a state machine', () => {
 
   test('pauses in a long command, whose changes are seen together, and others go on meanwhile', async () => {
     const store = await openWith(new MemoryDisk(), 2);
-    const names = Array.from({ length: 9 }, (_, i) => `x${String(i)}`);
+    const names = Array.from({ length: 9 }, (_, i) => `x${i}`);
     const [batch] = batchesOf(
       'counters',
       logOf([...names.map((name) => add(name)), { clear: 'x' }, add('y')]),
@@ -165,7 +165,7 @@ describe('a log with a state machine', () => {
       expect(everything(store)).toMatchObject({ counters: names.map((name) => ({ name, value: 1 })) });
       await applyAll(
         store,
-        batchesOf(`counters-${String(pauses)}`, logOf([add('z')]), () => 9),
+        batchesOf(`counters-${pauses}`, logOf([add('z')]), () => 9),
       );
     }
     expect(pauses).toBe(4);

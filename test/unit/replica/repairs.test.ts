@@ -514,7 +514,7 @@ test.each([
   ['need no pause once it is saved (control)', true, 0],
 ])('commands that find nothing %s', async (_, isSaved, pauses) => {
   const store = await openOn(new MemoryDisk());
-  await applyAll(store, [adding(Array.from({ length: 2_000 }, (_, i) => `a${String(i)}`))]);
+  await applyAll(store, [adding(Array.from({ length: 2_000 }, (_, i) => `a${i}`))]);
   await store.save();
   Array.from(store.apply(adding(['a'], 2_000, 'clear')));
   if (isSaved) await store.save();

@@ -214,7 +214,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   test('many logs share a small cache, and each is read again where it was', async () => {
     await store.close();
     store = await home.open({ cacheBytesMax: 5000 });
-    const names = Array.from({ length: 30 }, (_, i) => `log-${String(i)}`);
+    const names = Array.from({ length: 30 }, (_, i) => `log-${i}`);
     const logs = names.map((name, i) => batchesOf(name, someLog(300, i), () => 50));
     for (let step = 0; step < 6; step++)
       await applyAll(
@@ -281,7 +281,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       const digest = store.digestAt('x', end);
       await applyAll(
         store,
-        batchesOf(`other-${String(end)}`, [open(0)], () => 1),
+        batchesOf(`other-${end}`, [open(0)], () => 1),
       );
       expect([digest?.length, store.sessionCount('x')]).toEqual([32, undefined]);
       expect([store.digestAt('x', end), store.sessionCount('x')]).toEqual([digest, undefined]);

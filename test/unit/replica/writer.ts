@@ -10,7 +10,7 @@ const batches = batchesOf('x', someLog(60_000), () => 150, store.progress('x')?.
 // On a busy machine the signal may come late, and the next two starts need work, too.
 for (const batch of batches.slice(0, 130)) {
   await applyAll(store, [batch]);
-  writeSync(1, `${String(batch.first + batch.batch.count)}\n`);
+  writeSync(1, `${batch.first + batch.batch.count}\n`);
 }
 // Waits for the signal. If the test has died, its pipe ends this process.
 process.stdin.resume();

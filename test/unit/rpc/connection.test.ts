@@ -38,7 +38,7 @@ afterEach(() => {
 async function connectTo(server: Server, options?: ConnectOptions): Promise<Connection> {
   server.on('connection', (socket) => cleanUps.push(() => socket.destroy()));
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const connection = connect(`127.0.0.1:${String((server.address() as AddressInfo).port)}`, options);
+  const connection = connect(`127.0.0.1:${(server.address() as AddressInfo).port}`, options);
   cleanUps.push(() => server.close(), connection.close.bind(connection));
   return connection;
 }

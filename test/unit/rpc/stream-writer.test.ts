@@ -112,8 +112,8 @@ describe('a stream writer', () => {
     const { stream, writer: w } = writer({ windowBytes: 50, queueBytesMax: 1e9, frameBytesMax: 20 });
     let sent = '';
     for (let i = 0; i < 10_000; i++) {
-      w.write(`${String(i)},`);
-      sent += `${String(i)},`;
+      w.write(`${i},`);
+      sent += `${i},`;
       if (i % 7 === 0) stream.take();
       if (i % 11 === 0) await turn();
     }

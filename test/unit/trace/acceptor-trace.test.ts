@@ -18,7 +18,7 @@ const entry = (value: string): Uint8Array =>
   encodeEntry({ kind: 'decree', client: 'cd'.repeat(16), payload: Buffer.from(value) });
 const asks = (proposer: number, ballot: Ballot, value: string): AcceptorEvent => ({
   kind: 'proposer',
-  from: `token-${String(proposer)}`,
+  from: `token-${proposer}`,
   owner: { proposer, incarnation: INCARNATION },
   message: { kind: 'accept', log: LOG, ballot, first: 0, batch: Batch.of([entry(value)]), watermark: 0 },
 });
@@ -29,7 +29,7 @@ function rig() {
   const trace = new AcceptorTrace(tracer, () => undefined);
   const said = (event: AnyTraceEvent | undefined) => [
     event?.message ?? event?.kind,
-    event?.peer === undefined ? undefined : `${event.peer.role} ${String(event.peer.id)}`,
+    event?.peer === undefined ? undefined : `${event.peer.role} ${event.peer.id}`,
     event?.value === undefined ? undefined : Buffer.from(event.value).toString(),
   ];
   return {
@@ -41,7 +41,7 @@ function rig() {
     replies: (to: number, ballot: Ballot, voted?: string) => {
       const more = voted === undefined ? {} : { voted: entry(voted) };
       const message = { kind: 'accepted', log: LOG, ballot, first: 0, count: 1, identity: 'x', ...more } as const;
-      trace.sent({ kind: 'reply', to: `token-${String(to)}`, message }, 0);
+      trace.sent({ kind: 'reply', to: `token-${to}`, message }, 0);
       return said(queue.take(100).at(-1));
     },
   };

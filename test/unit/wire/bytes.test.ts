@@ -51,7 +51,7 @@ function value(field: Field, seed: number, depth: number): { plain: unknown; uni
   const both = (v: unknown): { plain: unknown; union: unknown } => ({ plain: v, union: v });
   switch (field.type) {
     case 'TYPE_STRING':
-      return both(`grün ${field.name} ${String(seed)}`);
+      return both(`grün ${field.name} ${seed}`);
     case 'TYPE_BYTES':
       return both(Buffer.from([0, 255, 128, seed]));
     case 'TYPE_BOOL':

@@ -228,7 +228,7 @@ const records: AcceptorRecord[] = [
 function plain(value: unknown): unknown {
   return JSON.parse(
     JSON.stringify(value, (_, v: unknown) => {
-      if (v instanceof Batch) return `${String(v.count)}:${Buffer.from(v.bytes).toString('hex')}`;
+      if (v instanceof Batch) return `${v.count}:${Buffer.from(v.bytes).toString('hex')}`;
       if (v instanceof Uint8Array) return Buffer.from(v).toString('hex');
       if (typeof v === 'object' && v !== null && (v as { type?: unknown }).type === 'Buffer')
         return Buffer.from((v as { data: number[] }).data).toString('hex');

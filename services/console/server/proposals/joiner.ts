@@ -311,5 +311,5 @@ function roundKey({ log, ballot }: Traced): string {
 /** The same for a forward and its answer. The number is that of the proposer that forwards. */
 function forwardKey({ kind, message, peer, number }: Traced): string {
   const isOwn = (kind === 'sent') === (message === 'forward');
-  return `${isOwn ? '' : String(peer?.id)} ${String(number)}`;
+  return `${isOwn ? '' : String(peer?.id)} ${number}`;
 }

@@ -20,7 +20,7 @@ export async function restoreKey(client: StoreClient, wish: Guarded & { readonly
   const kv = await keyAt(client, { key: keyBytes(wish.key) }, wish.at);
   if (typeof kv === 'object') return write(client, wish, kv.value);
   const why = { absent: 'has no such key', compacted: 'is compacted', future: 'is yet to come' }[kv];
-  throw new SynodError('OUT_OF_RANGE', `revision ${String(wish.at)} ${why}, so there is no value to restore`);
+  throw new SynodError('OUT_OF_RANGE', `revision ${wish.at} ${why}, so there is no value to restore`);
 }
 
 export function deleteKey(client: StoreClient, wish: Guarded): Promise<Written> {
@@ -49,6 +49,6 @@ async function ifUnchanged(client: StoreClient, { key: name, seen }: Guarded, ch
   if (answer.succeeded) return { revision: Number(answer.header?.revision) };
   const now = foundBy(answer)?.modRevision;
   if (seen === 0) throw new SynodError('ABORTED', `the key exists already, since revision ${String(now)}`);
-  const what = now === undefined ? 'deleted the key' : `wrote the key at revision ${String(now)}`;
-  throw new SynodError('ABORTED', `somebody else ${what}, after you saw revision ${String(seen)}: look at it again`);
+  const what = now === undefined ? 'deleted the key' : `wrote the key at revision ${now}`;
+  throw new SynodError('ABORTED', `somebody else ${what}, after you saw revision ${seen}: look at it again`);
 }

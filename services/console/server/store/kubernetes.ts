@@ -68,7 +68,7 @@ export function kubernetesOf(value: Buffer, json: unknown): KubernetesObject | u
 function scalarOf(value: unknown): string {
   if (typeof value === 'string' && !/^(?:true|false|null|\{\}|\[\]|-?\d+(?:\.\d+)?(?:e[+-]\d+)?)$|^["≈]/.test(value))
     return value;
-  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return `≈ ${String(value)}`;
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return `≈ ${value}`;
   return JSON.stringify(value);
 }
 
@@ -107,7 +107,7 @@ class Tree {
       // Kubernetes writes every text that is not set as an empty one.
       if (typeof value !== 'bigint' && value.length === 0) continue;
       if (!this.#hasRoom(depth)) break;
-      const [name, kind] = schema[number] ?? [`#${String(number)}`];
+      const [name, kind] = schema[number] ?? [`#${number}`];
       if (typeof value === 'bigint') fields.push({ name, value: String(value) });
       else if (kind === 'map') {
         const [entries, pair] = [maps.get(name) ?? [], partsOf(value)];

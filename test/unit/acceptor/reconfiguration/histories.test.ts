@@ -542,7 +542,7 @@ test('the tombstones that sources name take 16 bytes each', async () => {
 
 describe('an acceptor that is slow to name all its logs', () => {
   const first = firstOf([1, 2, 3], 'majority');
-  const PAGE = Array.from({ length: 10_000 }, (_, n) => `log-${String(n)}`);
+  const PAGE = Array.from({ length: 10_000 }, (_, n) => `log-${n}`);
 
   /** The list of a new member, and how many pages it took from acceptor 3. */
   async function listed(): Promise<{ list: unknown; pages: number }> {

@@ -416,7 +416,7 @@ test('keys are counted without looking at them, now and at earlier revisions', a
 
 test('others have their turn after a few large values, also where nobody asked for values', () => {
   const store = new TestStore();
-  for (let i = 0; i < 40; i++) store.put(`k${String(i)}`, 'x'.repeat(256 * 1024));
+  for (let i = 0; i < 40; i++) store.put(`k${i}`, 'x'.repeat(256 * 1024));
   let read = 0;
   const rows: ReadableRows = {
     get: (key) => {

@@ -145,7 +145,7 @@ test('so does a small event to watches that read the large value before it', () 
 
 test('a deletion of many keys is not compared with each watch, key by key', () => {
   const world = new World();
-  const keys = Array.from({ length: 1_100 }, (_, i) => `k${String(i)}`);
+  const keys = Array.from({ length: 1_100 }, (_, i) => `k${i}`);
   for (const key of keys) world.store.put(key, '1');
   let looked = 0;
   const heard: string[][] = [];
@@ -280,7 +280,7 @@ test('one that fails, and one that ends itself, disturb no other', () => {
 /** The most calls of `count` in one turn, after one revision has deleted so many keys under 3,000 watches. */
 function mostInOneTurn(keys: number, watcher: (count: () => void) => Partial<Watcher>, prefix = 'k'): number {
   const world = new World();
-  for (let i = 0; i < keys; i++) world.store.put(`${prefix}${String(i)}`, '');
+  for (let i = 0; i < keys; i++) world.store.put(`${prefix}${i}`, '');
   let counted = 0;
   const more = watcher(() => counted++);
   // All keys but the first.
@@ -359,7 +359,7 @@ describe('a large deletion', () => {
 
   function filled(): World {
     const world = new World();
-    for (let i = 0; i < 1_200; i++) world.store.put(`k${String(i)}`, '');
+    for (let i = 0; i < 1_200; i++) world.store.put(`k${i}`, '');
     return world;
   }
 
@@ -415,7 +415,7 @@ describe('a large deletion', () => {
 
 test('the watches of many stores catch up one store a turn (R14)', () => {
   const world = new World();
-  for (let i = 0; i < 1_500; i++) world.store.put(`k${String(i)}`, '');
+  for (let i = 0; i < 1_500; i++) world.store.put(`k${i}`, '');
   const turns: (() => void)[] = [];
   const soon = (callback: () => void): void => void turns.push(callback);
   const common = new CommonWatches(soon);
@@ -493,7 +493,7 @@ test('a change does not look at watches of other keys, and they go on from it wh
   let hasRoom = false;
   const { heard, watcher } = world.watch(0, { bounds: boundsOf(utf8('b'), new Uint8Array(0)), hasRoom: () => hasRoom });
   for (let i = 0; i < 500; i++) {
-    const bounds = boundsOf(utf8(`k${String(i)}`), utf8('l'));
+    const bounds = boundsOf(utf8(`k${i}`), utf8('l'));
     const idle = { ...watcher };
     world.watches.add(Object.defineProperty(idle, 'bounds', { get: () => (looked++, bounds) }), 0);
   }
