@@ -85,7 +85,8 @@ export class CopySource {
     // R11: a state that other learners do not share must not spread.
     const stopped = this.#stopped.of(log);
     // The learner that asks has not heard of the end yet, and lacks nothing.
-    if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
+    if (stopped?.isEnded === true)
+      throw new SynodError('UNAVAILABLE', stoppedError(stopped).message).because('log-stopped');
     const areRows = this.#areRowsBetter(request);
     const { next = 0 } = this.#store.progress(log) ?? {};
     // Otherwise the asker would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
@@ -95,10 +96,12 @@ export class CopySource {
         `log "${log}" ends before slot ${next} here, and no learner has what follows`,
       );
     if (request.whole && stopped?.isDamaged === true)
-      throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message);
+      throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message).because('log-stopped');
     // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
     if (stopped !== undefined && from >= stopped.slot && !areRows)
-      throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message);
+      throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message).because(
+        'log-stopped',
+      );
     const to = Math.min(next, stopped?.slot ?? Infinity);
     if (this.#served >= SERVED_MAX)
       throw new SynodError(

@@ -1,3 +1,5 @@
+import type { Reason } from './reasons.ts';
+
 /** What a caller can conclude about its request (R15). `none`: it had no effect and never will. `unknown`: it may have had one. */
 export type Outcome = 'none' | 'unknown';
 
@@ -43,11 +45,26 @@ export class SynodError extends Error {
   readonly code: Code;
   /** `none`: the request did not take effect. `unknown`: it may have, or still may. */
   readonly outcome: Outcome;
+  /** Why, for programs, where `code` is too coarse. An error that wraps another one has its reason. */
+  reason: Reason | undefined;
+
   constructor(code: Code, message: string, outcome: Outcome = 'none', cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;
     this.outcome = outcome;
+    this.reason = cause instanceof SynodError ? cause.reason : undefined;
   }
+
+  /** Sets the reason: `throw new SynodError(…).because('log-stopped')`. */
+  because(reason: Reason | undefined): this {
+    this.reason = reason;
+    return this;
+  }
+}
+
+/** Whether what was thrown is a SynodError with one of these reasons. */
+export function hasReason(error: unknown, ...reasons: readonly Reason[]): boolean {
+  return error instanceof SynodError && error.reason !== undefined && reasons.includes(error.reason);
 }
 
 /** The text of anything that was thrown. Never throws: a user's module may throw what has no text. */

@@ -1,10 +1,9 @@
 /** Which errors are worth another attempt, and errors of streams. */
 import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import { messageOf } from '../base/errors.ts';
+import { hasReason, messageOf } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { ClientError } from '../rpc/call-error.ts';
 import type { Connection } from '../rpc/connection.ts';
-import { OTHER_CLUSTER } from '../wire/codec/header.ts';
 
 export { ClientError, errorReader } from '../rpc/call-error.ts';
 
@@ -41,7 +40,7 @@ export function isOtherRole(error: ClientError): boolean {
 
 /** What answered is of another cluster than the request names. The text is that of `checkHeader`. */
 export function isOtherCluster(error: ClientError): boolean {
-  return error.code === 'FAILED_PRECONDITION' && error.message.startsWith(OTHER_CLUSTER);
+  return error.code === 'FAILED_PRECONDITION' && error.reason === 'other-cluster';
 }
 
 /**
@@ -49,21 +48,18 @@ export function isOtherCluster(error: ClientError): boolean {
  * certificate, and can be refused for each. The texts are those of `checkHeader`, and of the check of the secret.
  */
 export function isStranger(error: ClientError): boolean {
-  const { code, message } = error;
-  if (code === 'PERMISSION_DENIED')
-    return /^the (caller sent another secret|message names learner \d+ as)/.test(message);
-  if (code !== 'FAILED_PRECONDITION') return false;
-  return isOtherCluster(error) || message.startsWith('the message is for configuration ');
+  if (error.code === 'PERMISSION_DENIED') return hasReason(error, 'other-secret', 'other-sender');
+  return error.code === 'FAILED_PRECONDITION' && hasReason(error, 'other-cluster', 'other-configuration');
 }
 
 /** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */
 export function isStoppedThere(error: ClientError): boolean {
-  return /^log ".*" is stopped at slot \d+ of this learner/.test(error.message);
+  return error.reason === 'log-stopped';
 }
 
 /** The learner that answered lacks values of the log, which others may have. The text is that of `lackingError`. */
 export function isLackingThere(error: ClientError): boolean {
-  return /^log ".*" does not end at this learner's last slot/.test(error.message);
+  return error.reason === 'log-incomplete';
 }
 
 export function abortedError(outcome: Outcome): ClientError {

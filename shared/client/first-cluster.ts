@@ -2,9 +2,10 @@
 import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
 import { shortened } from '../base/errors.ts';
+import type { Reason } from '../base/reasons.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
-import { CLUSTER_HEADER, NO_SUBSCRIBERS, OUTCOME_TRAILER } from '../wire/status.ts';
+import { CLUSTER_HEADER, OUTCOME_TRAILER, REASON_TRAILER } from '../wire/status.ts';
 import type { Towards } from './routes.ts';
 
 /**
@@ -67,16 +68,20 @@ function checking(
 }
 
 /** A learner ends a subscription that it has taken only with UNAVAILABLE, and one with a mistyped id takes none. */
-function isRefusal({ code, details, metadata }: StatusObject): boolean {
+function isRefusal({ code, metadata }: StatusObject): boolean {
   const isFromSynod = metadata.get(OUTCOME_TRAILER).length > 0;
-  return isFromSynod && (code !== status.UNAVAILABLE || details.includes(NO_SUBSCRIBERS));
+  return (
+    isFromSynod &&
+    (code !== status.UNAVAILABLE || metadata.get(REASON_TRAILER).includes('cluster-unconfirmed' satisfies Reason))
+  );
 }
 
-/** It begins like a member's refusal, for `isOtherCluster`. But the other cluster has taken this request. */
+/** Like a member's refusal, but the other cluster has taken this request. */
 function refusalOf(first: string, other: string): StatusObject {
   const quoted = (id: string): string => JSON.stringify(shortened(id, 100));
   const metadata = new Metadata();
   metadata.set(OUTCOME_TRAILER, 'unknown');
+  metadata.set(REASON_TRAILER, 'other-cluster' satisfies Reason);
   const details = `the message is for cluster ${quoted(first)}, and this is ${quoted(other)}: the addresses lead to two clusters. Check them, and give the option cluster`;
   return { code: status.FAILED_PRECONDITION, details, metadata };
 }

@@ -64,11 +64,11 @@ export type Reason = keyof typeof REFUSALS;
 
 /** A request that changed nothing. */
 export class Refusal extends SynodError {
-  readonly reason: Reason;
+  readonly text: Reason;
 
   constructor(reason: Reason) {
     super(REFUSALS[reason], `etcdserver: ${reason}`);
-    this.reason = reason;
+    this.text = reason;
   }
 }
 

@@ -135,7 +135,7 @@ function* one(state: State, request: Request, at: number): Steps<Result> {
     else error = 'too many requests';
   } catch (refusal) {
     if (!(refusal instanceof Refusal)) throw refusal;
-    error = refusal.reason;
+    error = refusal.text;
   }
   return { error, revision: BigInt(state.head.revision), response };
 }

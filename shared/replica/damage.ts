@@ -71,7 +71,7 @@ export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped)
   return new SynodError(
     isDamaged === true ? 'UNAVAILABLE' : 'FAILED_PRECONDITION',
     `log "${log}" is stopped at slot ${slot} of this learner; ${readable}, ${others}. The reason: ${reason}`,
-  );
+  ).because('log-stopped');
 }
 
 /** The error for a caller that asks for a log that was ended. */

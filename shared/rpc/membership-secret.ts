@@ -44,7 +44,7 @@ export class MembershipSecret implements Membership {
     throw new SynodError(
       'PERMISSION_DENIED',
       'the caller sent another secret than this member has: it is that of another cluster',
-    );
+    ).because('other-secret');
   }
 
   isMember(call: CallHead, caller: Caller | undefined): boolean {

@@ -1,13 +1,16 @@
 /**
- * Converts between SynodErrors and gRPC statuses. Two trailers contain what a status cannot say (R15): whether the outcome is known, and
- * which member to ask instead.
+ * Converts between SynodErrors and gRPC statuses. Trailers contain what a status cannot say: whether the outcome is
+ * known (R15), the reason, and which member to ask instead.
  */
 import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { InvariantError } from '../base/assert.ts';
+import { reasonOf } from '../base/reasons.ts';
 
 /** `none` or `unknown`. */
 export const OUTCOME_TRAILER = 'synod-outcome';
+/** One of `REASONS`, if the error has one. */
+export const REASON_TRAILER = 'synod-reason';
 /** host:port of the proposer to try instead. */
 export const LEADER_TRAILER = 'synod-leader';
 /** The id of a proposer's or learner's cluster: in the headers of its streams, and of answers to calls that have this header too. */
@@ -68,12 +71,14 @@ export function statusOf(error: unknown, leader?: string): Status {
     : error instanceof InvariantError
       ? 'a broken invariant stopped this process'
       : 'internal error';
+  const trailers: Record<string, string> = { [OUTCOME_TRAILER]: outcome };
+  if (known && error.reason !== undefined) trailers[REASON_TRAILER] = error.reason;
+  if (leader !== undefined) trailers[LEADER_TRAILER] = leader;
   return {
     code: NUMBERS[known ? error.code : 'INTERNAL'],
     // HTTP/2 limits headers, and a status that does not fit is lost with its trailers.
     details: shortened(details),
-    trailers:
-      leader === undefined ? { [OUTCOME_TRAILER]: outcome } : { [OUTCOME_TRAILER]: outcome, [LEADER_TRAILER]: leader },
+    trailers,
   };
 }
 
@@ -93,10 +98,9 @@ export function errorOf(status: ReceivedStatus): { error: SynodError; leader: st
   const said = status.get(OUTCOME_TRAILER);
   const outcome: Outcome = said === 'none' || (said === undefined && code === 'UNIMPLEMENTED') ? 'none' : 'unknown';
   return {
-    error: new SynodError(code, shortened(messageOf(status.details)), outcome),
+    error: new SynodError(code, shortened(messageOf(status.details)), outcome).because(
+      reasonOf(status.get(REASON_TRAILER)),
+    ),
     leader: status.get(LEADER_TRAILER),
   };
 }
-
-/** The words by which a client knows that a learner has refused a subscription because its cluster id may be mistyped. */
-export const NO_SUBSCRIBERS = 'takes no subscribers yet';

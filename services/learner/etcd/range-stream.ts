@@ -46,7 +46,7 @@ export async function streamRange(
       });
     } catch (error) {
       // Far larger values may follow small ones.
-      const isTooLarge = error instanceof Refusal && error.reason === 'request is too large';
+      const isTooLarge = error instanceof Refusal && error.text === 'request is too large';
       if (!isTooLarge || part.limit === 1n) throw error;
       return read({ ...part, limit: (part.limit + 9n) / 10n }, isLater);
     }

@@ -1,7 +1,7 @@
 /** Errors as etcd's clients know them: by exact texts. What ours said goes along in a trailer, for people. */
 import type { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
-import { codeNumber, OUTCOME_TRAILER, statusOf } from '../../../shared/wire/status.ts';
+import { codeNumber, statusOf } from '../../../shared/wire/status.ts';
 import type { Status } from '../../../shared/wire/status.ts';
 
 const CAUSE_TRAILER = 'synod-cause';
@@ -15,7 +15,7 @@ export function storeStatusOf(error: SynodError): Status {
   if (known === undefined) return status;
   // Headers are ASCII.
   const cause = status.details.replaceAll(/[^\x20-\x7e]/g, '?');
-  return { ...known, trailers: { [OUTCOME_TRAILER]: error.outcome, [CAUSE_TRAILER]: cause } };
+  return { ...known, trailers: { ...status.trailers, [CAUSE_TRAILER]: cause } };
 }
 
 /** Undefined for an error that says itself what etcd would, or that no client of etcd can get. */

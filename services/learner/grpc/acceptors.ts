@@ -12,7 +12,6 @@ import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../.
 import type { FollowFrame, FromLearner } from '../../../shared/wire/codec/learner.ts';
 import { pulseOf } from '../../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { NO_SUBSCRIBERS } from '../../../shared/wire/status.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 
 export interface AcceptorStreamsPorts {
@@ -90,8 +89,8 @@ export class AcceptorStreams {
     if (hears === true || this.knowsAllLogs(quorum)) return;
     throw new SynodError(
       'UNAVAILABLE',
-      `learner ${this.#host.header.id} has heard no quorum of acceptors since its start, so it ${NO_SUBSCRIBERS}: ${hears}`,
-    );
+      `learner ${this.#host.header.id} has heard no quorum of acceptors since its start, so it takes no subscribers yet: ${hears}`,
+    ).because('cluster-unconfirmed');
   }
 
   /**

@@ -8,7 +8,7 @@ import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
-import { OTHER_CLUSTER, writeHeader } from '../../../shared/wire/codec/header.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -61,9 +61,9 @@ async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncG
     }
   } catch (error) {
     if (!isServiceError(error)) throw error;
+    const refusal = from.errorOf(error);
     // The code of that refusal would mean that the other learner lacks the log.
-    if (error.details.startsWith(OTHER_CLUSTER)) throw new SynodError('UNAVAILABLE', error.details);
-    throw from.errorOf(error);
+    throw refusal.reason === 'other-cluster' ? new SynodError('UNAVAILABLE', refusal.message) : refusal;
   }
 }
 

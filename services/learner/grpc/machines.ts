@@ -86,7 +86,7 @@ export class Machines {
     const halted = stopped.of(log);
     if (halted?.isEnded === true) throw stoppedError(halted);
     // The command would take effect, and this learner could not say how. Another one may.
-    if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message);
+    if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message).because('log-stopped');
     this.#others.requireEverywhere(request.machine);
     // Operators must always be able to make room.
     const isOfOperators = machine === retention || machine === stores;
@@ -286,7 +286,7 @@ async function checkRetention(
   // A mistyped name would be used up for ever. But a proposal that failed may have left promises, which only an end removes.
   if (end === 0 && !mayBeEmpty) {
     const hint = 'end' in wanted ? ' with values. If synodctl logs lists it, end it with --empty' : '';
-    throw new SynodError('NOT_FOUND', `there is no log "${log}"${hint}`);
+    throw new SynodError('NOT_FOUND', `there is no log "${log}"${hint}`).because('no-such-log');
   }
   // A limit above the end of a log would drop values that are yet to come.
   if ('trim' in wanted && wanted.below > end)

@@ -114,7 +114,7 @@ function notFound(log: string, nowhere: boolean): SynodError {
     nowhere
       ? `there is no log "${log}": a quorum of acceptors knows no vote in it; a log is made by its first proposal`
       : `log "${log}" is not known at this learner: a log is made by its first proposal, and a learner may be behind the others; a linearizable read asks a quorum of acceptors`,
-  );
+  ).because(nowhere ? 'no-such-log' : undefined);
 }
 
 function lostError(log: string): SynodError {
@@ -128,5 +128,7 @@ function lostText(log: string): string {
 /** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. A subscriber gets it also if they are lost, so that it goes on once they are back. */
 export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'isLost'>): SynodError {
   const why = node.isLost(log) ? lostText(log) : node.waitsFor(log);
-  return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`);
+  return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`).because(
+    'log-incomplete',
+  );
 }

@@ -212,7 +212,10 @@ export class Propose {
     const known = await this.#ports.knowsLog(log, timeoutMs);
     if (known === true) return;
     if (known === false)
-      throw new SynodError('NOT_FOUND', `there is no log "${log}"; the first proposal creates it, unless it was ended`);
+      throw new SynodError(
+        'NOT_FOUND',
+        `there is no log "${log}"; the first proposal creates it, unless it was ended`,
+      ).because('no-such-log');
     const message = `too few acceptors answer to say whether there is a log "${log}"; see synodctl status`;
     throw new SynodError('UNAVAILABLE', message);
   }

@@ -119,9 +119,6 @@ export function readClientHeader(wire: WireHeader | undefined): Header {
   return readHeader(wire);
 }
 
-/** How the refusal of a message for another cluster begins. */
-export const OTHER_CLUSTER = 'the message is for cluster ';
-
 const FIRST_CLUSTER =
   '. Without that setting, a client stays with the first cluster that answered: if that was restored or made anew, connect again';
 
@@ -143,13 +140,13 @@ export function checkHeader(
   if (cluster !== expected.cluster && !(free && cluster === ''))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${OTHER_CLUSTER}${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting${free ? FIRST_CLUSTER : ''}`,
-    );
+      `the message is for cluster ${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting${free ? FIRST_CLUSTER : ''}`,
+    ).because('other-cluster');
   if (configuration !== expected.configuration && !(free && configuration === '') && expected.hasChanged !== true)
     throw new SynodError(
       'FAILED_PRECONDITION',
       `the message is for configuration ${configuration === '' ? '(none)' : configuration}, and this is ${expected.configuration}: all members need the same acceptors and quorums`,
-    );
+    ).because('other-configuration');
   return header;
 }
 
@@ -160,5 +157,5 @@ function checkCaller({ role, id }: Header, caller: Caller): void {
   throw new SynodError(
     'PERMISSION_DENIED',
     `the message names ${role} ${id} as its sender, and comes from ${caller.name}`,
-  );
+  ).because('other-sender');
 }

@@ -113,7 +113,7 @@ export class StoreModel {
       return { draft, error: '', response: this.#perform(draft, request) };
     } catch (refusal) {
       if (!(refusal instanceof Refusal)) throw refusal;
-      return { draft: new Draft(this), error: refusal.reason, response: undefined };
+      return { draft: new Draft(this), error: refusal.text, response: undefined };
     }
   }
 

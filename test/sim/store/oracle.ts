@@ -229,7 +229,7 @@ export class StoreOracle {
     if (logged === undefined)
       return this.#violation(`${learner} answered a request that is in no command of the store`);
     const { slot, result: expected } = logged;
-    const isRight = result instanceof Refusal ? expected.error === result.reason : isSame(result, expected);
+    const isRight = result instanceof Refusal ? expected.error === result.text : isSame(result, expected);
     if (!isRight)
       this.#violation(`${learner} told a client another result than that of its request in slot ${slot} of the store`);
     if (slot <= known)
@@ -344,12 +344,12 @@ function isSame(a: Result, b: Result): boolean {
 
 function isSameRange(a: RangeResponse | Refusal, b: RangeResponse | Refusal): boolean {
   if (a instanceof Refusal || b instanceof Refusal)
-    return a instanceof Refusal && b instanceof Refusal && a.reason === b.reason;
+    return a instanceof Refusal && b instanceof Refusal && a.text === b.text;
   return text(RangeResponse.encode(a).finish()) === text(RangeResponse.encode(b).finish());
 }
 
 function shown(value: unknown): string {
-  if (value instanceof Refusal) return value.reason;
+  if (value instanceof Refusal) return value.text;
   return JSON.stringify(value, (_, each: unknown) =>
     typeof each === 'bigint' ? Number(each) : each instanceof Uint8Array ? text(each) : each,
   );

@@ -62,7 +62,7 @@ class Learner {
   submit(request: Request, caller: string): Promise<string> {
     return this.#proposals.submit(request, caller).then(
       () => '',
-      (error: unknown) => (error as Refusal).reason,
+      (error: unknown) => (error as Refusal).text,
     );
   }
 
