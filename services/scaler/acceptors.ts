@@ -119,7 +119,8 @@ export class Acceptors {
         { header: this.#header },
         { timeoutMs: ASK_MS },
       );
-      return process?.notReady.every((why) => why.startsWith('found: ') && process.uptimeMs >= FOUND_MS) ?? false;
+      if (process === undefined) return false;
+      return process.notReady.length === 0 || (process.failedChecks.join() === 'found' && process.uptimeMs >= FOUND_MS);
     } catch {
       // The scaler may have its old address, and so may the proposers.
       return false;

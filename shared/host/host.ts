@@ -216,21 +216,27 @@ export class Host {
 
   /** Why the role cannot do its job now; empty when it can. */
   notReady(): string[] {
-    if (this.#isStopping) return ['running: it is stopping'];
+    return this.failedChecks().map(({ text }) => text);
+  }
+
+  /** Programs go by the name; the text is for people. */
+  failedChecks(): { readonly name: string; readonly text: string }[] {
+    if (this.#isStopping) return [{ name: 'running', text: 'running: it is stopping' }];
     return Object.entries(this.#checks).flatMap(([name, check]) => {
       const result = check();
-      return result === true ? [] : [shortened(`${name}: ${result}`)];
+      return result === true ? [] : { name, text: shortened(`${name}: ${result}`) };
     });
   }
 
   /** The part of `Status` that all roles share. */
   process(): Process {
-    const [quorum, later] = [this.#quorum, this.#later];
+    const [quorum, later, failed] = [this.#quorum, this.#later, this.failedChecks()];
     return {
       version: VERSION,
       uptimeMs: Math.round(this.uptimeMs),
       address: this.address,
-      notReady: this.notReady(),
+      notReady: failed.map(({ text }) => text),
+      failedChecks: failed.map(({ name }) => name),
       ...this.faults.status(),
       quorum: quorum.name,
       quorumSetting: quorum.setting,

@@ -27,7 +27,7 @@ export function maskOf(ids: readonly number[], some: readonly number[]): number 
 
 /** A reason for not being ready begins with the name of its check. */
 export function failsCheck({ status: { process } }: Said, check: string): boolean {
-  return process?.notReady.some((reason) => reason.startsWith(`${check}: `)) ?? false;
+  return process?.failedChecks.includes(check) ?? false;
 }
 
 export function acceptorLinks({ status }: Said): Link[] {

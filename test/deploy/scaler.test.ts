@@ -611,9 +611,17 @@ describe('a look', () => {
   const FOUND = 'found: acceptor 1 reaches proposer 1, and this start does not yet';
   test.each<[string, object | undefined, number[]]>([
     ['counts a member that is ready', { notReady: [], uptimeMs: 0 }, []],
-    ['does not count one that is not found yet', { notReady: [FOUND], uptimeMs: 30_000 }, [2]],
-    ['counts one that is still not found after two minutes', { notReady: [FOUND], uptimeMs: 120_000 }, []],
-    ['does not count one whose disk hangs', { notReady: ['disk: no sync'], uptimeMs: 120_000 }, [2]],
+    ['does not count one that is not found yet', { notReady: [FOUND], failedChecks: ['found'], uptimeMs: 30_000 }, [2]],
+    [
+      'counts one that is still not found after two minutes',
+      { notReady: [FOUND], failedChecks: ['found'], uptimeMs: 120_000 },
+      [],
+    ],
+    [
+      'does not count one whose disk hangs',
+      { notReady: ['disk: no sync'], failedChecks: ['disk'], uptimeMs: 120_000 },
+      [2],
+    ],
     ['does not count one that answers only the others', undefined, [2]],
   ])('%s', async (_, second, unready) => {
     const { present, standings } = view('12349', { down: '4' });

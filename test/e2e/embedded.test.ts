@@ -19,7 +19,6 @@ import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals
 import { startCluster } from '../../services/local/embedded/index.ts';
 import type { Cluster, ClusterOptions } from '../../services/local/embedded/index.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
-import { WITHOUT_MODULE } from '../../services/learner/grpc/start.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultPlaces } from '../../shared/client/places.ts';
 import { LearnerNode } from '../../services/learner/node.ts';
@@ -267,7 +266,7 @@ describe('on disk', () => {
     const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
-    expect(JSON.stringify(warned.mock.calls)).not.toContain(WITHOUT_MODULE);
+    expect(JSON.stringify(warned.mock.calls)).not.toContain('(modules: ');
   });
 
   test('the error for a damaged acceptor names it, and a way out that works', async () => {

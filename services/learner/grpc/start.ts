@@ -57,8 +57,6 @@ import { Subscriptions } from './subscriptions.ts';
 const COUNT_MS = 1_000;
 /** How often a learner that hears no acceptor asks the other learners for their configuration. Milliseconds. */
 const HEARSAY_MS = 2_000;
-/** How the check `copies` begins if a module is all that the learner lacks. */
-export const WITHOUT_MODULE = 'other learners may have more of a log';
 /**
  * After this time without a command, the stream for the commands of a log is closed. The next one opens a new session, which the log keeps for
  * long. Milliseconds.
@@ -339,18 +337,18 @@ class LearnerProcess implements RunningLearner {
 
   #checkCopies(): true | string {
     const others = this.#others();
-    const withoutModule = this.#node.withoutModule(others);
-    const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
     // Probes are no values.
     const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
     const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
     const whyAbsent = this.#node.whyAbsent();
     const absent = whyAbsent === undefined ? '' : `; ${whyAbsent}`;
     const first = `, such as log ${JSON.stringify(logs[0])}`;
-    const copying =
-      logs.length === 0 ? [] : [`copying logs from other learners: ${logs.length} to go${first}${alone}${absent}`];
-    // The module comes last: see `WITHOUT_MODULE`.
-    return [...copying, ...module].join('; ') || true;
+    return logs.length === 0 || `copying logs from other learners: ${logs.length} to go${first}${alone}${absent}`;
+  }
+
+  #checkModules(): true | string {
+    const why = this.#node.withoutModule(this.#others());
+    return why === undefined || `other learners may have more of a log: ${why}`;
   }
 
   #readiness(): Omit<RolePages, 'status'> {
@@ -372,6 +370,7 @@ class LearnerProcess implements RunningLearner {
           this.#acceptors.knowsAllLogs(this.#node.quorum)
             ? copies()
             : 'no phase-1 quorum of acceptors has named its logs since this start',
+        modules: this.#sparing(() => this.#checkModules()),
         disk: () => {
           const ms = this.#node.savingMs;
           const late = ms >= WRITE_MS_MAX && `its disk has not completed a write for ${(ms / 1_000).toFixed(0)} s`;

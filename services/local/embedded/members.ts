@@ -13,7 +13,6 @@ import { announce } from '../../../shared/client/local-clusters.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { initialise } from '../../../shared/ops/init.ts';
 import { KEEP_FOLDERS } from '../../../shared/ops/missing-values.ts';
-import { WITHOUT_MODULE } from '../../learner/grpc/start.ts';
 import { identityIn, newIdentity, writeIdentity } from './folder.ts';
 import type { Identity } from './folder.ts';
 import { claimPortBase, layout } from './layout.ts';
@@ -268,8 +267,8 @@ function withWayOut(error: unknown, data: string | undefined): unknown {
 
 /** A missing module does not count: no wait brings it, and such a learner serves all other logs. */
 function whyNotReady({ name, run }: Member): string[] {
-  const reasons = run?.host.notReady() ?? [];
-  return reasons.filter((why) => !why.startsWith(`copies: ${WITHOUT_MODULE}`)).map((why) => `${name} (${why})`);
+  const failed = run?.host.failedChecks() ?? [];
+  return failed.filter((check) => check.name !== 'modules').map(({ text }) => `${name} (${text})`);
 }
 
 function isReady(member: Member): boolean {

@@ -19,7 +19,8 @@ import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common
 /** What a member says of itself, as far as it matters here. */
 export interface Said {
   readonly header?: Header | undefined;
-  readonly process: (Pick<Process, 'configuration'> & { readonly notReady: readonly string[] }) | undefined;
+  readonly process:
+    (Partial<Pick<Process, 'configuration' | 'failedChecks'>> & { readonly notReady: readonly string[] }) | undefined;
   /** How many logs it knows. */
   readonly logs?: number;
   /** Of an acceptor: whether it takes part. */

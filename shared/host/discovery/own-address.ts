@@ -68,7 +68,7 @@ export class OwnAddress {
     try {
       const { header, process } = await this.#options.status(address, ANSWER_MS);
       // One that is stopping makes way for this start.
-      return process?.notReady.some((reason) => reason.startsWith('running: ')) ? undefined : readHeader(header);
+      return process?.failedChecks?.includes('running') === true ? undefined : readHeader(header);
     } catch (error) {
       this.#options.log.debug({ address, error: messageOf(error) }, 'nobody answers at the address of this member');
       return undefined;

@@ -131,8 +131,8 @@ test('the same start of a learner, and another learner, do not wait (negative co
 const SELF: Header = { cluster: 'c', configuration: '', role: 'learner', id: 2, incarnation: 'aa'.repeat(8) };
 const OTHER = { incarnation: 'bb'.repeat(8) };
 
-function said(change: Partial<Header>, notReady: string[] = []): Said {
-  return { header: writeHeader({ ...SELF, ...change }), process: { notReady }, links: [] };
+function said(change: Partial<Header>, failedChecks: string[] = []): Said {
+  return { header: writeHeader({ ...SELF, ...change }), process: { notReady: failedChecks, failedChecks }, links: [] };
 }
 
 /** Gives these answers in turn; undefined is silence. Returns the reasons to end. */
@@ -167,7 +167,7 @@ test.each([
   ['nobody answers', [undefined]],
   ['another id answers', [said({ ...OTHER, id: 3 })]],
   ['another role answers', [said({ ...OTHER, role: 'proposer' })]],
-  ['the start before it is stopping', [said(OTHER, ['running: it is stopping'])]],
+  ['the start before it is stopping', [said(OTHER, ['running'])]],
   ['it has once answered itself', [said({}), said(OTHER)]],
 ])('a process goes on if %s at its address (negative control)', async (_, answers) => {
   expect(await refusalsAfter(...answers)).toEqual([]);

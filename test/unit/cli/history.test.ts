@@ -94,6 +94,7 @@ async function fakeProposer(id: number): Promise<FakeProposer> {
           uptimeMs: 1_000 + fake.chosen,
           address: '',
           notReady: [],
+          failedChecks: [],
           faultsOn: false,
           faults: [],
           quorum: '',

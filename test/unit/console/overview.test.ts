@@ -66,7 +66,11 @@ function cluster(world: World): Member[] {
       heardMsAgo: silent?.test(`${other}>${name}`) ? 9_000 : 10,
       roundTripUs: role !== 'acceptor' ? (slow?.test(name + other) ? 300_000 : 500) : undefined,
     }));
-    const process = { quorumSetting: setting, notReady: pending === undefined ? [] : ['acceptors: too few'] };
+    const process = {
+      quorumSetting: setting,
+      failedChecks: [],
+      notReady: pending === undefined ? [] : ['acceptors: too few'],
+    };
     const status = {
       process,
       links: linkless?.test(name) ? [] : links,
@@ -367,7 +371,9 @@ test.each([
 
 test('those that are not ready for lack of silent acceptors are not blamed', () => {
   const silent = { speaks: false, silentBecause: 'a cause' };
-  const lacking = { process: { quorumSetting: 'majority', notReady: ['acceptors: too few'] } };
+  const lacking = {
+    process: { quorumSetting: 'majority', notReady: ['acceptors: too few'], failedChecks: ['acceptors'] },
+  };
   const says = { a2: silent, a3: silent, p1: lacking, l1: lacking };
   expect(titles(after({ says }))).toEqual(['acceptor 2 is not ready', 'acceptor 3 is not ready']);
 });

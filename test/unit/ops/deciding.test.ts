@@ -105,7 +105,12 @@ function cluster({
         }));
       const isWaiting = waiting.includes(each.name);
       const why = isWaiting ? 'its disk is full' : notReady[each.name];
-      const process = { quorum: '', quorumSetting: setting, notReady: why === undefined ? [] : [why] };
+      const process = {
+        quorum: '',
+        quorumSetting: setting,
+        failedChecks: why?.split(':', 1) ?? [],
+        notReady: why === undefined ? [] : [why],
+      };
       const journal = { hasRoom: !isWaiting, refusedLogs: refused[each.name] ?? [] };
       return {
         place,

@@ -162,7 +162,11 @@ export interface Process {
   /** The same as the value of the setting `quorum`, for programs: "majority", "sizes:3,2". Empty: not reported. */
   quorumSetting: string;
   /** The newest configuration that this process knows. Absent: the first, which its settings name. */
-  configuration?: Configuration | undefined;
+  configuration?:
+    | Configuration
+    | undefined;
+  /** The same as `not_ready`, for programs: the names of the checks that fail, as in /readyz. "running": it is stopping. */
+  failedChecks: string[];
 }
 
 /** A bounded queue. Every queue has one limit, and one setting for it (R14). */
@@ -489,6 +493,7 @@ function createBaseProcess(): Process {
     quorum: "",
     quorumSetting: "",
     configuration: undefined,
+    failedChecks: [],
   };
 }
 
@@ -520,6 +525,9 @@ export const Process: MessageFns<Process> = {
     }
     if (message.configuration !== undefined) {
       Configuration.encode(message.configuration, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.failedChecks) {
+      writer.uint32(82).string(v!);
     }
     return writer;
   },
@@ -607,6 +615,14 @@ export const Process: MessageFns<Process> = {
             }
 
             message.configuration = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.failedChecks.push(reader.string());
             continue;
           }
         }
