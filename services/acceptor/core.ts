@@ -11,6 +11,7 @@ import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../shared/membership/introduction.ts';
 import type { Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
 import type { Note, Phase } from '../../shared/paxos/notes.ts';
+import type { Refusal } from '../../shared/membership/refusals.ts';
 import type { Finding } from '../../shared/membership/roster.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import type { Journal } from '../../shared/journal/port.ts';
@@ -94,7 +95,7 @@ export interface CorePorts {
   readonly isPaused?: () => boolean;
   /** The acceptor is a member: from now on it promises and votes. */
   readonly onSpeak: () => void;
-  readonly onRefused: (reason: string, finding?: Finding) => void;
+  readonly onRefused: (refusal: Refusal, finding?: Finding) => void;
   /** The process must end at once; nothing more is sent (R4). */
   readonly onFatal: (reason: string, error: unknown) => void;
 }
@@ -272,9 +273,9 @@ export class Core {
         onSpeak,
         position: () => this.journal.synced,
         save: saveRoster,
-        onRefused: (reason, finding) => {
+        onRefused: (refusal, finding) => {
           this.silenceForEver();
-          onRefused(reason, finding);
+          onRefused(refusal, finding);
         },
         onFatal: (error) => {
           this.#die('the roster could not be stored (R4)', error);

@@ -12,7 +12,8 @@ import type {
   RosterState,
 } from '../../shared/membership/introduction.ts';
 import { disksOf, formatDisks, sameDisks } from '../../shared/membership/introduction.ts';
-import { foreignLearner, isEmptyDisk, withoutEmptyAdvice } from '../../shared/membership/refusals.ts';
+import { explain, foreignLearner, forCaller, isRefusal } from '../../shared/membership/refusals.ts';
+import type { Refusal } from '../../shared/membership/refusals.ts';
 import { RosterKeeper } from '../../shared/membership/roster.ts';
 import type {
   Finding,
@@ -40,8 +41,8 @@ export interface MembershipPorts {
   readonly ask: (to: number, introduction: Introduction) => Promise<IntroductionAnswer>;
   /** From now on this acceptor may promise, vote and answer reads. */
   readonly onSpeak: () => void;
-  /** The process must end with this text, once what was answered before has left. */
-  readonly onRefused: (reason: string, finding?: Finding) => void;
+  /** The process must end, once what was answered before has left. */
+  readonly onRefused: (refusal: Refusal, finding?: Finding) => void;
   /** The state cannot be made durable, or an invariant broke: the process must end at once (R4). */
   readonly onFatal: (error: unknown) => void;
 }
@@ -95,32 +96,25 @@ export class Membership {
     return this.#keeper.recordAt(position);
   }
 
-  /** Why this acceptor must be silent, undefined when it may speak. */
-  get silentBecause(): string | undefined {
-    if (this.#stopping) return 'it is stopping';
+  /** Why this acceptor does not take part; undefined if it does. */
+  get refusal(): Refusal | undefined {
+    if (this.#stopping) return { kind: 'stopping' };
     const { standing } = this;
-    switch (standing.kind) {
-      case 'speaking':
-        return undefined;
-      case 'refused':
-        return standing.reason;
-      case 'waiting': {
-        const failures = [...this.#failures].map(([id, why]) => `acceptor ${id}: ${why}`);
-        return [standing.why, ...failures].join('; ');
-      }
-      default:
-        return assertNever(standing);
-    }
+    return standing.kind === 'speaking' ? undefined : standing.refusal;
   }
 
-  /** R5: promises, votes and reads pass here. Throws UNAVAILABLE, outcome none, with what is waited for. */
+  /** The same for an operator, with the acceptors that it cannot reach. */
+  get silentBecause(): string | undefined {
+    const { refusal } = this;
+    if (refusal === undefined) return undefined;
+    const failures = this.standing.kind === 'waiting' ? [...this.#failures] : [];
+    return [explain(this.#settings, refusal), ...failures.map(([id, why]) => `acceptor ${id}: ${why}`)].join('; ');
+  }
+
+  /** R5: promises, votes and reads pass here. */
   admit(): void {
-    const why = this.silentBecause;
-    if (why !== undefined)
-      throw new SynodError(
-        'UNAVAILABLE',
-        `acceptor ${this.#settings.acceptor} does not take part: ${withoutEmptyAdvice(why)}`,
-      );
+    const { refusal } = this;
+    if (refusal !== undefined) throw unavailable(this.#settings, refusal);
   }
 
   /** First, once. `position` is the newest one found on the disk. A majority of `learners` must answer before it speaks. */
@@ -134,8 +128,8 @@ export class Membership {
     this.#step({ kind: 'tick', position: this.#ports.position() });
     if (this.#ports.clock.now() < this.#warnAt) return;
     this.#warnAt = Infinity;
-    const reason = this.silentBecause ?? '';
-    if (isEmptyDisk(reason)) this.#ports.log.warn({ reason }, 'this acceptor waits with an empty disk');
+    if (isRefusal(this.refusal?.kind, 'empty-disk', 'all-disks-empty'))
+      this.#ports.log.warn({ reason: this.silentBecause }, 'this acceptor waits with an empty disk');
   }
 
   /** Init hands over the first roster. */
@@ -234,7 +228,7 @@ export class Membership {
         return this.#ports.onSpeak();
       case 'refuse':
         this.#failAsked();
-        return this.#ports.onRefused(effect.reason, effect.finding);
+        return this.#ports.onRefused(effect.refusal, effect.finding);
       case 'note':
         return this.#note(effect.note);
       default:
@@ -302,7 +296,7 @@ export class Membership {
         return log.info({ roster: formatDisks(note.disks) }, 'the roster is complete');
       case 'start-remembered':
         return log.info({ by: note.by, start: note.start }, 'another acceptor remembers this start');
-      case 'stranger':
+      case 'foreign':
         return log.warn(
           { acceptor: note.acceptor, disk: note.disk },
           `acceptor ${note.acceptor} introduced itself with a disk or roster that does not belong to this cluster; it does not count`,
@@ -311,4 +305,9 @@ export class Membership {
         assertNever(note);
     }
   }
+}
+
+/** What a caller is told by an acceptor that does not take part. */
+export function unavailable(own: Pick<RosterSettings, 'acceptor' | 'disk'>, refusal: Refusal): SynodError {
+  return new SynodError('UNAVAILABLE', forCaller(own, refusal));
 }

@@ -20,7 +20,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
-import { areAllEmpty, spareKind } from '../../shared/membership/refusals.ts';
+import { codeInCheck, isRefusal, standbyKind } from '../../shared/membership/refusals.ts';
 import { fullText, spaceIn } from '../../shared/process/disk-error.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
 import type { Member, Role } from './layout.ts';
@@ -245,7 +245,9 @@ export class RoleProcess {
         response.on('end', () => {
           // Only an acceptor has this check. Other checks may quote what a spare has answered.
           const [, why = ''] = /^\[-\] member: (.*)$/m.exec(body) ?? [];
-          const kind = areAllEmpty(why) && this.#options.hasRun?.() === true ? 'lost' : spareKind(why);
+          const code = codeInCheck(why);
+          const kind =
+            isRefusal(code, 'all-disks-empty') && this.#options.hasRun?.() === true ? 'lost' : standbyKind(code);
           this.#spare = kind === undefined ? undefined : { isLost: kind === 'lost', why };
           if (response.statusCode === 200 || kind !== undefined) this.#restarts = 0;
           resolve(response.statusCode === 200 ? undefined : failedChecks(body).slice(0, 300));

@@ -1,217 +1,237 @@
-/** Why an acceptor refuses to take part (R5), for operators: what was found, and what to do. It has promised and voted nothing. */
+/**
+ * Why an acceptor neither promises nor votes (R5, R17). Programs look at `kind`, which also travels in the acceptor's status. The words
+ * are for operators alone.
+ */
+import { assertNever } from '../base/assert.ts';
 import { isNamed } from './configuration.ts';
 import type { Configuration } from './configuration.ts';
-import { changeText } from './differences.ts';
-import type { Disks, Introduction } from './introduction.ts';
 import { formatDisks } from './introduction.ts';
+import type { Disks, Introduction } from './introduction.ts';
 
 interface Own {
   readonly acceptor: number;
   readonly disk: string;
 }
 
+export type Refusal =
+  // It waits, and may go on by itself.
+  | { readonly kind: 'starting'; readonly step: string }
+  | { readonly kind: 'stopping' }
+  /** `unheard`: the acceptors that are not known to have empty disks too. */
+  | { readonly kind: 'empty-disk'; readonly unheard: readonly number[] }
+  | { readonly kind: 'all-disks-empty' }
+  | { readonly kind: 'too-few-learners'; readonly recorded: readonly number[]; readonly missing: readonly number[] }
+  | { readonly kind: 'overtaken'; readonly learner: number; readonly theirs: number; readonly own: number }
+  | { readonly kind: 'disk-stalled'; readonly ms: number }
+  // It is a standby.
+  | { readonly kind: 'no-member'; readonly newest: Configuration | undefined }
+  /** It runs in the place of a member that has another disk. `evidence`: who says so. */
+  | { readonly kind: 'lost-disk'; readonly evidence: string }
+  /** The same, on a disk that was once that member's. */
+  | { readonly kind: 'replaced-disk'; readonly evidence: string }
+  // Its disk must not be used, and the process ends.
+  | { readonly kind: 'wrong-acceptors'; readonly roster: Disks; readonly listed: readonly number[] }
+  | { readonly kind: 'wrong-disk'; readonly roster: Disks }
+  | { readonly kind: 'not-on-roster'; readonly by: number; readonly roster: Disks; readonly isPending: boolean }
+  | { readonly kind: 'lost-roster'; readonly evidence: string }
+  | { readonly kind: 'outdated-disk'; readonly who: string; readonly evidence: string }
+  | { readonly kind: 'rosters-differ'; readonly by: Introduction; readonly mine: Disks; readonly theirs: Disks }
+  | { readonly kind: 'outnumbered'; readonly others: readonly number[]; readonly mine: Disks };
+
+export type RefusalKind = Refusal['kind'];
+
+/** Whether the code in a status is one of these. */
+export function isRefusal(code: string | undefined, ...kinds: RefusalKind[]): boolean {
+  return kinds.some((kind) => kind === code);
+}
+
+/** Whether the code in a status is that of a standby: in the place of a lost disk, or without a place. */
+export function standbyKind(code: string | undefined): 'lost' | 'unlisted' | undefined {
+  if (isRefusal(code, 'lost-disk', 'replaced-disk')) return 'lost';
+  return isRefusal(code, 'no-member') ? 'unlisted' : undefined;
+}
+
+/** A readiness check is only a line of text, so the code stands at its end. */
+export function withCode(text: string, kind: RefusalKind): string {
+  return `${text} [${kind}]`;
+}
+
+export function codeInCheck(check: string): string | undefined {
+  return / \[([a-z-]+)\]$/.exec(check)?.[1];
+}
+
+/** Why an acceptor that the newest configuration does not name with its disk is a standby. */
+export function standbyRefusal({ acceptor, disk }: Own, history: readonly Configuration[]): Refusal {
+  const newest = history.at(-1);
+  const member = newest?.members.find((each) => each.acceptor === acceptor);
+  if (newest === undefined || member === undefined) return { kind: 'no-member', newest };
+  const evidence = `configuration ${newest.number} knows acceptor ${acceptor} by disk ${member.disk}`;
+  return { kind: isNamed(disk, history) ? 'replaced-disk' : 'lost-disk', evidence };
+}
+
 /** The way back from a disk that is lost or cannot be used (R17). */
 export const REPLACE_DISK =
-  'The others go on while they hold a quorum. To replace the disk, move this data folder away, start the acceptor with an empty one, ' +
-  'and run synodctl acceptor replace with its id. Keep the old folder until that is done.';
+  'The others go on while they hold a quorum. To replace the disk, move this data directory away and keep it, ' +
+  'start the acceptor with an empty one, and run synodctl acceptor replace with its id.';
+
+/** A configuration that is chosen cannot be taken back, and only its own acceptors can choose the next one (R17). */
+export const WAY_OUT = 'Start them with their disks. If too many are lost for good, run synodctl cluster restore.';
 
 const BEGIN_ANEW =
-  'A roster that cannot be completed has chosen nothing. Stop all members, empty their disks, and make a cluster with a new id: ' +
-  'with synodctl init, or if this one comes from a restore, with synodctl cluster restore.';
+  'Nothing was chosen yet: stop all members, empty their disks, and make a cluster with a new id ' +
+  '(synodctl init, or synodctl cluster restore if it comes from a restore).';
 
-export function wrongConfiguration(own: Own, disks: Disks, acceptors: readonly number[]): string {
-  return (
-    `${name(own)}: its disk belongs to a cluster of acceptors ${list([...disks.keys()])}, and the configuration names ` +
-    `${list(acceptors)}. Correct the list of acceptors: the members of a cluster are not changed by editing it, but with synodctl acceptor add and remove.`
-  );
+interface Words {
+  /** The cause is about this disk, and names it. */
+  readonly ofDisk?: true;
+  /** What was found. Callers that are refused hear only this. */
+  readonly cause: string;
+  /** What the operator of this acceptor can do. */
+  readonly advice?: string;
 }
 
-export function otherAcceptorsDisk(own: Own, disks: Disks): string {
-  const owner = [...disks].find(([, disk]) => disk === own.disk)?.[0];
-  const whose = owner === undefined ? 'is not on the roster that it holds' : `is that of acceptor ${owner}`;
-  return `${name(own)}: this disk ${whose} (${formatDisks(disks)}). Start each acceptor with its own data folder.`;
+function wordsFor(own: Own, refusal: Refusal): Words {
+  const id = own.acceptor;
+  const replace = `If that disk is lost, run synodctl acceptor replace ${id}`;
+  const empty =
+    'A new cluster needs synodctl init. Otherwise check that the volumes are mounted. Replace a lost disk with ' +
+    'synodctl acceptor replace; if most are lost, run synodctl cluster restore';
+  switch (refusal.kind) {
+    case 'starting':
+      return { cause: refusal.step };
+    case 'stopping':
+      return { cause: 'it is stopping' };
+    case 'empty-disk':
+      return {
+        cause: `its disk is empty, and acceptors ${list(refusal.unheard)} have not told it of a cluster`,
+        advice: empty,
+      };
+    case 'all-disks-empty':
+      return { cause: 'all first acceptors have empty disks', advice: empty };
+    case 'too-few-learners':
+      return {
+        cause: `waiting until a majority of its learners (${list(refusal.recorded)}) confirms that this disk is no older copy. Missing: ${list(refusal.missing)}`,
+        advice: `Start such a learner, on an empty disk if need be, or run synodctl learner forget ${list(refusal.missing.slice(0, 1))}`,
+      };
+    case 'overtaken':
+      return {
+        cause: `learner ${refusal.learner} is in configuration ${refusal.theirs}, and this acceptor in ${refusal.own}`,
+        advice: `Start the members of the later configuration. If this disk is an older copy, bring back its latest state or replace it`,
+      };
+    case 'disk-stalled':
+      return { cause: `its disk has not completed a sync for ${(refusal.ms / 1_000).toFixed(0)} s` };
+    case 'no-member': {
+      const { newest } = refusal;
+      if (newest === undefined)
+        return { ofDisk: true, cause: `it is not among --acceptors`, advice: 'It waits to be added' };
+      return {
+        ofDisk: true,
+        cause: `configuration ${newest.number} has acceptors ${list(newest.members.map(({ acceptor }) => acceptor))}`,
+        advice: `To make it a member: synodctl acceptor add ${id} --address HOST:PORT`,
+      };
+    }
+    case 'lost-disk':
+      return {
+        ofDisk: true,
+        cause: `${refusal.evidence}`,
+        advice: `Check that the right volume is mounted. ${replace}`,
+      };
+    case 'replaced-disk':
+      return {
+        ofDisk: true,
+        cause: `it was replaced, and ${refusal.evidence}`,
+        advice: `Start it with that disk. ${replace}`,
+      };
+    case 'wrong-acceptors':
+      return {
+        ofDisk: true,
+        cause: `it belongs to a cluster of acceptors ${list([...refusal.roster.keys()])}, and the configuration names ${list(refusal.listed)}`,
+        advice: 'Correct --acceptors. Members are changed with synodctl acceptor add and remove.',
+      };
+    case 'wrong-disk': {
+      const owner = [...refusal.roster].find(([, each]) => each === own.disk)?.[0];
+      const whose = owner === undefined ? 'is not on the roster that it holds' : `is that of acceptor ${owner}`;
+      return {
+        ofDisk: true,
+        cause: `this disk ${whose} (${formatDisks(refusal.roster)})`,
+        advice: 'Start each acceptor with its own data directory.',
+      };
+    }
+    case 'not-on-roster':
+      return {
+        ofDisk: true,
+        cause: `${rosterEvidence(id, refusal)}`,
+        advice: `Check that the right volume is mounted.${refusal.isPending ? ` If that disk is lost: ${BEGIN_ANEW}` : ''}`,
+      };
+    case 'lost-roster':
+      return {
+        ofDisk: true,
+        cause: `${refusal.evidence}, but this data directory is empty or outdated`,
+        advice: `Bring back its latest state if you have it. ${REPLACE_DISK}`,
+      };
+    case 'outdated-disk':
+      return {
+        ofDisk: true,
+        cause: `${refusal.who} ${refusal.evidence}. The disk was restored or copied, or a second process runs on a copy`,
+        advice:
+          `Stop that process, or bring back the latest state. ${REPLACE_DISK} If several acceptors say this of ${refusal.who}, ` +
+          'its own data may be the copy. Only if that is certain, repair it, and remove the file refused from their data directories.',
+      };
+    case 'rosters-differ':
+      return {
+        ofDisk: true,
+        cause: `it holds a pending roster (${formatDisks(refusal.mine)}), and acceptor ${refusal.by.acceptor} holds another (${formatDisks(refusal.theirs)})`,
+        advice:
+          refusal.by.roster.kind === 'complete'
+            ? `After a restore, two clusters may have this id: delete nothing until you know which one clients have used. ${REPLACE_DISK}`
+            : `Start each acceptor with the disk that it had first. ${BEGIN_ANEW}`,
+      };
+    case 'outnumbered':
+      return {
+        ofDisk: true,
+        cause: `acceptors ${list(refusal.others)} have another roster than this disk (${formatDisks(refusal.mine)})`,
+        advice:
+          'One side belongs to another cluster, and the logs of the learners say which. Delete nothing; mount the right volumes.',
+      };
+    default:
+      return assertNever(refusal);
+  }
 }
 
-export function notOnRoster(own: Own, by: Introduction, disks: Disks): string {
-  const known = disks.get(own.acceptor);
-  const wanted =
-    known === undefined
-      ? `has no acceptor ${own.acceptor} on its roster`
-      : `knows acceptor ${own.acceptor} by disk ${known}`;
-  const pending =
-    by.roster.kind === 'pending'
-      ? ` The roster there is still pending: if that disk is lost, ${lower(BEGIN_ANEW)}`
-      : '';
-  return (
-    `${name(own)}: acceptor ${by.acceptor} ${wanted}. Start it with the data folder that carries that disk. ` +
-    `An empty or foreign disk cannot take its place, for it does not hold what this acceptor promised and voted.${pending}`
-  );
+/** For a caller that is refused: who, and the cause. */
+export function forCaller(own: Own, refusal: Refusal): string {
+  const { ofDisk, cause } = wordsFor(own, refusal);
+  return `acceptor ${own.acceptor} does not take part${ofDisk ? ` with disk ${own.disk}` : ''}: ${cause}`;
 }
 
-/** `start`: the recorded start of this acceptor; undefined if only the roster is known. */
-export function lostRoster(own: Own, who: string, start: number | undefined): string {
-  const known = start === undefined ? 'knows this disk by' : `remembers start ${start} of it, which held`;
-  return (
-    `${name(own)}: ${who} ${known} the roster of the cluster, and it held none when this start began. ` +
-    `It is empty, foreign or older than it once was, and cannot take the place of the right one. ` +
-    `Bring back its latest state if you have it. ${REPLACE_DISK}`
-  );
+/** For the acceptor's own log and status: the cause, and the advice. */
+export function explain(own: Own, refusal: Refusal): string {
+  const { ofDisk, cause, advice } = wordsFor(own, refusal);
+  return `${ofDisk ? forCaller(own, refusal) : cause}${advice === undefined ? '' : `. ${advice}`}`;
 }
 
-export function olderThanItWas(own: Own, who: string, why: string): string {
-  return (
-    `${name(own)}: ${who} ${why}. The disk was restored or copied, or a second process runs on a copy of it. ` +
-    `Stop the other process, or bring back the latest state of the disk. ${REPLACE_DISK} ` +
-    `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead. ` +
-    'Only if its data was certainly the copy, and no acceptor was rolled back, also remove the file refused from their data folders.'
-  );
+/** What an empty disk that was refused a place in the first configuration says as a standby. */
+export function asStandby({ acceptor }: Own, refusal: Refusal): Refusal {
+  if (refusal.kind === 'not-on-roster') return { kind: 'lost-disk', evidence: rosterEvidence(acceptor, refusal) };
+  return refusal.kind === 'lost-roster' ? { kind: 'lost-disk', evidence: refusal.evidence } : refusal;
 }
 
-/** Why a restarted acceptor waits. `missing`: those of the `recorded` learners that have not answered. */
-export function tooFewLearners(recorded: readonly number[], missing: readonly number[]): string {
-  return (
-    `waiting until a majority of its learners (${list(recorded)}) has answered, for only they can tell whether this disk is an older copy. ` +
-    `Missing: ${list(missing)}. Start such a learner, with an empty data folder if its disk is lost, ` +
-    `or go on without it: synodctl learner forget ${String(missing[0])}`
-  );
-}
-
-const RESTORE_AGAIN =
-  "If the cluster comes from a restore and has never been ready, keep the learner's folder and restore it again with another id";
-const REPLACE_SPARE = 'If that disk is lost, make this one a member in its place: synodctl acceptor replace';
-
-/**
- * Why an acceptor waits outside of the configuration (R17). `newest`: undefined while none is known. `refusal`: why its empty disk was
- * refused a place in the first one.
- */
-export function whySpare(own: Own, newest: Configuration | undefined, refusal?: string): string {
-  const id = String(own.acceptor);
-  const replace = `${REPLACE_SPARE} ${id}`;
-  if (newest === undefined && refusal !== undefined)
-    return `${refusal.replace(` ${REPLACE_DISK}`, '')} ${replace}. ${RESTORE_AGAIN}`;
-  if (newest === undefined)
-    return `${name(own)}: it is not among --acceptors, and none of those has named a configuration yet. It waits to be added`;
-  const known = newest.members.find(({ acceptor }) => acceptor === own.acceptor)?.disk;
-  const which = `configuration ${newest.number}`;
-  return known === undefined
-    ? `${name(own)}: ${which} has acceptors ${list(newest.members.map(({ acceptor }) => acceptor))}. To make it a member: synodctl acceptor add ${id} --address HOST:PORT`
-    : `${name(own)}: ${which} knows acceptor ${id} by disk ${known}. Start it with the data folder that carries that disk. ${replace}`;
-}
-
-export const WAS_REPLACED = 'which was replaced and does not become a member again by itself';
-
-/** `whySpare`, with a remark if another disk has taken the place of this one. */
-export function whyNoMember(own: Own, history: readonly Configuration[], refusal?: string): string {
-  const why = whySpare(own, history.at(-1), refusal);
-  const isReplaced = spareKind(why) === 'lost' && isNamed(own.disk, history);
-  return isReplaced ? why.replace(name(own), `${name(own)}, ${WAS_REPLACED}`) : why;
-}
-
-/** Removes the advice of `whySpare` from the error of a change, where it would name the command that has just failed. */
-export function withoutReplaceAdvice(text: string): string {
-  return text.replaceAll(new RegExp(String.raw`\.? ${REPLACE_SPARE} \d+`, 'g'), '');
+function rosterEvidence(id: number, { by, roster }: Refusal & { kind: 'not-on-roster' }): string {
+  const known = roster.get(id);
+  return `acceptor ${by} ${known === undefined ? `has no acceptor ${id} on its roster` : `knows acceptor ${id} by disk ${known}`}`;
 }
 
 export const NO_ROSTER =
   'this disk has logs but no roster: that row is damaged, or an earlier version wrote the disk. The learner takes the roster of the first acceptor that accepts it';
 
-const ALL_EMPTY = 'all first acceptors have empty disks';
-const EMPTY_ADVICE = '. If the cluster is new, it waits for synodctl init.';
-
-/** Why an acceptor without a roster waits. `others`: those that are not known to have none either; may be empty. */
-export function emptyDisk(others: string): string {
-  const found = others === '' ? ALL_EMPTY : `its disk is empty, and acceptors ${others} have not told it of a cluster`;
-  return (
-    `${found}${EMPTY_ADVICE} If the cluster has run, start the acceptors with their data folders ` +
-    '(are the volumes mounted?), or those that have replaced them. A quorum of them can replace a lost disk (synodctl acceptor replace); ' +
-    'with fewer, restore from a learner or a backup (synodctl cluster restore)'
-  );
-}
-
-/** Whether a text has `emptyDisk` in it. */
-export function isEmptyDisk(text: string): boolean {
-  return text.includes(EMPTY_ADVICE);
-}
-
-/** Ends a text before the advice of `emptyDisk`, which every link to that acceptor would repeat. */
-export function withoutEmptyAdvice(text: string): string {
-  return text.split(EMPTY_ADVICE)[0] ?? text;
-}
-
-/** Whether a text with `emptyDisk` in it says that no first acceptor has data. In a cluster that has run, all have lost it. */
-export function areAllEmpty(text: string): boolean {
-  return text.includes(ALL_EMPTY);
-}
-
-/** What a text with `whySpare` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */
-export function spareKind(text: string): 'lost' | 'unlisted' | undefined {
-  if (text.includes('make this one a member in its place')) return 'lost';
-  return /It waits to be added|To make it a member: /.test(text) ? 'unlisted' : undefined;
-}
-
 /** For the learner, which is refused while the acceptor goes on. */
 export function foreignLearner(theirs: Disks, mine: Disks): string {
   return (
     `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ` +
-    'Its cluster id was used twice. Stop the learner and give it an empty data folder, but keep the old one: it may hold the only copy of its logs.'
+    'Check that the right volumes are mounted. Keep its data directory: it may hold the only copy of its logs.'
   );
-}
-
-export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: Disks): string {
-  const found =
-    `${name(own)}: it holds a pending roster (${formatDisks(mine)}), and acceptor ${by.acceptor} holds another ` +
-    `(${formatDisks(theirs)})`;
-  return by.roster.kind === 'complete'
-    ? `${found}, which is complete. If this disk comes from a restore, two clusters have this id: delete nothing until you know which one clients have used. Otherwise start this acceptor with the disk that it has in that roster, or replace its disk. ${REPLACE_DISK}`
-    : `${found}. Disks were exchanged or wiped while the cluster was new; start each acceptor with the disk it had first. ${BEGIN_ANEW}`;
-}
-
-export function outnumbered(own: Own, others: readonly number[], mine: Disks): string {
-  return (
-    `${name(own)}: acceptors ${list(others)} have named another roster than that of this disk (${formatDisks(mine)}). ` +
-    'Either this disk belongs to another or an earlier cluster, or theirs do, so delete none yet. The logs of the learners say which acceptors ' +
-    'have other disks than they have learned from. Start each acceptor with the disk that it has in this cluster.'
-  );
-}
-
-function name(own: Own): string {
-  return `acceptor ${own.acceptor} does not take part with disk ${own.disk}`;
 }
 
 function list(ids: readonly number[]): string {
   return ids.join(', ');
-}
-
-function notAnswering(ids: readonly number[]): string {
-  return ids.length === 1
-    ? `acceptor ${list(ids)} does not answer on its disk`
-    : `acceptors ${list(ids)} do not answer on their disks`;
-}
-
-function lower(sentence: string): string {
-  return sentence.charAt(0).toLowerCase() + sentence.slice(1);
-}
-
-/** A configuration that is chosen cannot be taken back, and only its own acceptors can choose the next one (R17). */
-export const WAY_OUT =
-  "Start them with their disks. If too many disks are lost for good, make a new cluster from a learner's folder: synodctl cluster restore.";
-
-/** `silent`: the members that do not answer on their disks. */
-export function withoutQuorum(
-  history: readonly Configuration[],
-  newest: Configuration,
-  silent: readonly number[],
-): string {
-  return (
-    `configuration ${newest.number} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ` +
-    `${notAnswering(silent)}. ${WAY_OUT}`
-  );
-}
-
-export function overtakenByLearner(learner: number, theirs: number, own: number): string {
-  return (
-    `learner ${learner} is in configuration ${theirs}, and this acceptor in ${own}, so it neither promises nor votes. ` +
-    'It goes on when an acceptor has told it of the change: start the members of the later configuration. ' +
-    `If its disk is a copy from before the change, bring back the latest state. ${REPLACE_DISK}`
-  );
 }

@@ -19,7 +19,7 @@
 import { assert, assertNever } from '../base/assert.ts';
 import type { Disks, Introduction, IntroductionAnswer, Remembered, Roster, RosterState } from './introduction.ts';
 import { contradiction, contradictionOfPast, remember, sameDisks, sameStart, withStart } from './introduction.ts';
-import * as refusals from './refusals.ts';
+import type { Refusal } from './refusals.ts';
 import type { Machine, Moment } from '../base/step.ts';
 
 /** Interval between questions to an acceptor while this one is not ready. Milliseconds. */
@@ -87,10 +87,10 @@ export type RosterEffect =
   /** From now on, this acceptor may promise, vote and answer reads. Sent once. */
   | { readonly kind: 'speak' }
   /**
-   * The process must end with this text, after the replies before it. Nothing follows. `empty`: the disk is empty, and a complete
+   * The process must end, after the replies before it. Nothing follows. `empty`: the disk is empty, and a complete
    * roster has another one in its place. The process may then wait to become a member of a later configuration (R17).
    */
-  | { readonly kind: 'refuse'; readonly reason: string; readonly finding?: Finding }
+  | { readonly kind: 'refuse'; readonly refusal: Refusal; readonly finding?: Finding }
   | { readonly kind: 'note'; readonly note: RosterNote };
 
 export type RosterNote =
@@ -98,12 +98,12 @@ export type RosterNote =
   | { readonly kind: 'roster-complete'; readonly disks: Disks }
   | { readonly kind: 'start-remembered'; readonly by: number; readonly start: number }
   /** An acceptor introduced itself with a disk or a roster that does not belong here. It is ignored. */
-  | { readonly kind: 'stranger'; readonly acceptor: number; readonly disk: string };
+  | { readonly kind: 'foreign'; readonly acceptor: number; readonly disk: string };
 
 export type Standing =
-  | { readonly kind: 'waiting'; readonly why: string }
+  | { readonly kind: 'waiting'; readonly refusal: Refusal }
   | { readonly kind: 'speaking' }
-  | { readonly kind: 'refused'; readonly reason: string };
+  | { readonly kind: 'refused'; readonly refusal: Refusal };
 
 interface Held {
   readonly token: number;
@@ -139,7 +139,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   /** Another acceptor calls the same roster complete, so all have stored it. */
   #proven = false;
   /** Acceptors with a different roster. */
-  readonly #strangers = new Set<number>();
+  readonly #foreigners = new Set<number>();
   readonly #answered = new Set<number>();
   /** Acceptors with a durable record of this start, and the time of the first such reply; before it, that of the start. */
   readonly #witnesses = new Set<number>();
@@ -147,7 +147,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   readonly #askAt = new Map<number, number>();
   #held: Held[] = [];
   #speaking = false;
-  #refused: string | undefined;
+  #refused: Refusal | undefined;
 
   constructor(settings: RosterSettings) {
     assert(settings.acceptors.includes(settings.acceptor), 'R5', () => 'an acceptor belongs to its own configuration');
@@ -157,8 +157,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** For readiness and status: whether this acceptor takes part, and if not, what it waits for. */
   get standing(): Standing {
-    if (this.#refused !== undefined) return { kind: 'refused', reason: this.#refused };
-    return this.#speaking ? { kind: 'speaking' } : { kind: 'waiting', why: this.#waitsFor() };
+    if (this.#refused !== undefined) return { kind: 'refused', refusal: this.#refused };
+    return this.#speaking ? { kind: 'speaking' } : { kind: 'waiting', refusal: this.#waitsFor() };
   }
 
   /** The learners that this start waits for. None once a majority of those on record has answered (R5). */
@@ -234,9 +234,9 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#want(withStart(state, this.#draw, position));
     if (roster.kind === 'none') return;
     if (roster.disks.get(this.#own.acceptor) !== this.#own.disk)
-      return this.#refuse(refusals.otherAcceptorsDisk(this.#own, roster.disks), out);
+      return this.#refuse({ kind: 'wrong-disk', roster: roster.disks }, out);
     if (!this.#isOfConfiguration(roster.disks))
-      this.#refuse(refusals.wrongConfiguration(this.#own, roster.disks, this.#own.acceptors), out);
+      this.#refuse({ kind: 'wrong-acceptors', roster: roster.disks, listed: this.#own.acceptors }, out);
   }
 
   #onInitialise(disks: Disks): void {
@@ -305,36 +305,37 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   }
 
   /** Handles what an acceptor reports about its roster. Returns why this process must end, if it must. */
-  #learnFrom(told: Introduction, out: RosterEffect[]): string | undefined {
+  #learnFrom(told: Introduction, out: RosterEffect[]): Refusal | undefined {
     const mine = this.#state().roster;
     const theirs = told.roster;
     if (mine.kind === 'none') return this.#learnWithoutRoster(told);
     if (theirs.kind === 'none' || sameDisks(mine.disks, theirs.disks)) {
-      this.#strangers.delete(told.acceptor);
+      this.#foreigners.delete(told.acceptor);
       // A disk that is not on the roster is refused by its own process, which learns of the roster from the reply.
-      if (mine.disks.get(told.acceptor) !== told.disk) this.#noteStranger(told, out);
+      if (mine.disks.get(told.acceptor) !== told.disk) this.#noteForeign(told, out);
       else if (theirs.kind !== 'none') this.#holders.add(told.acceptor);
       if (theirs.kind === 'complete') this.#proven = true;
       return undefined;
     }
     // R5: a stored roster is never replaced. If a pending one meets another, neither can ever be stored by all.
-    if (mine.kind === 'pending') return refusals.rostersDiffer(this.#own, told, mine.disks, theirs.disks);
+    if (mine.kind === 'pending') return { kind: 'rosters-differ', by: told, mine: mine.disks, theirs: theirs.disks };
     // A complete roster is not abandoned because of one foreign acceptor. More than half of all acceptors are no accident.
-    this.#strangers.add(told.acceptor);
-    this.#noteStranger(told, out);
-    if (this.#strangers.size * 2 <= this.#own.acceptors.length) return undefined;
-    return refusals.outnumbered(this.#own, [...this.#strangers], mine.disks);
+    this.#foreigners.add(told.acceptor);
+    this.#noteForeign(told, out);
+    if (this.#foreigners.size * 2 <= this.#own.acceptors.length) return undefined;
+    return { kind: 'outnumbered', others: [...this.#foreigners], mine: mine.disks };
   }
 
-  #learnWithoutRoster(told: Introduction): string | undefined {
+  #learnWithoutRoster(told: Introduction): Refusal | undefined {
     const theirs = told.roster;
     if (theirs.kind === 'none') return undefined;
     if (theirs.disks.get(this.#own.acceptor) !== this.#own.disk)
-      return refusals.notOnRoster(this.#own, told, theirs.disks);
+      return { kind: 'not-on-roster', by: told.acceptor, roster: theirs.disks, isPending: theirs.kind === 'pending' };
     if (!this.#isOfConfiguration(theirs.disks))
-      return refusals.wrongConfiguration(this.#own, theirs.disks, this.#own.acceptors);
+      return { kind: 'wrong-acceptors', roster: theirs.disks, listed: this.#own.acceptors };
     // Complete means that every disk has stored it, including this one, which must have lost it since.
-    if (theirs.kind === 'complete') return refusals.lostRoster(this.#own, `acceptor ${told.acceptor}`, undefined);
+    if (theirs.kind === 'complete')
+      return { kind: 'lost-roster', evidence: `acceptor ${told.acceptor} has this disk on its roster` };
     // Init has bound this disk, and may have been cut off before it came here.
     this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
     if (theirs.disks.get(told.acceptor) === told.disk) this.#holders.add(told.acceptor);
@@ -342,10 +343,10 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   }
 
   /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
-  #meetNamesake(asker: Introduction): string | undefined {
+  #meetNamesake(asker: Introduction): Refusal | undefined {
     if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
-    const why = `says that it is start ${asker.start} of the same disk, and this is start ${this.#self().start}`;
-    return refusals.olderThanItWas(this.#own, 'another process', why);
+    const evidence = `says that it is start ${asker.start} of the same disk, and this is start ${this.#self().start}`;
+    return { kind: 'outdated-disk', who: 'another process', evidence };
   }
 
   #rememberAsker(asker: Introduction): void {
@@ -363,10 +364,11 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const isBare = this.#state().roster.kind === 'none';
     // Only starts with the roster are recorded. An earlier start had stored it, but this disk came without it.
     const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
-    const why = this.contradiction(own, remembered);
+    const evidence = this.contradiction(own, remembered);
     const finding = isOfOtherDisk && isBare ? 'empty' : undefined;
-    if (hasLostRoster) this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out, finding);
-    else if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, 'behind');
+    if (hasLostRoster)
+      this.#refuse({ kind: 'lost-roster', evidence: `${who} remembers start ${remembered.start} of it` }, out, finding);
+    else if (evidence !== undefined) this.#refuse({ kind: 'outdated-disk', who, evidence }, out, 'behind');
   }
 
   /** A learner answers by its id, also with a new disk: what its lost one knew cannot be had by waiting. */
@@ -463,34 +465,37 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return disks.size === this.#own.acceptors.length && this.#own.acceptors.every((id) => disks.has(id));
   }
 
-  #noteStranger(told: Introduction, out: RosterEffect[]): void {
-    out.push({ kind: 'note', note: { kind: 'stranger', acceptor: told.acceptor, disk: told.disk } });
+  #noteForeign(told: Introduction, out: RosterEffect[]): void {
+    out.push({ kind: 'note', note: { kind: 'foreign', acceptor: told.acceptor, disk: told.disk } });
   }
 
-  #refuse(reason: string, out: RosterEffect[], finding?: Finding): void {
-    this.#refused = reason;
+  #refuse(refusal: Refusal, out: RosterEffect[], finding?: Finding): void {
+    this.#refused = refusal;
     this.#speaking = false;
-    out.push({ kind: 'refuse', reason, ...(finding === undefined ? {} : { finding }) });
+    out.push({ kind: 'refuse', refusal, ...(finding === undefined ? {} : { finding }) });
   }
 
   #isRefused(): boolean {
     return this.#refused !== undefined;
   }
 
-  #waitsFor(): string {
-    if (this.#durableVersion === 0) return 'the number of this start is being written';
-    const missing = (seen: { has(id: number): boolean }): string =>
-      this.#others.filter((id) => !seen.has(id)).join(', ');
+  #waitsFor(): Refusal {
+    const starting = (step: string): Refusal => ({ kind: 'starting', step });
+    if (this.#durableVersion === 0) return starting('the number of this start is being written');
     const roster = this.#state().roster.kind;
-    if (roster === 'none') return refusals.emptyDisk(missing(this.#bare));
+    const unheard = this.#others.filter((id) => !(roster === 'none' ? this.#bare : this.#holders).has(id));
+    if (roster === 'none') return unheard.length === 0 ? { kind: 'all-disks-empty' } : { kind: 'empty-disk', unheard };
     if (roster === 'pending')
-      return missing(this.#holders) === ''
-        ? 'roster pending: it is being written'
-        : `roster pending: waiting until acceptors ${missing(this.#holders)} have stored it`;
+      return starting(
+        `roster pending: ${unheard.length === 0 ? 'it is being written' : `waiting until acceptors ${unheard.join(', ')} have stored it`}`,
+      );
     if (this.#witnesses.size === 0 && this.#others.length > 0)
-      return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${this.#self().start}`;
-    if (this.missingLearners.length > 0) return refusals.tooFewLearners([...this.#awaited], this.missingLearners);
-    return 'waiting a moment for acceptors that may object to this start';
+      return starting(
+        `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${this.#self().start}`,
+      );
+    const missing = this.missingLearners;
+    if (missing.length > 0) return { kind: 'too-few-learners', recorded: [...this.#awaited], missing };
+    return starting('waiting a moment for acceptors that may object to this start');
   }
 
   /** The rule that makes a roster complete. Tests replace it to check that the fault is found. */

@@ -2,7 +2,7 @@
 import { STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
 import { hasBothQuorums, idsOf } from '../membership/configuration.ts';
-import { isEmptyDisk } from '../membership/refusals.ts';
+import { isRefusal } from '../membership/refusals.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { NoAnswer } from '../host/discovery/directory.ts';
@@ -503,7 +503,7 @@ function hasEmptyDisk({ said }: Member): boolean {
     typeof said !== 'string' &&
     said.role === 'acceptor' &&
     !said.status.speaks &&
-    isEmptyDisk(said.status.silentBecause)
+    isRefusal(said.status.refusal, 'empty-disk', 'all-disks-empty')
   );
 }
 

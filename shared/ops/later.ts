@@ -1,7 +1,7 @@
 /** What the members' statuses say of a later configuration than the first (R17), and which acceptors have no place in it. */
 import { SynodError } from '../base/errors.ts';
 import type { Configuration } from '../membership/configuration.ts';
-import { spareKind } from '../membership/refusals.ts';
+import { standbyKind } from '../membership/refusals.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import { believed } from './believed.ts';
@@ -34,9 +34,13 @@ export function marked(member: Member, later: Configuration | undefined): Member
   // Only a pinned address says where a member is. The acceptor itself cannot tell, and would advise to replace a disk that is not lost.
   if (byDisk === 'lost' && known?.isPinned === true && known.address !== member.place.address) {
     const silentBecause = `it is no member: acceptor ${id} has moved to ${known.address}`;
-    return { ...member, spare: 'unlisted', said: { ...said, status: { ...said.status, silentBecause } } };
+    return {
+      ...member,
+      spare: 'unlisted',
+      said: { ...said, status: { ...said.status, silentBecause, refusal: undefined } },
+    };
   }
-  const spare = later !== undefined ? byDisk : said.status.speaks ? undefined : spareKind(said.status.silentBecause);
+  const spare = later !== undefined ? byDisk : said.status.speaks ? undefined : standbyKind(said.status.refusal);
   return spare === undefined ? member : { ...member, spare };
 }
 
@@ -52,7 +56,7 @@ export function waitingSpares(members: readonly Member[]): Member[] {
       spare !== undefined &&
       typeof said !== 'string' &&
       said.role === 'acceptor' &&
-      spareKind(said.status.silentBecause) === spare &&
+      standbyKind(said.status.refusal) === spare &&
       !isTaken(id),
   );
 }

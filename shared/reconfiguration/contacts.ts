@@ -4,7 +4,8 @@
  */
 import { holdBothQuorums, quorumOf } from '../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
-import { withoutQuorum } from '../membership/refusals.ts';
+import { changeText } from '../membership/differences.ts';
+import { WAY_OUT } from '../membership/refusals.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Standing } from '../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
@@ -88,10 +89,10 @@ export class Contacts {
     if (this.#asking?.id !== id) this.#asking = { id, since: now };
     if (now - this.#asking.since < FORMER_MS) return;
     const isThere = this.#hasAnswered.bind(this);
-    const silent = members.flatMap((member) => (isThere(member) ? [] : member.acceptor));
+    const unreachable = members.flatMap((member) => (isThere(member) ? [] : member.acceptor));
     this.#asking.trouble = holdBothQuorums(newest, isThere)
       ? undefined
-      : withoutQuorum(this.#own.history, newest, silent);
+      : withoutQuorum(this.#own.history, newest, unreachable);
   }
 
   #hasAnswered(member: ConfigurationMember): boolean {
@@ -148,4 +149,17 @@ export class Contacts {
   #key(place: Place): string {
     return `${place.acceptor}@${this.#own.addressOf(place)}`;
   }
+}
+
+function withoutQuorum(
+  history: readonly Configuration[],
+  newest: Configuration,
+  unreachable: readonly number[],
+): string {
+  const ids = unreachable.join(', ');
+  const who =
+    unreachable.length === 1
+      ? `acceptor ${ids} does not answer on its disk`
+      : `acceptors ${ids} do not answer on their disks`;
+  return `configuration ${newest.number} (${changeText(history, newest)}) has no quorum, and the one before is closed for good: ${who}. ${WAY_OUT}`;
 }

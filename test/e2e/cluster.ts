@@ -9,7 +9,7 @@ import type { Cluster, ClusterOptions, Member, Role } from '../../services/local
 import { messageOf } from '../../shared/base/errors.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { errorReader } from '../../shared/client/errors.ts';
-import { spareKind } from '../../shared/membership/refusals.ts';
+import { standbyKind } from '../../shared/membership/refusals.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { MembershipSecret } from '../../shared/rpc/membership-secret.ts';
@@ -136,8 +136,8 @@ export class Harness {
     const why = await eventually(`acceptor ${id} is a spare`, async () => {
       if (this.cluster.pid('acceptor', id) === undefined) throw new Error(this.cluster.lastEnd('acceptor', id));
       const asked = at.unary(AcceptorServiceService.status, { header: clientHeader() }, { timeoutMs: 5_000 });
-      const { silentBecause = '' } = (await asked.catch(() => undefined)) ?? {};
-      return spareKind(silentBecause) !== undefined && silentBecause;
+      const { silentBecause = '', refusal } = (await asked.catch(() => undefined)) ?? {};
+      return standbyKind(refusal) !== undefined && silentBecause;
     });
     await this.end('acceptor', id);
     return why;

@@ -95,9 +95,7 @@ test('an acceptor whose folder is empty does not speak, and says how to replace 
   renameSync(`${folderOf(1)}.right`, folderOf(1));
   await expectItGoesOn(1);
   // If a learner objects first, one more sentence follows.
-  expect(said).toMatch(
-    /^acceptor 1 does not take part with disk [0-9a-f]+: .*synodctl acceptor replace 1(\. If the cluster comes from a restore [^.]+ with another id)?$/,
-  );
+  expect(said).toMatch(/^acceptor 1 does not take part with disk [0-9a-f]+: .*synodctl acceptor replace 1$/);
 });
 
 test('status says that an empty acceptor cannot be replaced while there is no quorum', async () => {

@@ -6,6 +6,9 @@ import { TICK_MS } from '../core.ts';
 import type { Core } from '../core.ts';
 import { Configurations } from '../reconfiguration/configurations.ts';
 import type { ConfigurationsPorts } from '../reconfiguration/configurations.ts';
+import { unavailable } from '../membership.ts';
+import { explain, withCode } from '../../../shared/membership/refusals.ts';
+import type { Refusal } from '../../../shared/membership/refusals.ts';
 import { AcceptorTrace } from '../trace.ts';
 import { ACCEPTORS_MIN, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
@@ -174,10 +177,9 @@ class AcceptorProcess implements RunningAcceptor {
   }
 
   get core(): Core {
-    const { core, silentBecause = '' } = this.configurations;
-    if (core !== undefined) return core;
-    const who = `acceptor ${this.#config.id} does not take part`;
-    throw new SynodError('UNAVAILABLE', silentBecause.startsWith(who) ? silentBecause : `${who}: ${silentBecause}`);
+    const own = this.configurations;
+    if (own.core !== undefined) return own.core;
+    throw unavailable(own, own.refusal ?? { kind: 'stopping' });
   }
 
   async start(disk: Disk): Promise<void> {
@@ -401,7 +403,11 @@ class AcceptorProcess implements RunningAcceptor {
     return {
       checks: {
         journal: () => (this.#isRead ? true : 'is being read'),
-        member: () => (this.#isRead ? (this.configurations.silentBecause ?? true) : 'not yet known'),
+        member: () => {
+          if (!this.#isRead) return 'not yet known';
+          const { refusal, silentBecause = '' } = this.configurations;
+          return refusal === undefined || withCode(silentBecause, refusal.kind);
+        },
         complete: () => this.#stillToCopy ?? true,
         disk: () => this.#diskTrouble ?? true,
         'event-loop': () => (eventLoop.lagMs < LAG_MS_MAX ? true : `${eventLoop.lagMs.toFixed(0)} ms late`),
@@ -426,10 +432,13 @@ class AcceptorProcess implements RunningAcceptor {
   }
 
   /** Why nothing becomes durable at the moment; undefined if nothing is wrong. */
+  get #stall(): Refusal | undefined {
+    const ms = this.#disk?.syncingMs ?? 0;
+    return ms < SYNC_MS_MAX ? undefined : { kind: 'disk-stalled', ms };
+  }
+
   get #diskTrouble(): string | undefined {
-    const { syncingMs = 0 } = this.#disk ?? {};
-    if (syncingMs < SYNC_MS_MAX) return undefined;
-    return `its disk has not completed a sync for ${(syncingMs / 1_000).toFixed(0)} s`;
+    return this.#stall && explain({ acceptor: this.#config.id, disk: '' }, this.#stall);
   }
 
   #status(): AcceptorServiceStatusResponse {
@@ -441,6 +450,7 @@ class AcceptorProcess implements RunningAcceptor {
       links: this.#links(),
       syncMs: this.#disk?.syncMs,
       silentBecause: own.silentBecause ?? this.#diskTrouble,
+      refusal: own.refusal ?? this.#stall,
     });
   }
 

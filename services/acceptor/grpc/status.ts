@@ -1,6 +1,7 @@
 /** What an acceptor says of itself to people and tools: Status, Logs, and `/status.json`. */
 import type { Acceptor, AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
+import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Host } from '../../../shared/host/host.ts';
 import { SortedNames } from '../../../shared/process/shared-work.ts';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
@@ -29,12 +30,13 @@ export interface StatusParts {
   readonly syncMs?: number | undefined;
   /** Why it neither promises nor votes; undefined if it does. */
   readonly silentBecause: string | undefined;
+  readonly refusal: Refusal | undefined;
 }
 
 export function statusResponse(
   host: Host,
   { acceptor, disk, core }: Configurations,
-  { journalBytesMax, holders, queues, links, syncMs, silentBecause }: StatusParts,
+  { journalBytesMax, holders, queues, links, syncMs, silentBecause, refusal }: StatusParts,
 ): AcceptorServiceStatusResponse {
   // A spare has no part in the configuration, and no starts are counted for it.
   const spare = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
@@ -43,6 +45,7 @@ export function statusResponse(
     introduction: writeIntroduction(core?.membership.present ?? spare),
     speaks: silentBecause === undefined,
     silentBecause: silentBecause ?? '',
+    refusal: refusal?.kind,
     journal: core && {
       first: core.journal.first,
       synced: writeOrNone(core.journal.synced),

@@ -21,7 +21,6 @@ import type { Register } from '../../../shared/membership/successor.ts';
 import type { Clock, Random } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
-import { withoutReplaceAdvice } from '../../../shared/membership/refusals.ts';
 import { gather, pause, setOf } from '../../../shared/reconfiguration/peer.ts';
 import { plan } from '../../../shared/reconfiguration/plan.ts';
 import type { Wish } from '../../../shared/reconfiguration/plan.ts';
@@ -318,7 +317,7 @@ export class Changes {
     if (isEnough(answers)) return answers;
     throw new SynodError(
       'UNAVAILABLE',
-      `too few acceptors of configuration ${present.number} agree to a change (${quorum.name}): ${withoutReplaceAdvice(failures.join('; '))}`,
+      `too few acceptors of configuration ${present.number} agree to a change (${quorum.name}): ${failures.join('; ')}`,
     );
   }
 

@@ -11,7 +11,9 @@ import { firstConfiguration, idsOf, positionIn } from '../../../shared/membershi
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { changeText } from '../../../shared/membership/differences.ts';
 import type { Disks, Introduction, IntroductionAnswer } from '../../../shared/membership/introduction.ts';
-import { whyNoMember, whySpare } from '../../../shared/membership/refusals.ts';
+import { asStandby, explain, standbyRefusal } from '../../../shared/membership/refusals.ts';
+import type { Refusal } from '../../../shared/membership/refusals.ts';
+import { unavailable } from '../membership.ts';
 import type { Finding } from '../../../shared/membership/roster.ts';
 import { grant, withNewer } from '../../../shared/membership/successor.ts';
 import type { Register } from '../../../shared/membership/successor.ts';
@@ -81,7 +83,7 @@ export class Configurations implements Own, Peer {
   /** What is known to be chosen. The disk follows. */
   #history: readonly Configuration[];
   /** Why an empty disk was refused a place in the first configuration. */
-  #refusal: string | undefined;
+  #refusal: Refusal | undefined;
   #life: 'opening' | 'running' | 'ending' = 'opening';
 
   constructor(folder: Folder, options: ConfigurationsOptions, ports: ConfigurationsPorts) {
@@ -173,15 +175,21 @@ export class Configurations implements Own, Peer {
   }
 
   /** Why it neither promises nor votes; undefined if it does. */
-  get silentBecause(): string | undefined {
-    const [why, gone] = [this.#ownReason, this.contacts.withoutQuorum];
-    return why === undefined || gone === undefined ? why : `${gone} (This acceptor: ${why})`;
+  get refusal(): Refusal | undefined {
+    if (this.core !== undefined) return this.core.membership.refusal ?? this.#overtaken.because(this.#number);
+    if (this.history.length === 0 && this.#refusal !== undefined) return this.#refusal;
+    if (!this.#isMember) return standbyRefusal(this, this.history);
+    const step = this.#journals.trouble ?? `it is beginning its journal for configuration ${this.#number}`;
+    return { kind: 'starting', step };
   }
 
-  get #ownReason(): string | undefined {
-    if (this.core !== undefined) return this.core.membership.silentBecause ?? this.#overtaken.because(this.#number);
-    if (!this.#isMember) return whyNoMember(this, this.history, this.#refusal);
-    return this.#journals.trouble ?? `it is beginning its journal for configuration ${this.#number}`;
+  /** The same for an operator. */
+  get silentBecause(): string | undefined {
+    const { refusal } = this;
+    if (refusal === undefined) return undefined;
+    const why = this.core?.membership.silentBecause ?? explain(this, refusal);
+    const gone = this.contacts.withoutQuorum;
+    return gone === undefined ? why : `${gone} (This acceptor: ${why})`;
   }
 
   get standing(): Standing {
@@ -221,7 +229,7 @@ export class Configurations implements Own, Peer {
 
   /** Only a complete member votes on a successor. So when one is chosen, nobody needs the configuration before this one any more. */
   get #canVote(): boolean {
-    return this.silentBecause === undefined && this.#isComplete(this.#number);
+    return this.refusal === undefined && this.#isComplete(this.#number);
   }
 
   addressOf({ acceptor, address, isPinned }: Place): string {
@@ -268,7 +276,7 @@ export class Configurations implements Own, Peer {
         by: newest.by,
         acceptors: idsOf(newest),
       },
-      this.#isMember ? 'a new configuration' : whyNoMember(this, this.history),
+      this.#isMember ? 'a new configuration' : explain(this, standbyRefusal(this, this.history)),
     );
   }
 
@@ -397,22 +405,23 @@ export class Configurations implements Own, Peer {
     });
   }
 
-  #onRefused(reason: string, finding?: Finding): void {
+  #onRefused(refusal: Refusal, finding?: Finding): void {
     if (finding !== 'empty') {
       this.silenceForEver();
-      return this.#ports.onRefused(reason, finding);
+      return this.#ports.onRefused(explain(this, refusal), finding);
     }
-    this.#refusal = reason;
+    this.#refusal = asStandby(this, refusal);
     this.#dropFirst();
     // Otherwise `learn` has said why.
-    if (this.#history.length === 0) this.#ports.log.error({}, whySpare(this, undefined, reason));
+    if (this.#history.length === 0) this.#ports.log.error({}, explain(this, this.#refusal));
   }
 
   /** Tells init where it stands. `roster`: the first disks, which an empty one among them takes (R5). */
   initialise(roster?: Disks): Initialised {
     if (this.#life !== 'running') throw new SynodError('UNAVAILABLE', `${this.#name} is starting or stopping`);
     const isFormed = this.history.length > 0;
-    if (this.#refusal !== undefined && !isFormed) throw new SynodError('FAILED_PRECONDITION', this.#refusal);
+    if (this.#refusal !== undefined && !isFormed)
+      throw new SynodError('FAILED_PRECONDITION', explain(this, this.#refusal));
     if (roster !== undefined && !isFormed) this.core?.membership.initialise(roster);
     const hasRoster = (this.#firstRoster?.kind ?? 'none') !== 'none';
     const acceptors = this.listed.map(({ acceptor }) => acceptor);
@@ -480,10 +489,7 @@ export class Configurations implements Own, Peer {
       if ((successor?.number ?? present.number + 1) !== present.number + 1)
         throw new SynodError('INVALID_ARGUMENT', 'the number of the successor is not the next one');
       if (!this.#canVote)
-        throw new SynodError(
-          'UNAVAILABLE',
-          this.silentBecause ?? 'it has not inherited all logs of the last change yet',
-        );
+        throw unavailable(this, this.refusal ?? { kind: 'starting', step: 'it is still copying the logs' });
       const register = grant(state.register, ballot, successor);
       if (register !== state.register) await this.#journals.save({ ...state, register });
       return { ...register, disk: this.disk };
@@ -503,7 +509,7 @@ export class Configurations implements Own, Peer {
     const stored = this.#journals.state.history.at(-1)?.number ?? 1;
     const part = [number, number - 1]
       .map((each) => (each <= stored && this.#isComplete(each) ? this.#parts.get(each) : undefined))
-      .find((each) => each !== undefined && each.core.membership.silentBecause === undefined);
+      .find((each) => each !== undefined && each.core.membership.refusal === undefined);
     if (part !== undefined && number > 1 && stored >= number) return part.handOver;
     throw new SynodError('UNAVAILABLE', `it has nothing to hand over for configuration ${number}`);
   }

@@ -2,7 +2,7 @@
  * An acceptor pauses when others know a configuration that it cannot reach (R17). Disks that went back to before a change could
  * otherwise choose values beside the present members.
  */
-import { overtakenByLearner } from '../../../shared/membership/refusals.ts';
+import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 
@@ -28,10 +28,10 @@ export class Overtaken {
   }
 
   /** Why an acceptor that is in the configuration with this number pauses; undefined if it does not. */
-  because(number: number): string | undefined {
+  because(number: number): Refusal | undefined {
     const claim = this.#claim;
     const holds = claim !== undefined && claim.number > number && this.#ports.clock.now() - claim.at < SAID_MS;
-    return holds ? overtakenByLearner(claim.learner, claim.number, number) : undefined;
+    return holds ? { kind: 'overtaken', learner: claim.learner, theirs: claim.number, own: number } : undefined;
   }
 
   /** A learner of this cluster is in configuration `number`, and this acceptor in the earlier one `own`. */
@@ -42,6 +42,9 @@ export class Overtaken {
     this.#claim = { learner, number, since, at, isLogged };
     if (isLogged || at - since < USUAL_MS) return;
     this.#claim.isLogged = true;
-    this.#ports.log.error({ learner, number }, overtakenByLearner(learner, number, own));
+    this.#ports.log.error(
+      { learner, number, own },
+      'a learner is in a later configuration, so this acceptor does not vote',
+    );
   }
 }

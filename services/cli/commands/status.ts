@@ -302,7 +302,7 @@ function isSilent(said: Said): boolean {
 
 /** A check of readiness, `NAME: WHY` and perhaps cut short, that gives the same reason as an acceptor gives for its silence. */
 function repeatsSilence(said: Said, check: string): boolean {
-  const why = check.replace(/^[\w-]+: |…$/g, '');
+  const why = check.replace(/^[\w-]+: | \[[a-z-]+\]$|…$/g, '');
   return said.role === 'acceptor' && said.status.silentBecause.startsWith(why);
 }
 

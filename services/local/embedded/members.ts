@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isProbeLog } from '../../../shared/base/limits.ts';
 import { ACCEPTOR_DEFAULTS } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { areAllEmpty, REPLACE_DISK, spareKind, WAS_REPLACED } from '../../../shared/membership/refusals.ts';
+import { codeInCheck, isRefusal, REPLACE_DISK, type RefusalKind } from '../../../shared/membership/refusals.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { folderError } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
@@ -165,8 +165,9 @@ export class Members {
   /** A failed start gives an acceptor without a folder an empty one, which passes for one with data until the others refuse it. */
   #requireQuorum(): void {
     const acceptors = this.all.filter(({ place }) => place.role === 'acceptor');
-    const isLost = (why: string): boolean => spareKind(why) === 'lost' || areAllEmpty(why);
-    const lost = acceptors.filter((member) => isLost(whyNotReady(member).join())).map(({ name }) => name);
+    const lost = acceptors
+      .filter((member) => refuses(member, 'lost-disk', 'replaced-disk', 'all-disks-empty'))
+      .map(({ name }) => name);
     if (lost.length * 2 < acceptors.length) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -176,9 +177,7 @@ export class Members {
 
   /** Acceptors take an empty folder in place of a lost one by themselves, but never take the lost one back: no wait helps. */
   #requireNoneReplaced(): void {
-    const replaced = this.all.find(
-      (member) => member.place.role === 'acceptor' && whyNotReady(member).join().includes(WAS_REPLACED),
-    );
+    const replaced = this.all.find((member) => member.place.role === 'acceptor' && refuses(member, 'replaced-disk'));
     if (replaced === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -269,6 +268,10 @@ function withWayOut(error: unknown, data: string | undefined): unknown {
 function whyNotReady({ name, run }: Member): string[] {
   const failed = run?.host.failedChecks() ?? [];
   return failed.filter((check) => check.name !== 'modules').map(({ text }) => `${name} (${text})`);
+}
+
+function refuses({ run }: Member, ...kinds: RefusalKind[]): boolean {
+  return (run?.host.notReady() ?? []).some((check) => isRefusal(codeInCheck(check), ...kinds));
 }
 
 function isReady(member: Member): boolean {

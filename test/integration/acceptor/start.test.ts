@@ -158,7 +158,7 @@ describe('a disk that is not what it was', () => {
     await until(() => honest.welcomes.length === 1);
     const follower = follow(to(started.acceptor), { remembered: { start: 7, draw: 1, position: 3 } });
     await until(() => follower.errors.length === 1 && started.refusals.length === 1);
-    expect(started.refusals[0]).toMatch(/learner 1 remembers start 7 of it, which held the roster/);
+    expect(started.refusals[0]).toMatch(/learner 1 remembers start 7 of it, but this data directory is empty/);
     expect(follower.errors[0]?.message).toContain('remembers start 7');
     expect(honest.errors).toHaveLength(1);
   });

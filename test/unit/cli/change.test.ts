@@ -21,7 +21,6 @@ import { askPlace } from '../../../shared/ops/gather.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { differencesOf } from '../../../shared/membership/differences.ts';
-import { emptyDisk, spareKind, whySpare } from '../../../shared/membership/refusals.ts';
 import { laterOf } from '../../../shared/ops/later.ts';
 import type { Member, Said } from '../../../shared/ops/member.ts';
 import { endsLearning } from '../../../shared/ops/paths.ts';
@@ -129,19 +128,6 @@ test('a command line names several changes, and --address belongs to its own acc
   });
   expect(() => wishOf('add', ['4', '5'], { address: 'a:1' })).toThrow('--address is for a single acceptor');
   expect(() => wishOf('add', ['4=host'], {})).toThrow('must be HOST:PORT');
-});
-
-test('every reason for being a spare is known for what it is', () => {
-  const [lost, further] = [3, 4].map((acceptor) => ({ acceptor, disk: 'new' }));
-  const reasons = [
-    whySpare(lost!, first),
-    whySpare(lost!, undefined, 'no'),
-    whySpare(further!, first),
-    whySpare(further!, undefined),
-  ];
-  expect([...reasons, 'it is starting'].map(spareKind)).toEqual(['lost', 'lost', 'unlisted', 'unlisted', undefined]);
-  // They may be those of a new cluster.
-  expect([emptyDisk(''), emptyDisk('3')].map(spareKind)).toEqual([undefined, undefined]);
 });
 
 test('a new member that has lost its disk is named with the command that replaces it', () => {

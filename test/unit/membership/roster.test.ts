@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { explain } from '../../../shared/membership/refusals.ts';
 import { decodeRosterState, encodeRosterState } from '../../../shared/wire/codec/introduction.ts';
 import type {
   Disks,
@@ -84,7 +85,8 @@ class Bench {
   }
 
   get reason(): string {
-    return this.of('refuse')[0]?.reason ?? 'not refused';
+    const refusal = this.of('refuse')[0]?.refusal;
+    return refusal === undefined ? 'not refused' : explain(this.keeper.present, refusal);
   }
 
   get speaks(): boolean {
@@ -95,9 +97,9 @@ class Bench {
 describe('a new cluster', () => {
   test('empty disks make no roster, and say that all are empty once they know that', () => {
     const a = new Bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE);
-    expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining('acceptors 3 have not told it') });
+    expect(a.keeper.standing).toMatchObject({ refusal: { kind: 'empty-disk', unheard: [3] } });
     expect(a.answer(3, NONE).of('persist')).toEqual([]);
-    expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining('all first acceptors have empty disks') });
+    expect(a.keeper.standing).toMatchObject({ refusal: { kind: 'all-disks-empty' } });
   });
 
   test('an empty disk takes the roster from init, or from an acceptor that init has reached', () => {
@@ -199,19 +201,19 @@ describe('disks that are refused', () => {
     const foreign: Roster = { kind: 'complete', disks: new Map([...DISKS].map(([id, d]) => [id, `x${d}`])) };
     const a = new Bench(1).start(stored(COMPLETE)).answer(2, foreign, undefined, { disk: 'xd2' });
     expect(a.reason).toBe('not refused');
-    expect(a.of('note').map((e) => e.note.kind)).toEqual(['stranger']);
+    expect(a.of('note').map((e) => e.note.kind)).toEqual(['foreign']);
     a.answer(3, foreign, undefined, { disk: 'xd3' });
-    expect(a.reason).toMatch(/acceptors 2, 3 have named another roster .* Either this disk .* or theirs do/);
+    expect(a.of('refuse')).toMatchObject([{ refusal: { kind: 'outnumbered', others: [2, 3] } }]);
   });
 
   test('a disk without a roster, when another knows the roster complete', () => {
     const b = new Bench(2).start(EMPTY_ROSTER_STATE).answer(1, COMPLETE);
-    expect(b.reason).toContain('older than it once was');
+    expect(b.of('refuse')).toMatchObject([{ refusal: { kind: 'lost-roster' } }]);
   });
 
   test('a disk without a roster, when another remembers a start of it: only a disk with the roster is remembered', () => {
     const b = new Bench(2).start(EMPTY_ROSTER_STATE).answer(1, PENDING, { start: 0, draw: 3, position: -1 });
-    expect(b.reason).toContain('acceptor 1 remembers start 0 of it, which held the roster');
+    expect(b.reason).toContain('acceptor 1 remembers start 0 of it, but this data directory is empty');
   });
 });
 
@@ -245,7 +247,7 @@ describe('starts', () => {
     expect(a.speaks).toBe(false);
     expect(a.keeper.standing).toEqual({
       kind: 'waiting',
-      why: 'waiting until one of acceptors 2, 3 has stored start 5',
+      refusal: { kind: 'starting', step: 'waiting until one of acceptors 2, 3 has stored start 5' },
     });
   });
 
@@ -404,7 +406,9 @@ describe('the learners of a restarted acceptor', () => {
     const a = restarted([1, 2, 3, 4].slice(0, recorded));
     for (let id = 1; id < needed; id++) a.greet(id).greet(id);
     expect(a.after(86_400_000).speaks).toBe(false);
-    expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining(`synodctl learner forget ${needed}`) });
+    expect(a.keeper.standing).toMatchObject({
+      refusal: { kind: 'too-few-learners', missing: expect.arrayContaining([needed]) },
+    });
     expect(a.greet(needed).speaks).toBe(true);
   });
 

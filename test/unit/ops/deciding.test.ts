@@ -13,7 +13,7 @@ import { marked } from '../../../shared/ops/later.ts';
 import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/ops/endpoints.ts';
-import { emptyDisk, whySpare } from '../../../shared/membership/refusals.ts';
+import { explain, standbyRefusal } from '../../../shared/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import { diskOf, firstOf, memberOf } from '../acceptor/reconfiguration/support.ts';
@@ -405,20 +405,23 @@ describe('the first line of status', () => {
     const members = cluster({ down }).map((member): Member => {
       const { said } = member;
       if (typeof said === 'string' || said.role !== 'acceptor') return member;
-      const status = { ...said.status, speaks: false, silentBecause: emptyDisk(others) };
+      const status = { ...said.status, speaks: false, refusal: others === '' ? 'all-disks-empty' : 'empty-disk' };
       return { ...member, said: { ...said, status } };
     });
     expect(decidingOf(members).summary).toBe(`NO QUORUM: ${text}; nothing can be chosen`);
   });
 
   test('tells an acceptor that has lost its disk from a silent one', () => {
-    const silentBecause = whySpare({ acceptor: 3, disk: 'new' }, undefined, 'It is empty.');
     const summary = (world: World): string =>
       decidingOf(
         cluster(world).map((member): Member => {
           if (member.place.address !== 'acceptor-3:7000') return member;
           const said = member.said as Said;
-          return { ...member, spare: 'lost', said: { ...said, status: { ...said.status, silentBecause } } as Said };
+          return {
+            ...member,
+            spare: 'lost',
+            said: { ...said, status: { ...said.status, refusal: 'lost-disk' } } as Said,
+          };
         }),
       ).summary;
     expect(summary({})).toBe('OK: values can be chosen, although acceptor 3 has lost its disk');
@@ -435,13 +438,16 @@ describe('the first line of status', () => {
     const later = successorOf(firstOf(), { ...firstOf(), members });
     const asked = cluster({}).flatMap(({ place, id, said }) => {
       if (place.role !== 'acceptor') return [];
+      const third = { acceptor: 3, disk: diskOf(3) };
+      const refusal = standbyRefusal(third, [later]);
       const status = {
         ...(said as Said).status,
         links: [],
         introduction: { disk: Buffer.from(diskOf(id), 'hex') },
         process: { notReady: [], configuration: writeConfiguration(later) },
         speaks: id !== 3,
-        silentBecause: id === 3 ? whySpare({ acceptor: 3, disk: diskOf(3) }, later) : '',
+        silentBecause: id === 3 ? explain(third, refusal) : '',
+        refusal: id === 3 ? refusal.kind : undefined,
       };
       return marked({ place, id, said: { role: 'acceptor', status, logs: [] } as unknown as Said }, later);
     });
@@ -624,7 +630,7 @@ describe('a member that does not answer', () => {
     const members = cluster(world).filter(({ absent }) => absent === undefined);
     const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
     const sound = members[0]!.said as Said;
-    const status = { ...sound.status, speaks: false, silentBecause: 'make this one a member in its place' };
+    const status = { ...sound.status, speaks: false, refusal: 'lost-disk' };
     const all = withConfigured([...members, { place, id: 3, said: { ...sound, status } as Said, spare: 'lost' }], ALL);
     expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.spare).toBeUndefined();
     expect(decidingOf(all).summary).toBe(`OK: values can be chosen${flaw}`);

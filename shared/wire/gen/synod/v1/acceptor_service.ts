@@ -163,7 +163,11 @@ export interface AcceptorServiceStatusResponse {
   queues: Queue[];
   links: Link[];
   header: Header | undefined;
-  activity: Activity | undefined;
+  activity:
+    | Activity
+    | undefined;
+  /** The reason for programs, such as `empty-disk`, `lost-disk` or `disk-stalled`; absent while it speaks. */
+  refusal?: string | undefined;
 }
 
 export interface AcceptorServiceLogsRequest {
@@ -1130,6 +1134,7 @@ function createBaseAcceptorServiceStatusResponse(): AcceptorServiceStatusRespons
     links: [],
     header: undefined,
     activity: undefined,
+    refusal: undefined,
   };
 }
 
@@ -1164,6 +1169,9 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
     }
     if (message.activity !== undefined) {
       Activity.encode(message.activity, writer.uint32(82).fork()).join();
+    }
+    if (message.refusal !== undefined) {
+      writer.uint32(98).string(message.refusal);
     }
     return writer;
   },
@@ -1259,6 +1267,14 @@ export const AcceptorServiceStatusResponse: MessageFns<AcceptorServiceStatusResp
             }
 
             message.activity = Activity.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.refusal = reader.string();
             continue;
           }
         }
