@@ -75,7 +75,7 @@ export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
 function scanFlags(): string[] {
   // Programs that embed Synod may be tested by a Jest that has no `import.meta.resolve`.
   const commonJs = pathToFileURL(createRequire(import.meta.url).resolve('lmdb'));
-  return ['--input-type=module', '-e', SCAN, new URL('../../process/node-index.js', commonJs).href];
+  return ['--input-type=module', '-e', SCAN, new URL('../node-index.js', commonJs).href];
 }
 
 export class ScannedRows extends LmdbRows {
