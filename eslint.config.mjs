@@ -108,10 +108,13 @@ export default defineConfig(
     rules: { 'no-restricted-imports': ['error', { patterns: [{ regex: '^[^.]', message: RELATIVE_ONLY }] }] },
   },
   {
-    files: ['shared/journal/**/*.ts'],
+    files: ['shared/journal/**/*.ts', 'shared/base/sha256.ts'],
     rules: {
-      // crc32 is the one thing that is worth taking from Node here: it runs at the speed of memory.
-      'no-restricted-imports': ['error', { patterns: [{ regex: '^(?!node:zlib$)[^.]', message: RELATIVE_ONLY }] }],
+      // crc32 and SHA-256 are pure functions, and Node has them at the speed of memory.
+      'no-restricted-imports': [
+        'error',
+        { patterns: [{ regex: '^(?!node:(zlib|crypto)$)[^.]', message: RELATIVE_ONLY }] },
+      ],
     },
   },
   {

@@ -2,7 +2,6 @@
 import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
 import { pause } from '../../shared/reconfiguration/peer.ts';
-import { listen } from '../../shared/rpc/admin.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { commonSettings } from '../../shared/host/settings.ts';
 import { duration, hostPort, optional, text } from '../../shared/process/config/values.ts';
@@ -60,7 +59,7 @@ runMain(async () => {
     clock: realClock,
     log,
   });
-  await listen(serverOf(scaler, tls, log), config.http);
+  await serverOf(scaler, tls, log).listen(config.http, '--http');
   for (;;) {
     await scaler.round();
     await pause(realClock, ROUND_MS);

@@ -6,14 +6,12 @@
  *
  * One set of readiness checks feeds `/readyz`, gRPC health and `Status`.
  */
-import { createHash } from 'node:crypto';
 import { memoryOf } from '../base/budget.ts';
 import type { Memory } from '../base/budget.ts';
 import { Scheduler } from '../base/scheduler.ts';
 import { timingOf } from '../base/timing.ts';
 import type { Timing } from '../base/timing.ts';
 import { shortened, SynodError } from '../base/errors.ts';
-import { useNativeSha256 } from '../base/sha256.ts';
 import { quorumOf } from '../membership/configuration.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
@@ -163,7 +161,6 @@ export class Host {
     const { header, config, ports } = options;
     const { log, clock = realClock } = ports;
     // Every role hashes whole values at fast ballots.
-    useNativeSha256((bytes) => createHash('sha256').update(bytes).digest());
     this.#options = options;
     this.header = { ...header };
     this.#quorum = options.quorum;
@@ -279,6 +276,8 @@ export class Host {
       status,
       eventLoop: this.eventLoop,
       log,
+      memory: this.memory,
+      timing: this.timing,
       secured: this.membership.pages,
     });
   }

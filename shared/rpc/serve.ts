@@ -16,8 +16,7 @@ import { connectionLimits } from './descriptors.ts';
 import { Guard } from './guard.ts';
 import type { GuardOptions } from './guard.ts';
 import { Health } from './health.ts';
-import { Http1 } from './http1.ts';
-import type { Http1Listener } from './http1.ts';
+import type { HttpServer } from './http.ts';
 import type { BidiHandler, ServedService, ServerStreamHandler, UnaryHandler } from './methods.ts';
 import { addReflection } from './reflection.ts';
 
@@ -62,7 +61,7 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   /** Whether a caller gets a place although all are taken. Default: none does. */
   readonly hasPlace?: GrpcServerOptions['hasPlace'];
   /** Answers callers that speak HTTP/1, with the methods of this server at hand. Default: they are refused. */
-  readonly http1?: ((routes: ReadonlyMap<string, Route>) => Http1Listener) | undefined;
+  readonly http1?: ((routes: ReadonlyMap<string, Route>) => HttpServer) | undefined;
 }
 
 export interface RunningServer {
@@ -88,13 +87,11 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
   const { around = (_path: string, route: Route): Route => route, secured, room = new Room(), http1 } = options;
   const limits = limitsOf(options, ageMsMax);
-  const { requestMsMax, stallMsMax, unfinishedBytesMax: answerBytesMax } = limits;
+  const { unfinishedBytesMax: answerBytesMax } = limits;
   const routes = new Map<string, Route>();
-  const pages =
-    http1 && new Http1(http1(routes), { requestMsMax, stallMsMax, answerBytesMax }, room, secured?.callerOf);
+  const pages = http1?.(routes);
   const server = serverOf(options, { routes, limits, room, ...(pages && { onHttp1: pages.take.bind(pages) }) });
   const countRefusal = server.countRefusal.bind(server);
-  if (pages !== undefined) pages.onEnded = countRefusal;
   const guard = new Guard({
     toStatus: statusOf,
     callsMax: 10_000,
@@ -125,7 +122,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
       },
       Math.max(0, graceMs - LAST_WORDS_MS),
     );
-    pages?.close();
+    pages?.drain();
     await server.close(graceMs);
     clearTimeout(late);
   };

@@ -2,37 +2,35 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { IncomingMessage, Server } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { connect } from 'node:net';
-import type { AddressInfo, Socket } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { issue } from '../../services/cli/cert/authority.ts';
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import { PAUSE_MS, towardsOperator, waitToStop } from '../../services/scaler/hook.ts';
 import { serverOf } from '../../services/scaler/port.ts';
 import type { ScalerTls } from '../../services/scaler/port.ts';
+import type { HttpServer } from '../../shared/rpc/http.ts';
 import { Identities } from '../../shared/rpc/tls/identity.ts';
 import { authorityOf, rightPair, WRONG } from '../hostile/certificates.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { until } from '../support/until.ts';
 
 const CLUSTER = 'test';
 const identities = new Identities(CLUSTER);
 const dir = mkdtempSync(join(tmpdir(), 'synod-scaler-'));
 let authority: Pair;
-let server: Server | undefined;
+let server: HttpServer | undefined;
 let files = 0;
 
 beforeAll(async () => {
   authority = await authorityOf(CLUSTER);
 });
-afterEach(() => server?.close().closeAllConnections());
+afterEach(() => server?.close());
 afterAll(() => rmSync(dir, { recursive: true }));
 
 const right = (name: string): Promise<Pair> => rightPair(authority, CLUSTER, name);
@@ -49,24 +47,27 @@ function filesOf({ certificate, key }: Pair, revoked = 'client/old'): ScalerTls[
   return { cert: fileOf(certificate), key: fileOf(key), ca: fileOf(ca) };
 }
 
-/** A scaler that lets everybody go, once `decided` resolves. */
-async function scalerWith(own: ScalerTls['files'], decided?: Promise<unknown>) {
+/** A scaler that lets everybody go. */
+async function scalerWith(own: ScalerTls['files']) {
   const asked: number[] = [];
   const mayStop = async (id: number) => {
     asked.push(id);
-    await decided;
     return { kind: 'go' } as const;
   };
   server = serverOf({ trouble: undefined, mayStop }, { files: own, identities }, silentLog);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  return { asked, port: (server.address() as AddressInfo).port };
+  await server.listen({ host: '127.0.0.1', port: 0 }, '--http');
+  return { asked, port: server.port };
 }
 
 /** The hook of acceptor 1, whose pauses pass at once. */
-function hook(port: number, own: ScalerTls['files']): Promise<string | undefined> {
+function hook(port: number, own: ScalerTls['files'], onPause?: () => void): Promise<string | undefined> {
   class HastyClock extends ManualClock {
     override after(ms: number, callback: () => void): () => void {
-      if (ms === PAUSE_MS) setImmediate(() => this.advance(ms));
+      if (ms === PAUSE_MS)
+        setImmediate(() => {
+          onPause?.();
+          this.advance(ms);
+        });
       return super.after(ms, callback);
     }
   }
@@ -99,13 +100,12 @@ test('the hook tries again if its files cannot be used', async () => {
   const { port } = await scalerWith(filesOf(await right('operator/scaler')));
   const pair = await right('acceptor');
   const own = filesOf({ ...pair, key: (await right('acceptor')).key });
-  const answer = hook(port, own);
-  // The first question fails before the second connects.
-  let connections = 0;
-  server?.on('connection', () => {
-    if (++connections === 2) writeFileSync(own.key!, pair.key);
+  let pauses = 0;
+  const answer = await hook(port, own, () => {
+    pauses++;
+    writeFileSync(own.key!, pair.key);
   });
-  expect([await answer, connections > 1]).toEqual([undefined, true]);
+  expect([answer, pauses]).toEqual([undefined, 1]);
 });
 
 test('nobody but that acceptor is heard, and probes need no certificate', async () => {
@@ -134,67 +134,12 @@ test.each([
 });
 
 test('the hook does not believe a server without TLS', async () => {
-  server = createServer((_, response) => response.end('ok'));
+  const server = createServer((_, response) => response.end('ok'));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   expect(await hook(port, filesOf(await right('acceptor')))).toMatch('the scaler does not answer: ');
+  server.close();
 });
-
-test.each<readonly [string, boolean]>([
-  ['a flood of strangers does not push out the question of an acceptor', false],
-  // Only Linux has further loopback addresses by itself.
-  ...(process.platform === 'linux' ? [['nor does that of another pod with the same certificate', true] as const] : []),
-])('%s', async (_, isOfPod) => {
-  let decide = (_value?: unknown): void => undefined;
-  const decided = new Promise((resolve) => (decide = resolve));
-  const { port, asked } = await scalerWith(filesOf(await right('operator/scaler')), decided);
-  const pair = await right('acceptor');
-  const flooder = isOfPod ? { localAddress: '127.0.0.2', cert: pair.certificate, key: pair.key } : {};
-  const answer = ask(port, '/may-stop/1', pair).catch(() => 'pushed out');
-  await until(() => asked.length === 1);
-  // Each asks, so that it does not give way as an idle one, and stays.
-  for (let i = 0; i < 70; i++) {
-    const options = { host: '127.0.0.1', port, rejectUnauthorized: false, ...flooder };
-    const socket = connectTls(options);
-    socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
-    await once(socket, 'data');
-  }
-  decide();
-  expect(await answer).toBe('200 ok');
-});
-
-// Only Linux has further loopback addresses by itself.
-(process.platform === 'linux' ? test : test.skip)(
-  'a certificate with most connections gives way before a probe, also to unfinished handshakes from ten addresses',
-  async () => {
-    const { port } = await scalerWith(filesOf(await right('operator/scaler')));
-    const { certificate: cert, key } = await right('acceptor/1');
-    const options = { host: '127.0.0.1', port, rejectUnauthorized: false };
-    const alive = async (socket: Socket): Promise<boolean> => {
-      socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
-      return new Promise((resolve) => socket.once('data', () => resolve(true)).once('close', () => resolve(false)));
-    };
-    server!.keepAliveTimeout = 0;
-    const own: Socket[] = [];
-    while (own.length < 60) {
-      own.push(connectTls({ ...options, cert, key }));
-      expect(await alive(own.at(-1)!)).toBe(true);
-    }
-    const accepted = async (localAddress: string): Promise<Socket> => {
-      const socket = connect({ ...options, localAddress }).on('error', () => undefined);
-      await Promise.all([once(server!, 'connection'), once(socket, 'connect')]);
-      return socket;
-    };
-    const probe = await accepted('127.0.0.1');
-    const others: Socket[] = [];
-    for (let i = 2; i < 12; i++) others.push(await accepted(`127.0.0.${i}`));
-    const isAlive = !probe.destroyed && (await alive(connectTls({ ...options, socket: probe })));
-    for (const socket of others) socket.destroy();
-    expect(isAlive).toBe(true);
-    // 71 connections have come for 64 places.
-    await until(() => own.filter(({ destroyed }) => destroyed).length === 7);
-  },
-);
 
 test('the scaler does not start with a certificate that is only for clients', async () => {
   await expect(scalerWith(filesOf(await right('operator/ann')))).rejects.toThrow(

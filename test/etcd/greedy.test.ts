@@ -18,12 +18,14 @@ import { StorePlaces } from '../../services/learner/etcd/store-places.ts';
 import { Shares } from '../../shared/base/shares.ts';
 import { GaveWay } from '../../shared/rpc/server/limits.ts';
 import { realClock } from '../../shared/process/clock.ts';
-import { Room } from '../../shared/rpc/server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { errorReader } from '../../shared/rpc/call-error.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
 import { CallContext } from '../../shared/rpc/context.ts';
-import { Unread } from '../../shared/rpc/http1.ts';
+import { Exchange } from '../../shared/rpc/http.ts';
+import { memoryOf } from '../../shared/base/budget.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { silentLog } from '../support/silent-log.ts';
 import { STORE_KEY_BYTES_MAX } from '../../shared/kv/rows.ts';
 import { namesOf } from '../../shared/kv/users.ts';
 import { AuthService, KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -416,8 +418,8 @@ test('an answer above 32 MiB is not turned into JSON', () => {
     const request = new IncomingMessage(new Socket());
     const response = new ServerResponse(request);
     const method = { ...METHODS.get('/v3/kv/range')!, write: () => [] };
-    const unread = new Unread(Infinity, new Room(), 'caller');
-    new HttpCall(request, response, { method, identity: undefined, isStream: false, unread }).respond(
+    const resources = { memory: memoryOf(2 ** 30, silentLog, realClock), timing: DEFAULT_TIMING };
+    new HttpCall(new Exchange(request, response, undefined, resources), method, false).respond(
       Buffer.allocUnsafe(bytes),
     );
     response.emit('close');

@@ -5,6 +5,7 @@ import { storeServing } from '../../services/learner/etcd/services.ts';
 import { numberOf, ServedStore } from '../../services/learner/etcd/served-store.ts';
 import type { StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import type { StoreNode } from '../../services/learner/etcd/node.ts';
+import { Scheduler } from '../../shared/base/scheduler.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { serve } from '../../shared/rpc/serve.ts';
 import type { RunningServer, ServeOptions } from '../../shared/rpc/serve.ts';
@@ -14,6 +15,7 @@ import { silentLog } from '../support/silent-log.ts';
 import { StoreLog } from '../support/store-log.ts';
 
 const noMetrics = { contentType: 'text/plain', scrape: () => Promise.resolve('') };
+const scheduler = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });
 
 export class LocalStore {
   readonly address: string;
@@ -50,7 +52,7 @@ export class LocalStore {
     const status = { storeBytes: () => 0, applied: () => learner.end, leader: () => served.identity.member, deafness };
     const server = await serve({
       ...storeServing(served, status),
-      http1: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined),
+      http1: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined, { log: silentLog, scheduler }),
       address: '127.0.0.1:0',
       facing: 'clients',
       ...door,

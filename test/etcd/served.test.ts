@@ -2,8 +2,8 @@
  * Goal: what etcd's server does for its clients beyond single calls: locks, elections, watches, JSON, limits. Method: the services of a learner
  * on a log in memory, called over real sockets. What single calls answer is compared with etcd itself (differential.test.ts).
  */
-import { IncomingMessage, request as httpRequest, ServerResponse } from 'node:http';
-import { connect, Socket } from 'node:net';
+import { request as httpRequest } from 'node:http';
+import { connect } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
@@ -28,7 +28,6 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { takePlace, waitForTurn } from '../../services/learner/etcd/line.ts';
 import { ServedStore } from '../../services/learner/etcd/served-store.ts';
@@ -38,8 +37,6 @@ import { Permits } from '../../shared/kv/rights.ts';
 import { KIND } from '../../shared/kv/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { CallContext } from '../../shared/rpc/context.ts';
-import { Room } from '../../shared/rpc/server/relief.ts';
-import { Unread } from '../../shared/rpc/http1.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
@@ -946,43 +943,6 @@ describe('HTTP/1 at the same port', () => {
       status: 400,
       body: expect.stringContaining('more than 1000 messages') as unknown,
     });
-  });
-
-  test('bodies that never end make room for others', async () => {
-    const [host, port] = store.address.split(':');
-    const size = 2 * 1024 * 1024;
-    const head = `POST /v3/kv/range HTTP/1.1\r\nhost: x\r\ncontent-length: ${size}\r\n\r\n`;
-    const sockets = Array.from({ length: 40 }, () => connect(Number(port), host).on('error', () => undefined));
-    const ended = sockets.map((socket) => new Promise((resolve) => void socket.on('close', resolve).resume()));
-    for (const socket of sockets) socket.write(head + ' '.repeat(size - 10));
-    // Only 32 have room.
-    await Promise.any(ended);
-    expect(await post('/v3/kv/range', { key: base64('a'.repeat(1_000)) })).toMatchObject({ status: 200 });
-    for (const socket of sockets) socket.destroy();
-  });
-
-  test('refuses answers while too many wait to be taken, but not for those of one other caller', () => {
-    const room = new Room();
-    const of = (caller: string): Unread => new Unread(100, room, caller);
-    const [unread, other, third] = [of('a'), of('b'), of('c')];
-    const answer = (): number => {
-      const request = new IncomingMessage(new Socket());
-      const response = new ServerResponse(request);
-      const method = METHODS.get('/v3/kv/range')!;
-      new HttpCall(request, response, { method, identity: undefined, isStream: false, unread }).respond(
-        Buffer.from([0x20, 1]),
-      );
-      response.emit('close');
-      return response.statusCode;
-    };
-    expect([answer(), answer()]).toEqual([200, 200]);
-    // At another port of the same process.
-    other.hold(99);
-    expect([other.hold(1) === undefined, answer()]).toEqual([false, 200]);
-    third.hold(50);
-    expect(answer()).toBe(503);
-    other.release(99);
-    expect(answer()).toBe(200);
   });
 
   test('half a request holds up nobody', async () => {

@@ -8,7 +8,7 @@ import { HOST } from '../../../shared/client/local-ports.ts';
 import { readTls } from '../../../shared/client/places.ts';
 import { listens } from '../../../shared/rpc/listens.ts';
 import { securedBy } from '../../../shared/client/tls.ts';
-import { listen } from '../../../shared/rpc/admin.ts';
+import type { HttpHandler } from '../../../shared/rpc/http.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';
 import { VERSION } from '../../../shared/process/version.ts';
 import type { Log } from '../../../shared/base/log.ts';
@@ -112,11 +112,13 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const login = loginOf({ rights, token: options.token, users: usersOf(https, env) });
   const answers = new Answers({ ...LIMITS, ...options.limits }, log);
   const site = new Site(options, { session, routes: new Map(Object.entries(routes)), login, answers });
-  const server = serverFor(https, log, (request, response) => void site.serve(request, response));
-  const port = await listen(server, { host, port: options.port }, '--listen');
+  const otherwise: HttpHandler = ({ request, response }) => void site.serve(request, response);
+  const server = serverFor(https, { routes: {}, otherwise, log });
+  await server.listen({ host, port: options.port }, '--listen');
+  const { port } = server;
   const close = async (): Promise<void> => {
     stop.abort();
-    server.close().closeAllConnections();
+    server.close();
     await within(realClock, ACTS_MS, answers.actsEnded());
     for (const result of await Promise.allSettled(undos.map(async (undo) => undo())))
       if (result.status === 'rejected') log.error({ error: messageOf(result.reason) }, 'a fault could not be undone');

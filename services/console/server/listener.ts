@@ -1,18 +1,13 @@
-/** The console's port: HTTP or HTTPS, with the same bounds as the HTTP port of a member. */
+/** The console's port: HTTP or HTTPS, and the certificates of its users. */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { RequestListener, Server } from 'node:http';
-import { createServer as createTlsServer } from 'node:https';
-import type { Duplex } from 'node:stream';
-import type { TlsOptions } from 'node:tls';
+import type { TlsOptions, TLSSocket } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { boundHandshakes, FULL_HANDSHAKES } from '../../../shared/rpc/server/handshakes.ts';
-import { boundCallers } from '../../../shared/rpc/admin.ts';
-import { BOUNDED, inOrder } from '../../../shared/rpc/http-server.ts';
+import { FULL_HANDSHAKES } from '../../../shared/rpc/server/handshakes.ts';
+import { HttpServer } from '../../../shared/rpc/http.ts';
+import type { HttpOptions } from '../../../shared/rpc/http.ts';
 import { Certificates } from '../../../shared/rpc/tls/certificates.ts';
 import { Identities } from '../../../shared/rpc/tls/identity.ts';
-import type { Log } from '../../../shared/base/log.ts';
 import type { CertifiedUsers } from './login.ts';
 import type { Setting } from './route.ts';
 
@@ -24,30 +19,20 @@ export interface Https {
   readonly users?: { readonly ca: string; readonly cluster: string; readonly idForm?: string } | undefined;
 }
 
-const CONNECTIONS_MAX = 256;
-/** Milliseconds. They limit the arrival of a request, and not its answer. */
-const TIMEOUTS = { headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 2_000 };
-
 /** A server that does not listen yet. Throws a SynodError if the files of `https` cannot be used. */
-export function serverFor(https: Https | undefined, log: Log, listener: RequestListener): Server {
-  const server = https === undefined ? createServer({ ...BOUNDED, ...TIMEOUTS }) : secureServer(https, log);
-  server.on('request', inOrder(listener));
-  boundCallers(server, undefined, CONNECTIONS_MAX);
-  return server;
-}
-
-function secureServer({ cert, key, users }: Https, log: Log): Server {
-  const accepted = new Set<Duplex>();
+export function serverFor(https: Https | undefined, site: HttpOptions): HttpServer {
+  if (https === undefined) return new HttpServer(site);
+  const { cert, key, users } = https;
+  const { log } = site;
   const certificates = withOwnNames(
     () =>
       new Certificates({
         files: { cert, key, clientsCa: users?.ca },
         use: 'server',
         onRenewed: () => {
-          server.setSecureContext(tls());
+          server.renew();
           // A connection is checked only in its handshake, against the authorities that held when it was accepted.
-          if (users !== undefined && !certificates.clientsCa.equals(authorities))
-            for (const socket of accepted) socket.destroy();
+          if (users !== undefined && !certificates.clientsCa.equals(authorities)) server.disconnect();
           authorities = certificates.clientsCa;
         },
         onTrouble: (error) => {
@@ -59,7 +44,7 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
     if (error !== undefined) log.warn({ error: ownNames(error) }, 'browsers will probably refuse the certificate');
   });
   let authorities: Buffer = certificates.clientsCa;
-  const tls = (): TlsOptions => ({
+  const options = (): TlsOptions => ({
     cert: certificates.own?.cert,
     key: certificates.own?.key,
     minVersion: 'TLSv1.3',
@@ -67,15 +52,13 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
     // The login refuses, and says why. Probes have no certificate.
     ...(users === undefined ? {} : { ca: certificates.clientsCa, requestCert: true, rejectUnauthorized: false }),
   });
-  const server = createTlsServer({ ...BOUNDED, ...TIMEOUTS, handshakeTimeout: 10_000, ...tls() });
-  boundHandshakes(server);
-  server.prependListener('secureConnection', (socket) => {
-    if (!socket.authorized || certificates.admits(socket)) return;
+  const admits = (socket: TLSSocket): boolean => {
+    if (!socket.authorized || certificates.admits(socket)) return true;
     log.warn({ peer: socket.remoteAddress }, 'a connection is closed: its certificate is revoked');
-    socket.destroy();
-  });
-  server.on('connection', (socket) => accepted.add(socket.once('close', () => accepted.delete(socket))));
-  return server.once('close', () => certificates.close());
+    return false;
+  };
+  const server = new HttpServer({ ...site, tls: { options, admits }, onClose: () => certificates.close() });
+  return server;
 }
 
 /** `Certificates` names the settings of a member. */

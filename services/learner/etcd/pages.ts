@@ -1,5 +1,6 @@
 /** What monitors of etcd ask for by HTTP. */
-import type { Page, Pages } from './gateway.ts';
+import type { Page } from '../../../shared/rpc/http.ts';
+import type { Pages } from './gateway.ts';
 import { ETCD_VERSION } from './maintenance.ts';
 import type { HealthCheck, ServedStore } from './served-store.ts';
 

@@ -128,7 +128,6 @@ export class TlsMembership implements Membership {
   get pages(): SecuredPages {
     return {
       tls: () => this.#server('clients'),
-      callerOf: (socket) => callerOf(this.#client(socket)),
       whyNot: (socket) => {
         const known = this.#client(socket);
         return 'unknown' in known ? known.unknown : undefined;

@@ -8,7 +8,6 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { Connection } from '../../../shared/rpc/server/connection.ts';
 import { PREFACE } from '../../../shared/rpc/server/frames.ts';
 import { reset } from '../../../shared/rpc/server/reset.ts';
-import { Http1 } from '../../../shared/rpc/http1.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from '../../unit/rpc/server/certificate.ts';
 import { makeHub } from '../../unit/rpc/server/fake-caller.ts';
@@ -62,19 +61,6 @@ onLinux.each([
     socket.write('stallMsMax' in limits ? MUCH.subarray(0, 500_000) : MUCH);
     const end = (): void => {
       for (let i = 0; i < 5; i++) connection.tick(performance.now() + i * 60_000);
-    };
-    expect(await isKeptAfter(socket, end)).toBe(false);
-  });
-
-  test('so is that of a caller by HTTP/1 that takes nothing', async () => {
-    const socket = await accepted(isTls, 'GET / HTTP/1.1\r\nhost: x\r\n\r\n');
-    const limits = { requestMsMax: 60_000, stallMsMax: 20_000, answerBytesMax: 100 };
-    const http1 = new Http1((_, response) => response.end(MUCH), limits);
-    cleanups.push(() => http1.close());
-    http1.take(socket, undefined);
-    await until(() => socket.writableLength > 0);
-    const end = (): void => {
-      for (let i = 0; i < 2; i++) http1.look(performance.now() + i * 60_000);
     };
     expect(await isKeptAfter(socket, end)).toBe(false);
   });

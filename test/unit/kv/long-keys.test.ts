@@ -1,13 +1,8 @@
 /** Goal: what one command deletes is bounded in bytes, and older logs keep their results. Method: a store in memory with the longest keys. */
-import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import { useNativeSha256 } from '../../../shared/base/sha256.ts';
 import { KIND } from '../../../shared/kv/rows.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
-
-// As in a learner.
-useNativeSha256((bytes) => createHash('sha256').update(bytes).digest());
 
 const keyOf = (i: number, bytes = 1_891): Uint8Array => utf8(String(10_000 + i).padEnd(bytes));
 const put = (key: Uint8Array): Request => Request.fromPartial({ request: { $case: 'put', value: { key, lease: 1n } } });

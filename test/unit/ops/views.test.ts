@@ -9,10 +9,8 @@ import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { followLeases } from '../../../services/console/server/store/leases.ts';
 import { electionService } from '../../../services/learner/etcd/election.ts';
-import { gateway } from '../../../services/learner/etcd/gateway.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { lockService } from '../../../services/learner/etcd/lock.ts';
-import { pagesOf } from '../../../services/learner/etcd/pages.ts';
 import { streamRange } from '../../../services/learner/etcd/range-stream.ts';
 import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
@@ -113,31 +111,6 @@ test('a streamed range does not keep the keys of a part that waits for its reade
   expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
   stream.leave();
   await ended;
-});
-
-test('a page of health keeps neither its query while it waits, nor a request whose caller has left', async () => {
-  let answer: (why: string) => void;
-  const store = { whyUnhealthy: () => new Promise((resolve) => (answer = resolve)) };
-  const pages = pagesOf(store as never, undefined as never);
-  const health = (query: URLSearchParams): Promise<unknown> => {
-    given.push(new WeakRef(query));
-    return pages['/health']!(query);
-  };
-  const ask = (): void => {
-    const response = new EventEmitter();
-    given.push(new WeakRef(response));
-    const request = { headers: {}, socket: {}, url: '/health?a=b' };
-    gateway(new Map(), { '/health': health as never }, () => undefined)(
-      request as never,
-      response as never,
-      undefined,
-      {} as never,
-    );
-    response.emit('close');
-  };
-  ask();
-  expect([given.length, await stillKept()]).toEqual([2, 0]);
-  answer!('');
 });
 
 test('the console keeps no keys of a lease while it waits for other leases', async () => {

@@ -2,7 +2,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { connect } from 'node:net';
 import { serveAdmin } from '../../../shared/rpc/admin.ts';
 import type { AdminServer, Checks } from '../../../shared/rpc/admin.ts';
 import { everyMs } from '../../../shared/base/every.ts';
@@ -202,34 +201,6 @@ describe('the admin pages', () => {
     expect((await ask('/livez', 'POST')).code).toBe(405);
   });
 
-  test('are there for who asks, also while many connections say nothing', async () => {
-    const { address } = await serve({});
-    const silent = Array.from({ length: 100 }, () => connect(Number(address.split(':')[1]), '127.0.0.1'));
-    const closed = silent.map((socket) => new Promise((resolve) => socket.on('error', resolve).once('close', resolve)));
-    await Promise.all(silent.map((socket) => new Promise((resolve) => socket.once('connect', resolve))));
-    expect((await ask('/livez')).code).toBe(200);
-    // The first ones made room for the last.
-    await Promise.all(closed.slice(0, 36));
-    expect(silent.filter((socket) => !socket.destroyed).length).toBeGreaterThan(50);
-    for (const socket of silent) socket.destroy();
-  });
-
-  test('are there for who asks, also while others ask for the metrics a thousand times at once', async () => {
-    const metrics = new Metrics({ role: 'acceptor', id: 1 });
-    const { address } = await serve({}, metrics);
-    let read = 0;
-    metrics.gaugeOf('synod_read', 'A test', () => ++read);
-    const [host, port] = address.split(':');
-    const greedy = connect(Number(port), host).on('error', () => undefined);
-    const ended = new Promise((resolve) => greedy.resume().once('close', resolve));
-    greedy.write('GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n'.repeat(1_000));
-    await ended;
-    expect((await ask('/livez')).code).toBe(200);
-    const answers = await Promise.all(Array.from({ length: 100 }, () => metrics.scrape()));
-    expect(new Set(answers).size).toBe(1);
-    expect(read).toBeLessThan(5);
-  });
-
   test('readiness names the checks that fail', async () => {
     await serve({
       journal: () => true,
@@ -240,23 +211,6 @@ describe('the admin pages', () => {
     expect(await ask('/readyz')).toEqual({ code: 503, body: failed });
     expect((await ask('/readyz?verbose')).body).toBe(`[+] journal\n${failed}`);
     expect((await ask('/metrics')).body).toContain('synod_acceptor_ready{role="acceptor",id="1"} 0');
-  });
-
-  test('take a part of the time, however many ask whether the process is ready, and no answer is older than its question', async () => {
-    const looks: number[] = [];
-    let why: true | string = true;
-    await serve({
-      lag: () => {
-        const began = performance.now();
-        looks.push(began);
-        while (performance.now() < began + 10);
-        return why;
-      },
-    });
-    await Promise.all(Array.from({ length: 20 }, () => ask('/readyz')));
-    why = 'behind';
-    expect((await ask('/readyz')).code).toBe(503);
-    for (const [at, began] of looks.slice(1).entries()) expect(began - (looks[at] ?? 0)).toBeGreaterThan(35);
   });
 
   test('a process that is stopping is alive and not ready', async () => {

@@ -1,7 +1,7 @@
 /** Goal: a role that cannot listen is started again if the cause may pass. Method: the texts of Node's errors, and one real attempt. */
-import { createServer } from 'node:http';
 import { expect, test } from '@jest/globals';
-import { listen } from '../../../shared/rpc/admin.ts';
+import { HttpServer } from '../../../shared/rpc/http.ts';
+import { silentLog } from '../../support/silent-log.ts';
 import { bindError } from '../../../shared/rpc/bind-error.ts';
 
 test.each([
@@ -17,8 +17,8 @@ test.each([
 
 test('an address that this machine does not have may still come', async () => {
   // RFC 5737: no machine has it. Some are set to bind any address all the same.
-  const server = createServer();
-  const code = await listen(server, { host: '192.0.2.77', port: 0 }).then(
+  const server = new HttpServer({ routes: {}, log: silentLog });
+  const code = await server.listen({ host: '192.0.2.77', port: 0 }, '--http').then(
     () => 'bound',
     (error: unknown) => (error as { code: string }).code,
   );

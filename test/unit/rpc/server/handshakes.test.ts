@@ -106,7 +106,7 @@ test('the limit for certificates holds at the port for pages', async () => {
     status: () => ({}),
     eventLoop: { lagMs: 0 },
     log: silentLog,
-    secured: { tls: () => tls, callerOf: () => undefined, whyNot: () => undefined },
+    secured: { tls: () => tls, whyNot: () => undefined },
   });
   cleanups.push(() => admin.close());
   const codeOf = (shown: typeof own): Promise<number | undefined> =>

@@ -1,8 +1,6 @@
 /** Goal: over TLS, calls are as they are without. Method: a certificate made here, the client of grpc-js, and plain connections. */
 import { once } from 'node:events';
-import { createServer as createHttpsServer } from 'node:https';
 import { connect as connectPlain } from 'node:net';
-import type { AddressInfo } from 'node:net';
 import { Writable } from 'node:stream';
 import { connect, TLSSocket } from 'node:tls';
 import type { ConnectionOptions } from 'node:tls';
@@ -15,7 +13,6 @@ import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
 import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
 import type { GrpcServerOptions } from '../../../../shared/rpc/server/server.ts';
 import { boundWrites, LARGE_WRITERS_MAX } from '../../../../shared/rpc/server/tls-writes.ts';
-import { boundCallers } from '../../../../shared/rpc/admin.ts';
 import { grpcClient } from '../../../support/grpc-client.ts';
 import { testOfTwins, twinsAt } from '../../../support/twins.ts';
 import { until } from '../../../support/until.ts';
@@ -302,31 +299,6 @@ test.each([
   expect(received.equals(Buffer.concat([Uint8Array.of(0xe4), answer, answer]))).toBe(true);
   const pieces = writev.mock.calls.map(([chunks]) => Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)).length);
   expect([Math.max(...pieces), pieces.reduce((sum, bytes) => sum + bytes)]).toEqual([kib * 1_024, received.length]);
-});
-
-test.each([
-  ['an HTTPS port writes a large page in pieces, too', true, 1_024 * 1_024],
-  ['control: Node by itself writes it at once', false, 3_000_000],
-])('%s', async (_, isBounded, largest) => {
-  const server = createHttpsServer(certificate, ({ socket }) => socket.end(Buffer.alloc(3_000_000)));
-  if (isBounded) boundCallers(server, undefined);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const [write, writev] = (['_write', '_writev'] as const).map((name) =>
-    jest.spyOn(TLSSocket.prototype as Required<Writable>, name),
-  );
-  cleanups.push(
-    () => void server.close(),
-    () => void jest.restoreAllMocks(),
-  );
-  const { port } = server.address() as AddressInfo;
-  const socket = connect({ port, host: '127.0.0.1', servername: 'localhost', ca: certificate.cert });
-  socket.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n');
-  expect(Buffer.concat(await socket.toArray())).toHaveLength(3_000_000);
-  const whole = write!.mock.calls.map(([chunk]) => (chunk as Buffer).length);
-  const pieces = writev!.mock.calls.flatMap(([chunks]) =>
-    (chunks as { chunk: Buffer }[]).map(({ chunk }) => chunk.length),
-  );
-  expect(Math.max(...whole, ...pieces)).toBe(largest);
 });
 
 test('very many small writes that waited together are put into pieces in little time', async () => {

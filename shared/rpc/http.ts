@@ -1,0 +1,346 @@
+/**
+ * The one server for HTTP/1: the pages of a role, JSON at the port of a store, the console and the scaler. It listens on a port of its
+ * own, or takes connections that the gRPC server has accepted.
+ */
+import { createServer } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import type { AddressInfo, Socket } from 'node:net';
+import { Server as TlsServer } from 'node:tls';
+import type { TlsOptions, TLSSocket } from 'node:tls';
+import { memoryOf } from '../base/budget.ts';
+import type { Memory, Permit } from '../base/budget.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
+import { Fifo } from '../base/fifo.ts';
+import type { Log } from '../base/log.ts';
+import { Shortage } from '../base/shortage.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
+import type { Timing } from '../base/timing.ts';
+import { realClock } from '../process/clock.ts';
+import { hostPortText } from '../process/config/values.ts';
+import type { HostPort } from '../process/config/values.ts';
+import { bindError } from './bind-error.ts';
+import { boundHandshakes } from './server/handshakes.ts';
+import { peerOf } from './server/peer.ts';
+
+export interface Page {
+  /** Default 200. */
+  readonly code?: number;
+  /** Default plain text. */
+  readonly type?: string;
+  readonly body: string | Buffer;
+}
+
+/** Returns a page, or answers by itself and returns undefined. */
+export type HttpHandler = (exchange: Exchange) => Page | undefined | Promise<Page | undefined>;
+
+export interface HttpOptions {
+  /** By path. */
+  readonly routes: Readonly<Record<string, HttpHandler>>;
+  /** For all other paths. Default: 404. */
+  readonly otherwise?: HttpHandler;
+  readonly log: Log;
+  /** Default: no TLS. */
+  readonly tls?: HttpTls | undefined;
+  /** A role gives its own, and its timing. */
+  readonly memory?: Pick<Memory, 'requests' | 'answers'> | undefined;
+  readonly timing?: Timing | undefined;
+  /** Called once, when the server closes. */
+  readonly onClose?: () => void;
+}
+
+export interface HttpTls {
+  /** As they are now. */
+  readonly options: () => TlsOptions;
+  /** Whether a connection may go on after its handshake. Default: each may. */
+  readonly admits?: (socket: TLSSocket) => boolean;
+}
+
+/** Of a port of its own, so that descriptors are left for files. */
+const CONNECTIONS_MAX = 256;
+/** Requests that a connection may send before it has their answers. Node would keep any number. */
+const PIPELINED_MAX = 16;
+/** Of a program that is no role. */
+const MEMORY_BYTES = 256 * 1024 * 1024;
+/** What a request takes beyond its body. */
+const REQUEST_BYTES = 8 * 1024;
+/** Answers are written in pieces, because only the end of a write shows that a slow reader has not stalled. */
+const PIECE_BYTES = 128 * 1024;
+
+/** Listens at `address`, which `setting` names. Throws what `bindError` returns. */
+export async function serveHttp(options: HttpOptions, address: HostPort, setting = '--http'): Promise<HttpServer> {
+  const server = new HttpServer(options);
+  await server.listen(address, setting);
+  return server;
+}
+
+export class HttpServer {
+  readonly #options: HttpOptions;
+  readonly #resources: Resources;
+  readonly #server: Server;
+  /** Also those within their handshake, which Node's own list lacks. */
+  readonly #accepted = new Set<Socket>();
+  readonly #identities = new WeakMap<Socket, unknown>();
+  readonly #pipelined = new WeakMap<Socket, number>();
+  #state: 'new' | 'open' | 'closed' = 'new';
+
+  constructor(options: HttpOptions) {
+    const { log, tls, timing = DEFAULT_TIMING, memory = memoryOf(MEMORY_BYTES, log, realClock) } = options;
+    this.#options = options;
+    this.#resources = { memory, timing };
+    const limits = {
+      headersTimeout: Math.ceil(timing.stallMs),
+      requestTimeout: Math.ceil(timing.idleMs),
+      keepAliveTimeout: Math.ceil(timing.idleMs),
+      connectionsCheckingInterval: Math.ceil(timing.callMs),
+    };
+    this.#server =
+      tls === undefined
+        ? createServer(limits)
+        : createTlsServer({ ...limits, handshakeTimeout: timing.callMs, ...tls.options() });
+    if (this.#server instanceof TlsServer) boundHandshakes(this.#server);
+    this.#server.prependListener('secureConnection', (socket: TLSSocket) => {
+      if (tls?.admits?.(socket) === false) socket.destroy();
+    });
+    this.#server.on('connection', (socket: Socket) => {
+      // Finds out about a client that has vanished while nothing was sent to it.
+      socket.setKeepAlive(true, timing.stallMs);
+      this.#accepted.add(socket.once('close', () => this.#accepted.delete(socket)));
+    });
+    this.#server.on('request', (request, response) => this.#serveInOrder(request, response));
+  }
+
+  /** The port at which it listens. */
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  async listen({ host, port }: HostPort, setting: string): Promise<void> {
+    const shortage = new Shortage('connections for HTTP', this.#options.log, realClock);
+    this.#server.maxConnections = CONNECTIONS_MAX;
+    this.#server.on('drop', () => shortage.begin({ port, max: CONNECTIONS_MAX }));
+    this.#server.on('connection', () => shortage.end());
+    try {
+      await new Promise<void>((resolve, reject) => {
+        this.#server.on('error', reject).listen(port, host.replace(/^\[|\]$/g, ''), resolve);
+      });
+      this.#state = 'open';
+    } catch (error) {
+      this.close();
+      throw bindError(error, hostPortText({ host, port }), setting);
+    }
+  }
+
+  /** Serves a connection that another server has accepted and counts. It stays open while it is idle, as etcd's clients expect. */
+  take(socket: Socket, identity: unknown): void {
+    if (this.#state === 'closed') return void socket.destroy();
+    if (this.#state === 'new') {
+      this.#state = 'open';
+      this.#server.keepAliveTimeout = 0;
+      // Node looks after slow requests only from this event on.
+      this.#server.emit('listening');
+    }
+    this.#identities.set(socket, identity);
+    this.#server.emit('connection', socket);
+  }
+
+  /** New connections use the certificates of now. */
+  renew(): void {
+    const { tls } = this.#options;
+    if (tls !== undefined && this.#server instanceof TlsServer) this.#server.setSecureContext(tls.options());
+  }
+
+  /** Takes no more connections, and ends those without a request. */
+  drain(): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'closed';
+    this.#server.close();
+    this.#options.onClose?.();
+  }
+
+  /** Cuts off all connections. */
+  disconnect(): void {
+    for (const socket of this.#accepted) socket.destroy();
+  }
+
+  close(): void {
+    this.drain();
+    this.disconnect();
+  }
+
+  /** Node never closes a response that waits behind another when its connection ends, so nothing may be begun for it until then. */
+  #serveInOrder(request: IncomingMessage, response: ServerResponse): void {
+    const { socket } = request;
+    if (response.socket !== null) return void this.#serve(request, response);
+    const count = (more: number): number => {
+      const waiting = (this.#pipelined.get(socket) ?? 0) + more;
+      this.#pipelined.set(socket, waiting);
+      return waiting;
+    };
+    if (count(1) > PIPELINED_MAX) socket.destroy();
+    response.once('socket', () => {
+      count(-1);
+      // Node has yet to finish handing the socket over.
+      queueMicrotask(() => void this.#serve(request, response));
+    });
+  }
+
+  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { socket } = request;
+    if (socket.destroyed) return;
+    const { routes, log, otherwise = () => notFound(routes) } = this.#options;
+    this.#evictIfStalled(socket, response);
+    const exchange = new Exchange(request, response, this.#identities.get(socket), this.#resources);
+    const handler = (Object.hasOwn(routes, exchange.path) ? routes[exchange.path] : undefined) ?? otherwise;
+    try {
+      const page = await handler(exchange);
+      if (page !== undefined) exchange.send(page);
+    } catch (error) {
+      log.error({ path: exchange.path, error: messageOf(error) }, 'a page failed');
+      if (response.headersSent) response.destroy();
+      else exchange.send({ code: 500, body: 'an unexpected error; the log says more\n' });
+    }
+  }
+
+  /** The socket's timer runs out when nothing has moved. A quiet watch has nothing to send then, and stays. */
+  #evictIfStalled(socket: Socket, response: ServerResponse): void {
+    response.setTimeout(this.#resources.timing.stallMs, () => {
+      if (socket.writableLength === 0) return;
+      this.#options.log.warn({ peer: peerOf(socket) }, 'a client of HTTP is evicted: it took nothing of its answer');
+      socket.destroy();
+    });
+    // Before Node sets the timer of an idle connection.
+    response.prependOnceListener('finish', () => socket.setTimeout(0));
+    response.once('finish', () => {
+      if (this.#state === 'closed') socket.end();
+    });
+  }
+}
+
+function notFound(routes: HttpOptions['routes']): Page {
+  return { code: 404, body: `no such page; there are ${Object.keys(routes).join(', ')}\n` };
+}
+
+interface Resources {
+  readonly memory: Pick<Memory, 'requests' | 'answers'>;
+  readonly timing: Timing;
+}
+
+/** One request and its answer. Its memory is given back when the answer is sent or the client has left. */
+export class Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** What was given to `take` with the connection. */
+  readonly identity: unknown;
+  readonly path: string;
+  readonly query: URLSearchParams;
+  readonly #resources: Resources;
+  readonly #permits = new Set<Permit>();
+  /** Writes, of which the first is under way. */
+  readonly #writes = new Fifo<() => void>();
+
+  constructor(request: IncomingMessage, response: ServerResponse, identity: unknown, resources: Resources) {
+    const [path = '', query] = (request.url ?? '').split('?', 2);
+    this.request = request;
+    this.response = response;
+    this.identity = identity;
+    this.path = path;
+    this.query = new URLSearchParams(query);
+    this.#resources = resources;
+    response.once('close', () => {
+      for (const permit of this.#permits) permit.release();
+    });
+  }
+
+  /** Whether answers that clients have not taken leave memory for one more of this size. */
+  canAnswer(bytes: number): boolean {
+    if (bytes <= PIECE_BYTES) return true;
+    const permit = this.#resources.memory.answers.tryTake(bytes);
+    permit?.release();
+    return permit !== undefined;
+  }
+
+  /** Admits and reads the body. Throws INVALID_ARGUMENT if it is too long, and RESOURCE_EXHAUSTED without memory for it. */
+  async body(client: string, bytesMax: number): Promise<Buffer> {
+    const { 'content-length': length = 0, 'transfer-encoding': encoding } = this.request.headers;
+    const tooLong = (): Error => new SynodError('INVALID_ARGUMENT', `the body has more than ${bytesMax} bytes`);
+    const expected = encoding === undefined ? Number(length) : bytesMax;
+    if (expected > bytesMax) throw tooLong();
+    const reserved = await this.#admit(client, REQUEST_BYTES + expected);
+    try {
+      // One buffer, because a list of tiny chunks would take many times their bytes.
+      const buffer = Buffer.allocUnsafe(expected);
+      let size = 0;
+      for await (const chunk of this.request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+        if (size + chunk.length > expected) throw tooLong();
+        size += chunk.copy(buffer, size);
+      }
+      this.#hold(this.#resources.memory.requests.force(REQUEST_BYTES + size));
+      return size === expected ? buffer : Buffer.from(buffer.subarray(0, size));
+    } finally {
+      reserved.release();
+      this.request.resume();
+    }
+  }
+
+  /** The whole answer. */
+  send({ code = 200, type = 'text/plain; charset=utf-8', body }: Page): void {
+    const bytes = typeof body === 'string' ? Buffer.from(body) : body;
+    this.response.writeHead(code, {
+      'content-type': type,
+      'content-length': bytes.length,
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+    });
+    if (this.request.method !== 'HEAD') this.write(bytes);
+    this.end();
+  }
+
+  /** A part of the answer. `onSent`: the system has taken it; not called if the client has left. */
+  write(bytes: Buffer, onSent?: () => void): void {
+    const permit = this.#hold(this.#resources.memory.answers.force(bytes.length));
+    const writeFrom = (at: number): void => {
+      this.response.write(bytes.subarray(at, at + PIECE_BYTES), (error) => {
+        if (error) return;
+        if (at + PIECE_BYTES < bytes.length) return writeFrom(at + PIECE_BYTES);
+        this.#permits.delete(permit);
+        permit.release();
+        this.#writes.shift();
+        this.#writes.peek()?.();
+        onSent?.();
+      });
+    };
+    this.#enqueue(() => writeFrom(0));
+  }
+
+  /** Ends the answer once all is written. */
+  end(): void {
+    this.#enqueue(() => this.response.end());
+  }
+
+  #enqueue(write: () => void): void {
+    this.#writes.push(write);
+    if (this.#writes.length === 1) write();
+  }
+
+  #hold(permit: Permit): Permit {
+    if (this.response.destroyed) permit.release();
+    else this.#permits.add(permit);
+    return permit;
+  }
+
+  /** While it waits, nothing is read, and TCP holds the client back. */
+  #admit(client: string, bytes: number): Promise<Permit> {
+    const { memory, timing } = this.#resources;
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => {
+        giveUp();
+        reject(new SynodError('RESOURCE_EXHAUSTED', 'there is no memory for this request now'));
+      }, timing.tickMs);
+      const giveUp = memory.requests.take(client, bytes, (permit) => {
+        clearTimeout(timer);
+        resolve(permit);
+      });
+    });
+  }
+}
