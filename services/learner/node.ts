@@ -12,6 +12,7 @@ import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
+import type { Timing } from '../../shared/base/timing.ts';
 import type { Hash } from '../../shared/replica/digest.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import type { Stopped } from '../../shared/replica/types.ts';
@@ -32,7 +33,8 @@ import { Floors } from './floors.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
 import { Keeping } from './keeping.ts';
-import { Results } from './results.ts';
+import { ReplicatedLogs } from './replicated-log.ts';
+import type { Proposers } from './replicated-log.ts';
 import { StoppedLogs } from './stopped.ts';
 import { Tips } from './tips.ts';
 import { Waiting } from './waiting.ts';
@@ -67,6 +69,10 @@ export interface LearnerNodePorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
+  readonly timing: Timing;
+  readonly proposers: Proposers;
+  /** Draws the secret of a new session. */
+  readonly newKey: () => Uint8Array;
   /** Runs the callback once, after what is being handled. */
   readonly soon: (callback: () => void) => void;
   /** Sends on the stream to the acceptor at this position; false when there is no room. */
@@ -116,7 +122,8 @@ export class LearnerNode {
   readonly comparison: Comparison;
   readonly copies: CopySource;
   readonly ended: EndedLogs;
-  readonly results = new Results();
+  /** How stores and state machines reach consensus. */
+  readonly logs: ReplicatedLogs;
   readonly stopped: StoppedLogs;
   readonly waiting: Waiting;
   #options: LearnerNodeOptions;
@@ -201,6 +208,19 @@ export class LearnerNode {
       stopped: this.stopped,
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
       isLost: (name) => this.isLost(name),
+    });
+    this.logs = new ReplicatedLogs({
+      ...ports,
+      learner: {
+        next: (name) => store.progress(name)?.next ?? 0,
+        stopped: (name) => this.stopped.of(name),
+        isInLongCommand: (name) => store.commandBytes(name) > 0 && store.shortageOf(name) !== 'space',
+        want: (name, slot) => {
+          this.applier.post({ kind: 'wanted', log: name, slot });
+        },
+        waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
+        barrier: (name, timeoutMs) => this.barrier.linearizable(name, Infinity, timeoutMs),
+      },
     });
     const { keptBytesMax } = options;
     this.#keeping = new Keeping(this, {
@@ -398,6 +418,7 @@ export class LearnerNode {
     });
     every(DROP_MS, () => {
       this.ended.tick();
+      this.logs.closeIdle();
       this.#keeping.dropEntries();
       this.#discardUnnamed();
       this.#floors.askForFloors();
@@ -479,6 +500,7 @@ export class LearnerNode {
     for (const stop of this.#stops) stop();
     this.#stops = [];
     this.#stopCheck?.();
+    this.logs.stop();
     this.#keeping.stop();
     this.#copying.stop();
   }
@@ -514,9 +536,9 @@ export class LearnerNode {
     store.onHeld = (log) => {
       this.#held.changed(log);
     };
-    store.onResult = (log, slot, { client, payload }, result) => {
-      this.results.applied(log, slot, client, result);
-      if (log === RETENTION_LOG) this.#keeping.onRetention(payload, result);
+    store.onResult = (log, slot, command, result) => {
+      this.logs.applied(log, slot, command, result);
+      if (log === RETENTION_LOG) this.#keeping.onRetention(command.payload, result);
       this.onCommand(log);
     };
     store.onAdopted = (log) => {

@@ -2,6 +2,8 @@
 import { createHash } from 'node:crypto';
 import { compareBytes } from '../../shared/base/batch.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { CLIENT_KEY_BYTES } from '../../shared/machine/client-id.ts';
 import { counters } from '../../shared/machine/counters.ts';
 import type { CounterList } from '../../shared/machine/counters.ts';
 import { endedBy, retention } from '../../shared/machine/retention.ts';
@@ -21,7 +23,7 @@ import { withStores } from '../../shared/kv/log.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-learner-store.ts';
 import type { SimAcceptor } from './acceptor.ts';
-import { SimClient } from './client.ts';
+import { SimProposers } from './proposal-streams.ts';
 import { hex, SimNode, type World } from './node.ts';
 import { BAD_LOG, COUNTERS, ENDED_LOG, RETENTION } from './plan.ts';
 import { SimStore, STORE } from './store/node.ts';
@@ -263,17 +265,7 @@ export class SimLearner extends SimNode {
 
   #startStore(node: LearnerNode, setup: StoreSetup): void {
     const { world } = this;
-    const start = this.startNumber;
     const clock = this.clock();
-    const client = new SimClient(world, `${this.name} store ${start}`, 'multi', undefined, {
-      name: this.name,
-      awake: (run) => {
-        this.awake(start, run);
-      },
-      onSession: (id) => {
-        node.results.expect(id);
-      },
-    });
     const { onResult } = node.store;
     node.store.onResult = (log, slot, command, result) => {
       if (log === STORE)
@@ -288,18 +280,7 @@ export class SimLearner extends SimNode {
       clock,
       setup,
       others: () => world.learners.map(({ id }) => id).filter((id) => id !== this.id),
-      propose: (log, command, timeoutMs) =>
-        new Promise((resolve, reject) => {
-          const cancel = clock.after(timeoutMs, () => {
-            reject(new SynodError('DEADLINE_EXCEEDED', 'no answer in time', 'unknown'));
-          });
-          client.propose(log, command, (slot, maySucceed) => {
-            cancel();
-            world.stir();
-            if (slot !== undefined) resolve({ slot });
-            else reject(new SynodError('UNAVAILABLE', 'it was given up', maySucceed ? 'unknown' : 'none'));
-          });
-        }),
+      propose: (log, command, timeoutMs) => node.logs.of(log).execute(command, { timeoutMs }),
     });
   }
 
@@ -340,6 +321,9 @@ export class SimLearner extends SimNode {
       clock,
       random: prng,
       log: this.#log(),
+      timing: DEFAULT_TIMING,
+      proposers: new SimProposers(this, () => this.lives(start)),
+      newKey: () => Buffer.from(hex(prng, 2 * CLIENT_KEY_BYTES), 'hex'),
       soon: (callback) => {
         clock.after(0, callback);
       },

@@ -5,7 +5,7 @@
 import { STORE_VERSION } from '../../shared/kv/machine.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
-import { Results } from '../../services/learner/results.ts';
+import type { Result } from '../../services/learner/replicated-log.ts';
 import { StoppedLogs } from '../../services/learner/stopped.ts';
 import { Waiting } from '../../services/learner/waiting.ts';
 import { StoreNode } from '../../services/learner/etcd/node.ts';
@@ -69,7 +69,8 @@ export class StoreLog {
 export class StoreLearner {
   readonly id: number;
   readonly store: LearnerStore;
-  readonly results = new Results();
+  /** Those who wait for their commands, by sequence number. */
+  readonly #callers = new Map<number, (result: Result) => void>();
   readonly waiting: Waiting;
   readonly stopped: StoppedLogs;
   readonly node: StoreNode;
@@ -84,7 +85,6 @@ export class StoreLearner {
     this.#session = session;
     this.waiting = new Waiting(log.clock, log.waitingMax);
     this.stopped = new StoppedLogs(silentLog, this.waiting);
-    this.results.expect(session.client);
     this.node = new StoreNode(LOG, id, {
       version: () => STORE_VERSION,
       markAbove: log.markAbove,
@@ -96,8 +96,8 @@ export class StoreLearner {
       others: () => [...log.idle, ...log.learners.map((each) => each.id)].filter((other) => other !== id),
       learner: this,
     });
-    store.onResult = (_log, slot, { client }, result) => {
-      this.results.applied(LOG, slot, client, result);
+    store.onResult = (_log, slot, { client, sequence }, result) => {
+      if (client === session.client) this.#callers.get(sequence)?.({ slot, result });
       this.node.applied();
     };
   }
@@ -129,7 +129,7 @@ export class StoreLearner {
     this.waiting.applied(LOG, this.end);
   }
 
-  #propose(payload: Uint8Array): Promise<{ readonly slot: number }> {
+  #propose(payload: Uint8Array): Promise<Result> {
     const sequence = ++this.#sequence;
     const entry = encodeEntry({
       ...{ kind: 'command', ...this.#session, sequence, payload },
@@ -137,12 +137,8 @@ export class StoreLearner {
       acknowledged: Math.max(0, sequence - 100),
     });
     return new Promise((resolve) => {
-      this.#log.later(() => {
-        const slot = this.#log.append(entry);
-        this.#log.later(() => {
-          resolve({ slot });
-        });
-      });
+      this.#callers.set(sequence, resolve);
+      this.#log.later(() => this.#log.append(entry));
     });
   }
 }

@@ -18,7 +18,7 @@ import type { Request, Result } from '../../../shared/wire/gen-store/synod/store
 import { isShort } from '../../../shared/replica/rows.ts';
 import { everyMs } from '../../../shared/base/every.ts';
 import type { Barrier } from '../barrier.ts';
-import type { Results } from '../results.ts';
+import type { Result as Applied } from '../replicated-log.ts';
 import type { StoppedLogs } from '../stopped.ts';
 import type { Waiting } from '../waiting.ts';
 import { Proposals } from './proposals.ts';
@@ -34,7 +34,6 @@ export interface StoreNodePorts {
   readonly learner: {
     readonly store: LearnerStore;
     readonly barrier: Pick<Barrier, 'linearizable' | 'applied'>;
-    readonly results: Results;
     readonly stopped: StoppedLogs;
     readonly waiting: Waiting;
   };
@@ -49,8 +48,8 @@ export interface StoreNodePorts {
   readonly hasVirtualTime?: boolean;
   /** A deletion of more keys leaves a mark. The simulator, whose stores have few keys, lowers it. Default: `MARK_ABOVE`. */
   readonly markAbove?: number | undefined;
-  /** Resolves once the command is chosen. */
-  readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
+  /** Resolves once the command is applied here. */
+  readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<Applied>;
 }
 
 /** How reads share a learner. */
@@ -74,8 +73,6 @@ const ALONE: Sharing = { inTurn: (_caller, work) => work(), isLarge: () => false
 
 /** How long a command may take, as in etcd: five seconds, and two for a new leader. */
 const COMMAND_MS = 7_000;
-/** The same while a long command is being applied: it takes seconds to count a million keys. */
-const LONG_COMMAND_MS = 60_000;
 const TICK_MS = 100;
 /** Learners do the store's own work one after the other, so that mostly the first does it. */
 const TURN_MS = 100;
@@ -159,8 +156,6 @@ export class StoreNode {
   /** Reads that wait here beyond the common places. */
   readonly #furtherReaders = new Shares(Infinity);
   #isWorking = false;
-  /** Below this slot are commands of this learner that were chosen, and given up before they were applied. */
-  #givenUp = 0;
   #disk = { at: -Infinity, state: 'enough' as DiskState };
   /** Where sweeping was when it last moved, and when. */
   #swept = { place: '', at: 0 };
@@ -191,7 +186,7 @@ export class StoreNode {
       time: this.#time,
       version: ports.version,
       markAbove: ports.markAbove,
-      execute: (command) => this.#execute(command),
+      execute: async (command) => (await ports.propose(log, command, COMMAND_MS)).result,
       round: () => this.#latestRound(),
       common: this.#common.commands,
     });
@@ -517,43 +512,6 @@ export class StoreNode {
       },
     );
     await this.#current;
-  }
-
-  async #execute(command: Uint8Array): Promise<Uint8Array | undefined> {
-    const { propose, learner, clock } = this.#ports;
-    // Their places are free again, so without this there would be no end to what waits in the log.
-    if ((learner.store.progress(this.log)?.next ?? 0) < this.#givenUp) await this.#catchUp();
-    const began = clock.now();
-    const { slot } = await propose(this.log, command, COMMAND_MS);
-    try {
-      await this.#untilApplied(slot, began);
-    } catch (error) {
-      this.#givenUp = Math.max(this.#givenUp, slot + 1);
-      throw error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
-    }
-    return learner.results.take(this.log, slot);
-  }
-
-  async #untilApplied(slot: number, began: number): Promise<void> {
-    const { learner, clock } = this.#ports;
-    for (;;)
-      try {
-        const leftMs = Math.max(1_000, COMMAND_MS - (clock.now() - began));
-        await learner.barrier.applied(this.log, slot + 1, leftMs, 'command');
-        return;
-      } catch (error) {
-        const isLate = error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED';
-        const isApplying = learner.store.commandBytes(this.log) > 0 && learner.store.shortageOf(this.log) !== 'space';
-        if (!isLate || !isApplying || clock.now() - began >= LONG_COMMAND_MS) throw error;
-      }
-  }
-
-  async #catchUp(): Promise<void> {
-    try {
-      await this.#ports.learner.barrier.linearizable(this.log, this.#givenUp, COMMAND_MS, 'command');
-    } catch (error) {
-      throw error instanceof SynodError ? new SynodError(error.code, error.message, 'none', error) : error;
-    }
   }
 
   /**

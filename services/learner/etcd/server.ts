@@ -23,13 +23,14 @@ import { OwnMember } from './own-member.ts';
 import { pagesOf } from './pages.ts';
 import { numberOf, ServedStore, watchPlaces } from './served-store.ts';
 import type { Renewing, StoreSettings } from './served-store.ts';
+import type { Result } from '../replicated-log.ts';
 import { storeServing } from './services.ts';
 
 export interface StorePorts {
   readonly host: Host;
   readonly node: LearnerNode;
   /** Proposes as this learner. */
-  readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
+  readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<Result>;
   /** What reads wait at. Default: that of the node. */
   readonly barrier?: StoreNodePorts['learner']['barrier'];
   /** Bytes of the learner's store on disk. */
@@ -75,12 +76,12 @@ export class StoreServer {
 
   constructor(config: LearnerConfig, ports: StorePorts, entry: StoreEntry) {
     const { host, node, propose, others, barrier = node.barrier } = ports;
-    const { store, results, stopped, waiting } = node;
+    const { store, stopped, waiting } = node;
     this.#config = config;
     this.#ports = ports;
     this.#entry = entry;
     const storeNode = new StoreNode(storeLog(entry.number), config.id, {
-      learner: { store, barrier, results, stopped, waiting },
+      learner: { store, barrier, stopped, waiting },
       clock: host.clock,
       soon: (callback) => {
         setImmediate(callback);

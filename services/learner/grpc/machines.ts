@@ -1,6 +1,6 @@
 /** Commands and questions of clients to state machines. */
 import { copyOf } from '../../../shared/base/bytes.ts';
-import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Slices } from '../../../shared/process/shared-work.ts';
@@ -20,24 +20,17 @@ import { storeLog } from '../../../shared/kv/log.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../applier.ts';
 import type { LearnerNode } from '../node.ts';
-import { RESULT_BYTES_MAX } from '../results.ts';
 import type {
   AskRequest,
   AskResponse,
   ExecuteRequest,
   ExecuteResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { forCaller } from './commands.ts';
-import type { Commands } from './commands.ts';
-import { ATTEMPT_MS, signalOf, whileCallerWaits } from './patience.ts';
+import { ATTEMPT_MS, whileCallerWaits } from './patience.ts';
 import type { Peers } from './peers.ts';
 
-interface Proposing {
-  readonly propose: Commands['call'];
-}
-
-/** Of the cause in an error that ends with advice. Characters. */
-const CAUSE_MAX = 800;
+/** Of a result or an answer of a state machine. It must fit into one message, with its envelope. */
+export const RESULT_BYTES_MAX = LIMITS.messageBytesMax - 1024;
 
 /** What is known of the state machines of the other learners. */
 type Others = Pick<Peers, 'versionOf' | 'requireEverywhere'>;
@@ -48,8 +41,6 @@ type ListOf = (log: string) => Promise<unknown>;
 export class Machines {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #node: LearnerNode;
-  /** Proposes as this learner. */
-  readonly #client: Proposing;
   readonly #log: Log;
   readonly #others: Others;
   /** Why this learner learns nothing, if so. */
@@ -62,7 +53,6 @@ export class Machines {
   constructor(
     machines: ReadonlyMap<string, StateMachine>,
     node: LearnerNode,
-    client: Proposing,
     others: Others,
     log: Log,
     deafness: () => string | undefined = () => undefined,
@@ -71,14 +61,13 @@ export class Machines {
     this.#log = log;
     this.#machines = machines;
     this.#node = node;
-    this.#client = client;
     this.#others = others;
   }
 
   /** Proposes a command, and answers when it is applied here. */
   async execute(request: ExecuteRequest, call: CallContext): Promise<ExecuteResponse> {
     const { timeoutMs } = call;
-    const { barrier, results, stopped } = this.#node;
+    const { logs, stopped } = this.#node;
     const machine = this.#machine(request.machine);
     if (machine === retention) requireOperator(call, 'commands that trim and end logs');
     if (machine === stores) requireOperator(call, 'commands that create, change and delete stores');
@@ -120,29 +109,21 @@ export class Machines {
         machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
       );
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
-    const { slot } = await this.#client
-      .propose(log, command, {
-        timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
-        ...(timeoutMs > ATTEMPT_MS && { signal: signalOf(call) }),
-      })
-      .catch((error: unknown) => {
-        throw call.isCancelled ? error : forCaller(error);
-      });
-    try {
-      await whileCallerWaits(call, (ms) => barrier.applied(log, slot + 1, Math.min(ms, leftMs()), 'command'));
-    } catch (error) {
-      throw error instanceof SynodError ? chosenError(slot, error) : error;
-    }
-    const result = results.take(log, slot);
+    const { slot, result } = await logs.of(log).execute(command, {
+      timeoutMs: Math.max(1, leftMs() - Math.min(50, timeoutMs / 5)),
+      get isCancelled() {
+        return call.isCancelled;
+      },
+    });
     // A command that came too late has ended nothing.
     if (ended !== undefined && this.#node.ended.has(ended))
       await whileCallerWaits(call, (ms) =>
         this.#node.ended.over(ended, Math.min(ms, leftMs() - Math.min(50, leftMs() / 5))),
       );
-    if (result === undefined)
+    if (result.length > RESULT_BYTES_MAX)
       throw new SynodError(
-        'ABORTED',
-        `the command took effect in slot ${slot} of log "${log}", but this learner does not know its result: it copied the state after it from another one, or too many results waited. Ask for the present state`,
+        'FAILED_PRECONDITION',
+        `the result of the command has ${result.length} bytes; the limit is ${RESULT_BYTES_MAX}. The command took effect in slot ${slot} of log "${log}": do not send it again. Let the state machine return less`,
         'unknown',
       );
     return { slot, result };
@@ -175,14 +156,6 @@ export class Machines {
       `this learner has no state machine ${JSON.stringify(name.slice(0, LIMITS.logNameBytesMax))}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
     );
   }
-}
-
-/** The errors of a wait tell readers to try again. A command that is sent again would take effect twice. */
-function chosenError(slot: number, error: SynodError): SynodError {
-  // The whole is cut off at its end on the way to the caller, and the advice matters more than the words of a module.
-  const cause = shortened(error.message.replace(/[.;] try again[^.]*$/i, ''), CAUSE_MAX);
-  const advice = `The command is chosen in slot ${slot} and takes effect when that slot is applied: do not send it again`;
-  return new SynodError(error.code, `${cause}. ${advice}`, 'unknown', error);
 }
 
 /** Commands that wait behind a long one stay in the journals, which all logs share. */

@@ -22,12 +22,3 @@ export async function whileCallerWaits<T>(
   }
   return read(call.timeoutMs);
 }
-
-/** Aborted when the caller leaves. */
-export function signalOf(call: CallContext): AbortSignal {
-  const left = new AbortController();
-  call.onCancelled(() => {
-    left.abort();
-  });
-  return left.signal;
-}

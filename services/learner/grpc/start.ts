@@ -1,10 +1,9 @@
 /** A learner as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isProbeLog } from '../../../shared/base/limits.ts';
-import { connectMember } from '../../../shared/client/client.ts';
-import type { SynodClient } from '../../../shared/client/client.ts';
+import { CLIENT_KEY_BYTES } from '../../../shared/machine/client-id.ts';
 import { machinesByLog } from '../../../shared/machine/machines.ts';
 import { withStores } from '../../../shared/kv/log.ts';
 import { store as storeMachine, STORE_MACHINE } from '../../../shared/kv/machine.ts';
@@ -31,7 +30,6 @@ import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { AcceptorStreams } from './acceptors.ts';
-import { Commands } from './commands.ts';
 import type { LearnerConfig } from '../config.ts';
 import { openCopy } from './copies.ts';
 import { Data } from './data.ts';
@@ -39,7 +37,7 @@ import type { DataPorts } from './data.ts';
 import type { VirtualTime } from '../etcd/server.ts';
 import { Stores } from '../etcd/stores.ts';
 import { keepDisputes, restoreDisputes } from './disputes.ts';
-import { Finishing } from './finishing.ts';
+import { ProposerLinks } from './proposers.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from './machines.ts';
 import { LearnerMetrics } from '../metrics.ts';
@@ -57,11 +55,6 @@ import { Subscriptions } from './subscriptions.ts';
 const COUNT_MS = 1_000;
 /** How often a learner that hears no acceptor asks the other learners for their configuration. Milliseconds. */
 const HEARSAY_MS = 2_000;
-/**
- * After this time without a command, the stream for the commands of a log is closed. The next one opens a new session, which the log keeps for
- * long. Milliseconds.
- */
-const UNUSED_MS = 600_000;
 /** A learner with more missing slots than this is catching up, and not ready. */
 const LAG_SLOTS_MAX = 100_000;
 /** For so long after its start, a learner that hears no quorum lets commands wait for one. Milliseconds. */
@@ -116,9 +109,7 @@ class LearnerProcess implements RunningLearner {
   readonly #ports: LearnerPorts;
   readonly #host: Host;
   readonly #counts: LearnerMetrics;
-  readonly #finishing: Finishing;
-  readonly #client: SynodClient;
-  readonly #commands: Commands;
+  readonly #proposers: ProposerLinks;
   readonly #machines: Machines;
   readonly #acceptors: AcceptorStreams;
   readonly #node: LearnerNode;
@@ -150,19 +141,7 @@ class LearnerProcess implements RunningLearner {
     this.#data = data;
     this.#ports = ports;
     this.#host = host;
-    const directory = directoryOf(proposers, 'proposer', config, host.log);
-    this.#client = connectMember(
-      { proposers: [...directory.members.values()], timeoutName: 'the deadline of the call' },
-      {
-        header: writeHeader(header),
-        towards: host.membership.towards('proposer', undefined),
-        onProposal: (client) => this.#node.results.expect(client),
-      },
-    );
-    this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff, realClock);
-    this.#finishing = new Finishing(directory, host, (addresses) => {
-      this.#client.setProposers(addresses);
-    });
+    this.#proposers = new ProposerLinks(directoryOf(proposers, 'proposer', config, host.log), host);
     this.#acceptors = this.#makeAcceptors();
     const ids = this.#acceptors.links.map(({ member }) => member.id);
     this.#trace = new LearnerTrace(host.tracer, ids);
@@ -175,14 +154,7 @@ class LearnerProcess implements RunningLearner {
       versioned,
       data.versions,
     );
-    this.#machines = new Machines(
-      machines,
-      this.#node,
-      { propose: (...all) => this.#commands.call(...all) },
-      this.#peers,
-      host.log,
-      () => this.#deafness(),
-    );
+    this.#machines = new Machines(machines, this.#node, this.#peers, host.log, () => this.#deafness());
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
       host,
@@ -194,13 +166,14 @@ class LearnerProcess implements RunningLearner {
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
       stalled: () => this.#stalled,
-      lacksProposer: () => this.#finishing.isCutOff,
+      lacksProposer: () => this.#proposers.isCutOff,
       stores: () => this.#stores,
     });
     this.#stores = new Stores(config, {
       host,
       node: this.#node,
-      propose: (log, command, timeoutMs) => this.#commands.propose(log, command, timeoutMs),
+      propose: (log, command, timeoutMs) =>
+        this.#node.logs.of(log).execute(command, { timeoutMs, longMs: host.timing.idleMs }),
       storeBytes: () => data.bytes,
       others: () => this.#peers.links.flatMap(({ id: other, stream }) => (stream.up ? [other] : [])),
       versionOf: (machine) => this.#peers.versionOf(machine),
@@ -242,7 +215,7 @@ class LearnerProcess implements RunningLearner {
     });
     this.#acceptors.start();
     this.#peers.start();
-    this.#finishing.start();
+    this.#proposers.start();
     this.#node.start();
     await this.#stores.start(this.#config['etcd.listen']);
     const askOthers = this.#sparing(() => {
@@ -253,7 +226,7 @@ class LearnerProcess implements RunningLearner {
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
       askOthers();
-      this.#finishing.look();
+      this.#proposers.look();
       this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
@@ -269,9 +242,6 @@ class LearnerProcess implements RunningLearner {
       // All acceptors that this learner knows may be gone. Other learners may know their successors.
       if (this.#node.acceptors.answering === 0)
         void hearsay.ask(this.#peers.others() ?? [], (told) => this.#isNewer(told));
-    });
-    host.every(UNUSED_MS, () => {
-      this.#commands.closeUnused();
     });
     host.checkOwnAddress('learner', () => this.#peers.ownAddress);
     if (this.store.logCount > 0 && (host.later ?? this.store.known.roster()) === undefined)
@@ -291,8 +261,7 @@ class LearnerProcess implements RunningLearner {
         this.#peers.keepVersions();
         keepDisputes(this.#node, this.#data.disputed);
         this.#peers.close();
-        this.#finishing.close();
-        this.#client.close();
+        this.#proposers.close();
         // What waits for space on a full disk, or is not applied in time, is learned again by the next start.
         if (this.#data.full === undefined) await this.#node.stop(savesAt - clock.now());
       },
@@ -379,7 +348,7 @@ class LearnerProcess implements RunningLearner {
       },
       // Proposers load session tables from learners, and learners compare their states: both must have found this start.
       others: () => {
-        const [learners, proposers] = [this.#peers.others(), this.#finishing.others()];
+        const [learners, proposers] = [this.#peers.others(), this.#proposers.others()];
         return learners === undefined || proposers === undefined ? undefined : [...learners, ...proposers];
       },
       reaches: (role, id) => {
@@ -498,6 +467,9 @@ class LearnerProcess implements RunningLearner {
         },
         random: this.#ports.random ?? realRandom,
         log: host.log,
+        timing: host.timing,
+        proposers: this.#proposers,
+        newKey: () => randomBytes(CLIENT_KEY_BYTES),
         soon: (callback) => {
           setImmediate(guarded(callback));
         },
@@ -513,7 +485,7 @@ class LearnerProcess implements RunningLearner {
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {
-          this.#finishing.ask(log, from, to);
+          this.#proposers.fillGap(log, from, to);
         },
         lateBecause: () => this.#deafness() ?? this.#data.lateBecause,
         note: (note) => {

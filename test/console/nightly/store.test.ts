@@ -12,7 +12,7 @@ import { SEARCH_KEYS, listKeys, seekOf } from '../../../services/console/server/
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { startTestCluster } from '../../../services/local/embedded/testing.ts';
 import type { TestCluster } from '../../../services/local/embedded/testing.ts';
-import { Commands } from '../../../services/learner/grpc/commands.ts';
+import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
 import { storeOf } from '../../../shared/client/store/store.ts';
@@ -45,13 +45,10 @@ const tabs: Tab[] = [];
  * repeated. So the learner of this file waits as long as the test does.
  */
 function liftLimitsOfLearner(): void {
-  const propose = Reflect.get(Commands.prototype, 'propose');
-  jest.spyOn(Commands.prototype, 'propose').mockImplementation(function (this: Commands, log, command) {
-    return propose.call(this, log, command, HANGS_MS);
-  });
-  const applied = Reflect.get(Barrier.prototype, 'applied');
-  jest.spyOn(Barrier.prototype, 'applied').mockImplementation(function (this: Barrier, log, next, _, waiter) {
-    return applied.call(this, log, next, HANGS_MS, waiter);
+  const of = Reflect.get(ReplicatedLogs.prototype, 'of');
+  jest.spyOn(ReplicatedLogs.prototype, 'of').mockImplementation(function (this: ReplicatedLogs, name) {
+    const log = of.call(this, name);
+    return { ...log, execute: (command) => log.execute(command, { timeoutMs: HANGS_MS }) };
   });
   const linearizable = Reflect.get(Barrier.prototype, 'linearizable');
   jest.spyOn(Barrier.prototype, 'linearizable').mockImplementation(function (this: Barrier, log, to, _, waiter) {

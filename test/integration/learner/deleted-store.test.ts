@@ -2,7 +2,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
-import { Commands } from '../../../services/learner/grpc/commands.ts';
+import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { StoreServer } from '../../../services/learner/etcd/server.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -137,10 +137,10 @@ test('the log of a deleted store is ended also if the learner only lacks it', as
 test('stores open and close while the log of a deleted one cannot be ended', async () => {
   cluster = await TestCluster.startAll();
   await cluster.stopLearner();
-  const { propose } = Commands.prototype;
+  const { of } = ReplicatedLogs.prototype;
   let ends = 0;
-  jest.spyOn(Commands.prototype, 'propose').mockImplementation(function (this: Commands, log, ...rest) {
-    return log === RETENTION_LOG ? new Promise(() => ends++) : propose.call(this, log, ...rest);
+  jest.spyOn(ReplicatedLogs.prototype, 'of').mockImplementation(function (this: ReplicatedLogs, log) {
+    return { ...of.call(this, log), ...(log === RETENTION_LOG && { execute: () => new Promise<never>(() => ends++) }) };
   });
   await cluster.startLearner(SERVING);
   const served = (): string =>

@@ -18,6 +18,7 @@ import type { LearnerNode } from '../../../services/learner/node.ts';
 import type { CallContext } from '../../../shared/rpc/context.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { LearnerStore } from '../../../shared/replica/store.ts';
+import { logsThat } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../../support/learner.ts';
 import { refusal, refusalSaying } from '../../support/refusal.ts';
@@ -242,15 +243,14 @@ test.each([
 test('limits for logs that do not exist are refused where there are as many as a cluster has logs, and only what is proposed is audited', async () => {
   const node = {
     retained: 100_000,
+    logs: logsThat(() => Promise.reject(new Error('it is proposed'))),
     stopped: { of: () => undefined },
     store: { progress: (log: string) => (log === 'here' ? {} : undefined) },
   } as unknown as LearnerNode;
-  const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
   const lines: object[] = [];
   const machines = new Machines(
     MACHINES,
     node,
-    client,
     { versionOf: () => 3, requireEverywhere: () => undefined },
     { ...silentLog, info: (each) => lines.push(each) },
   );
@@ -272,16 +272,12 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
   const node = {
     stopped: { of: () => undefined },
     store: { ask: () => Buffer.from('{"ended":0}') },
-    results: { take: () => Buffer.alloc(0) },
     barrier: { end: (_: string, ms: number) => wait(ms), applied: (_: string, __: number, ms: number) => wait(ms) },
+    logs: logsThat(() => Promise.resolve({ slot: 0, result: Buffer.alloc(Number((isEnded = true))) })),
     ended: { has: () => isEnded, over: (_: string, ms: number) => wait(ms) },
   };
-  const propose = (): Promise<{ slot: number }> => {
-    isEnded = true;
-    return Promise.resolve({ slot: 0 });
-  };
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
+  const machines = new Machines(MACHINES, node as never, others, silentLog);
   const call = {
     timeoutMs: 20 * 86_400_000,
     peer: '',
@@ -289,7 +285,7 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
     onCancelled: () => undefined,
   } as unknown as CallContext;
   await machines.execute({ header: undefined, machine: 'retention', command: Buffer.from('{"end":"e"}') }, call);
-  expect(waitsMs).toEqual([30_000, 30_000, 30_000]);
+  expect(waitsMs).toEqual([30_000, 30_000]);
 });
 
 test('a module gets commands and questions in memory of their own, which holds nothing of other callers', async () => {
@@ -305,7 +301,7 @@ test('a module gets commands and questions in memory of their own, which holds n
   });
   const node = { store, stopped: { of: () => undefined }, applier: { isFarBehind: () => false } };
   const others = { versionOf: () => 1, requireEverywhere: () => undefined };
-  const front = new Machines(new Map([['sizes', sizes]]), node as never, {} as never, others, silentLog);
+  const front = new Machines(new Map([['sizes', sizes]]), node as never, others, silentLog);
   const request = { header: undefined, machine: 'sizes', command: shared as Buffer };
   await expect(front.execute(request, { timeoutMs: 1_000 } as never)).rejects.toThrow('3 of 3 bytes');
   expect(() => store.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');

@@ -5,13 +5,11 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Commands } from '../../../services/learner/grpc/commands.ts';
 import { clientHeader, connectMember } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
 import type { ClientError, ClientOptions, Proposed, SynodClient } from '../../../shared/client/index.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { needsKey } from '../../../shared/machine/client-id.ts';
-import { Results } from '../../../services/learner/results.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { Connection } from '../../../shared/rpc/connection.ts';
@@ -753,54 +751,6 @@ describe('a stream of proposals', () => {
     stream.close();
     expect(await answer).toMatchObject({ code: 'CANCELLED', outcome: 'unknown' });
     expect(() => stream.tryWrite(Buffer.from('y'))).toThrow('closed by its owner');
-  });
-});
-
-describe('a member', () => {
-  test('gets the results of its commands however many other sessions there are', async () => {
-    const results = new Results();
-    const onProposal = (id: string): void => {
-      results.expect(id);
-    };
-    const member = connectMember({ proposers: [one.address] }, { header: clientHeader(), towards: {}, onProposal });
-    cleanups.push(() => {
-      member.close();
-    });
-    const stream = member.proposeStream('a');
-    let others = 0;
-    const comeOthers = (): void => {
-      for (let i = 0; i < 4_000; i++) results.expect(`other ${others++}`);
-    };
-    const resultOf = async (propose: () => Promise<Proposed>): Promise<string> => {
-      comeOthers();
-      const { slot, id } = await propose();
-      comeOthers();
-      results.applied('a', slot, id.client, Buffer.from('done'));
-      return Buffer.from(results.take('a', slot) ?? []).toString();
-    };
-    for (const propose of [() => member.propose('a', 'x'), () => stream.propose('x')])
-      expect([await resultOf(propose), await resultOf(propose)]).toEqual(['done', 'done']);
-  });
-
-  test('tells its callers that the learner is stopping, not that they have cancelled', async () => {
-    const own = client();
-    const commands = new Commands(own, () => false, realClock);
-    const propose = () => commands.propose('a', Buffer.from('x'), 60_000);
-    await propose();
-    const waiting = propose();
-    own.close();
-    const stopping = { code: 'UNAVAILABLE', message: 'this learner is stopping' };
-    await expect(waiting).rejects.toMatchObject(stopping);
-    await expect(propose()).rejects.toMatchObject({ ...stopping, outcome: 'none' });
-  });
-
-  test('sends commands of very many logs without a stream for each', async () => {
-    const commands = new Commands(client(), () => false, realClock);
-    const names = Array.from({ length: 110 }, (_, i) => `log ${i}`);
-    await Promise.all(names.map((name) => commands.propose(name, Buffer.from(name), 60_000)));
-    const streamed = [...one.streamed, ...two.streamed].flatMap(({ hello }) => hello?.log ?? []);
-    expect(new Set(streamed).size).toBe(100);
-    expect(log.texts().sort()).toEqual([...names].sort());
   });
 });
 

@@ -1,19 +1,15 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
 import { describe, expect, jest, test } from '@jest/globals';
-import { Machines } from '../../../services/learner/grpc/machines.ts';
+import { Machines, RESULT_BYTES_MAX } from '../../../services/learner/grpc/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import type { SynodClient } from '../../../shared/client/client.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog, MACHINES, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../services/learner/applier.ts';
-import { Barrier } from '../../../services/learner/barrier.ts';
-import type { BarrierPorts } from '../../../services/learner/barrier.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import { RESULT_BYTES_MAX, Results } from '../../../services/learner/results.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { Waiting } from '../../../services/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
@@ -23,9 +19,12 @@ import type { CallContext } from '../../../shared/rpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
+import { logsThat } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
 import { votes } from '../paxos/support.ts';
+
+const logs = logsThat(() => Promise.reject(new Error('it is proposed')));
 
 interface Rig {
   readonly applier: Applier;
@@ -555,10 +554,9 @@ test.each([
       max,
       longWhile(() => isLong),
     );
-    const node = { applier, store, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
-    const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
+    const node = { applier, store, logs, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-    const machines = new Machines(MACHINES, node, client, others, silentLog);
+    const machines = new Machines(MACHINES, node, others, silentLog);
     const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
     const execute = (machine: string, command: object): Promise<unknown> =>
       machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
@@ -586,10 +584,9 @@ test.each([
 
 test('on a disk that is nearly full, only commands that make room are proposed', async () => {
   const { applier, store } = await rigOf(100);
-  const node = { applier, store, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
-  const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
+  const node = { applier, store, logs, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(new Map(MACHINES).set('own', counters()), node, client, others, silentLog);
+  const machines = new Machines(new Map(MACHINES).set('own', counters()), node, others, silentLog);
   const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
   const execute = (machine: string, command: object): Promise<unknown> =>
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
@@ -616,14 +613,12 @@ test.each([
       store: { ask: () => Buffer.from('{"ended":0}') },
       stopped: { of: () => undefined },
       ended: new Set(),
+      logs,
     } as unknown as LearnerNode;
-    const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
     const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
-    await expect(new Machines(MACHINES, node, client, others, silentLog).execute(request, call)).rejects.toThrow(
-      outcome,
-    );
+    await expect(new Machines(MACHINES, node, others, silentLog).execute(request, call)).rejects.toThrow(outcome);
   },
 );
 
@@ -632,11 +627,11 @@ test('a store whose log does not go on can be deleted, and its revisions are not
   const node = {
     barrier: { linearizable: (log: string) => (log.endsWith('.2') ? Promise.reject(late) : Promise.resolve()) },
     store: { ask: () => Buffer.from('{"stores":[{"name":"a","number":2,"from":0}]}') },
+    logs: logsThat((command) => Promise.reject(new Error(Buffer.from(command).toString()))),
     stopped: { of: () => undefined },
   } as unknown as LearnerNode;
-  const propose = (_: string, command: Uint8Array) => Promise.reject(new Error(Buffer.from(command).toString()));
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node, { propose }, others, silentLog);
+  const machines = new Machines(MACHINES, node, others, silentLog);
   const request = { header: undefined, machine: 'stores', command: Buffer.from('{"delete":"a"}') };
   const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
   await expect(machines.execute(request, call)).rejects.toThrow(/"revision":\d{13}/);
@@ -645,21 +640,15 @@ test('a store whose log does not go on can be deleted, and its revisions are not
 test('a result or an answer that fits into no message is an error that names its size and the limit', async () => {
   let bytes = new Uint8Array(RESULT_BYTES_MAX);
   const slot = LIMITS.slotsMax;
-  const results = new Results();
-  results.expect('client');
   const node = {
-    results,
+    logs: logsThat(() => Promise.resolve({ slot, result: bytes })),
     applier: { isFarBehind: () => false },
     barrier: { applied: () => Promise.resolve(), linearizable: () => Promise.resolve() },
     store: { ask: () => bytes, progress: () => ({ next: slot }) },
     stopped: { of: () => undefined, require: () => undefined },
   } as unknown as LearnerNode;
-  const propose = (log: string): Promise<unknown> => {
-    results.applied(log, slot, 'client', bytes);
-    return Promise.resolve({ slot });
-  };
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node, { propose } as unknown as SynodClient, others, silentLog);
+  const machines = new Machines(MACHINES, node, others, silentLog);
   const request = { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') };
   const execute = () =>
     machines.execute(request, { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext);
@@ -673,40 +662,6 @@ test('a result or an answer that fits into no message is an error that names its
   };
   await expect(execute()).rejects.toMatchObject({ ...error, outcome: 'unknown' });
   await expect(ask()).rejects.toMatchObject({ ...error, outcome: 'none' });
-});
-
-test.each([
-  ['it is applied late', 10],
-  ['it is applied late and too many reads wait', 0],
-])('the sender of a chosen command is not told to try again when %s, and a reader is', async (_, waitingMax) => {
-  const { applier, store } = await rigOf(100);
-  const after = (_ms: number, callback: () => void): (() => void) => {
-    queueMicrotask(callback);
-    return () => undefined;
-  };
-  const clock = { now: () => 0, after };
-  const waiting = new Waiting(clock, waitingMax);
-  const stopped = new StoppedLogs(silentLog, waiting);
-  const barrier = new Barrier({
-    store,
-    waiting,
-    stopped,
-    clock,
-    waitsFor: () => 'a cause'.repeat(200),
-    isLost: () => false,
-  } as unknown as BarrierPorts);
-  const node = { applier, store, stopped, barrier } as unknown as LearnerNode;
-  const client = { propose: () => Promise.resolve({ slot: 5 }) } as unknown as SynodClient;
-  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const executed = new Machines(MACHINES, node, client, others, silentLog).execute(
-    { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') },
-    { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext,
-  );
-  await expect(executed).rejects.toThrow(/chosen in slot 5 .* do not send it again$/);
-  // Statuses are cut at this length.
-  await expect(executed).rejects.toThrow(/^.{1,1024}$/);
-  await expect(executed).rejects.not.toThrow(/try again/i);
-  await expect(barrier.applied('a', 6, 1_000)).rejects.toThrow(/try again/i);
 });
 
 test('a log is far behind with 20,000 commands behind a long one, however small they are', async () => {
@@ -863,10 +818,10 @@ test.each([
     store: { ask },
     barrier: { end: () => Promise.resolve(1), linearizable: () => Promise.resolve() },
     ended: { has: () => false },
+    logs,
   };
-  const propose = (): Promise<never> => Promise.reject(new Error('it is proposed'));
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
+  const machines = new Machines(MACHINES, node as never, others, silentLog);
   const call = { timeoutMs: 1_000, peer: '', source: '', caller: { role: 'operator' } } as unknown as CallContext;
   const request = { header: undefined, machine, command: Buffer.from(text) };
   const firstTurn = new Promise((resolve) => setImmediate(() => resolve(reads)));

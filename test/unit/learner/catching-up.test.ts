@@ -16,6 +16,7 @@ import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -69,6 +70,7 @@ class Learners {
       },
       {
         clock: this.#clock,
+        ...withoutProposers(),
         random: { next: () => 0.5 },
         log: { ...silentLog, warn: (fields: unknown) => this.warnings.push(fields) },
         soon: this.soon,

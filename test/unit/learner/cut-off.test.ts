@@ -2,9 +2,7 @@
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { Commands, forCaller } from '../../../services/learner/grpc/commands.ts';
-import { Finishing } from '../../../services/learner/grpc/finishing.ts';
-import type { SynodClient } from '../../../shared/client/client.ts';
+import { ProposerLinks } from '../../../services/learner/grpc/proposers.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import type { Said } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory, Watcher } from '../../../shared/host/discovery/directory.ts';
@@ -45,13 +43,13 @@ function learner() {
     watch: (given: Watcher) => (watcher = given),
     stop: () => undefined,
   } as unknown as Directory;
-  const finishing = new Finishing(directory, ports, () => undefined);
-  finishing.start();
-  toClose.push(() => finishing.close());
+  const links = new ProposerLinks(directory, ports);
+  links.start();
+  toClose.push(() => links.close());
   const look = (times: number): void => {
-    for (let done = 0; done < times; done++) finishing.look();
+    for (let done = 0; done < times; done++) links.look();
   };
-  return { finishing, lines, clock, look, find: (address: string, id = 2) => watcher!.onMember(id, address) };
+  return { links, lines, clock, look, find: (address: string, id = 2) => watcher!.onMember(id, address) };
 }
 
 /** Takes connections. Its `Status` fails with `code`, unless that is OK. */
@@ -77,22 +75,22 @@ async function listening(code: status): Promise<{ address: string; code: status;
 }
 
 test('a learner is cut off after ten looks without a proposer, and warns once', () => {
-  const { finishing, lines, look } = learner();
+  const { links, lines, look } = learner();
   look(9);
-  expect([finishing.isCutOff, lines]).toEqual([false, []]);
+  expect([links.isCutOff, lines]).toEqual([false, []]);
   look(21);
-  expect([finishing.isCutOff, lines]).toEqual([true, [expect.stringMatching(/^no proposer can be reached/)]]);
+  expect([links.isCutOff, lines]).toEqual([true, [expect.stringMatching(/^no proposer can be reached/)]]);
 });
 
 test('one proposer that answers ends that, without any write', async () => {
   const proposer = await listening(status.OK);
-  const { finishing, lines, look, find } = learner();
+  const { links, lines, look, find } = learner();
   look(10);
   find(proposer.address);
   look(1);
-  await until(() => !finishing.isCutOff);
+  await until(() => !links.isCutOff);
   look(30);
-  expect([finishing.isCutOff, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
+  expect([links.isCutOff, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
 });
 
 test.each([
@@ -101,14 +99,14 @@ test.each([
   ['a proposer that is busy does', status.RESOURCE_EXHAUSTED, false],
 ])('a connection counts only if a proposer answers on it: %s', async (_, code, isCutOff) => {
   const other = await listening(code);
-  const { finishing, lines, look, find } = learner();
+  const { links, lines, look, find } = learner();
   find(other.address);
   const lookUntil = (condition: () => boolean): Promise<void> => until(() => (look(1), condition()));
   await lookUntil(() => other.asked >= 40);
-  expect(finishing.isCutOff).toBe(isCutOff);
+  expect(links.isCutOff).toBe(isCutOff);
   if (isCutOff) expect(lines.at(-1)).toMatch(/^no proposer can be reached/);
   other.code = status.OK;
-  await lookUntil(() => !finishing.isCutOff);
+  await lookUntil(() => !links.isCutOff);
 });
 
 /** A learner whose connected proposers answer its questions with these codes. */
@@ -125,9 +123,9 @@ test.each([
   ['its settings', status.FAILED_PRECONDITION],
   ['its secret', status.PERMISSION_DENIED],
 ])('a learner warns once if all proposers that it reaches refuse %s, and says when that ends', async (_, code) => {
-  const { finishing, proposers, lookUntil, said } = await askingAt(code, code);
+  const { links, proposers, lookUntil, said } = await askingAt(code, code);
   // Its commands are still sent, so that their errors name the reason.
-  expect([finishing.isCutOff, said()]).toEqual([false, [expect.stringMatching(/^all proposers that answer refuse/)]]);
+  expect([links.isCutOff, said()]).toEqual([false, [expect.stringMatching(/^all proposers that answer refuse/)]]);
   proposers[0]!.code = status.OK;
   await lookUntil(() => said().length > 1);
   expect(said().slice(1)).toEqual(['a proposer no longer refuses this learner']);
@@ -142,7 +140,7 @@ test.each([
   ['says nothing if a later one was answered', true, false],
   ['counts otherwise (negative control)', false, true],
 ])('a question to a proposer that fails late %s', async (_, isAnswered, isCutOff) => {
-  const { finishing, clock, look, find } = learner();
+  const { links, clock, look, find } = learner();
   const questions: { resolve: (said: Said) => void; reject: (error: Error) => void }[] = [];
   const asked = jest.spyOn(Member.prototype, 'asked').mockReturnValue({
     role: 'proposer',
@@ -158,35 +156,5 @@ test.each([
   questions[0]!.reject(new ClientError('DEADLINE_EXCEEDED', 'late', 'none'));
   await new Promise(setImmediate);
   look(10);
-  expect(finishing.isCutOff).toBe(isCutOff);
-});
-
-test.each([
-  ['is refused unsent if that lasts', true, [], { outcome: 'none', code: 'UNAVAILABLE' }],
-  ['is sent with the time left if that ends', false, [5_000], { slot: 1 }],
-])('a command at a learner that is cut off %s', async (_, isStillCutOff, limits, end) => {
-  const propose = jest.fn((_command: Uint8Array, _ms: number) => Promise.resolve({ slot: 1 }));
-  const client = { proposeStream: () => ({ propose }) } as unknown as SynodClient;
-  const clock = new ManualClock();
-  let isCutOff = true;
-  const proposed = new Commands(client, () => isCutOff, clock).propose('a', Buffer.from('x'), 7_000);
-  isCutOff = isStillCutOff;
-  clock.advance(2_000);
-  expect(await proposed.catch((error: unknown) => error)).toMatchObject(end);
-  expect(propose.mock.calls.map(([, ms]) => ms)).toEqual(limits);
-});
-
-test('a command of a state machine is refused unsent at a learner that is cut off', async () => {
-  const clock = new ManualClock();
-  const called = new Commands({} as unknown as SynodClient, () => true, clock).call('a', Buffer.from('x'), {
-    timeoutMs: 5_000,
-  });
-  clock.advance(2_000);
-  await expect(called).rejects.toMatchObject({ outcome: 'none', code: 'UNAVAILABLE' });
-});
-
-test('a learner that proposers refuse is unavailable, so that its callers try another one', () => {
-  const refusal = (message: string): unknown => forCaller(new ClientError('PERMISSION_DENIED', message, 'none'));
-  expect(refusal('the caller sent another secret')).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
-  expect(refusal('only an operator may')).toMatchObject({ code: 'PERMISSION_DENIED' });
+  expect(links.isCutOff).toBe(isCutOff);
 });

@@ -107,7 +107,9 @@ test('it is over when no quorum is left without an acceptor that dropped it, and
 
 describe('a deleted store whose log has not ended yet', () => {
   function writerAt(node: object): (store: number) => Promise<unknown> {
-    const { propose } = unlessDeleted(node as LearnerNode, () => Promise.resolve({ slot: 7 }));
+    const { propose } = unlessDeleted(node as LearnerNode, () =>
+      Promise.resolve({ slot: 7, result: new Uint8Array(0) }),
+    );
     return (store) => propose(storeLog(store), new Uint8Array(0), 1_000);
   }
 
@@ -133,7 +135,9 @@ describe('a deleted store whose log has not ended yet', () => {
       return 7;
     };
     const node = { barrier: { linearizable }, store: { progress: () => applied, ask: () => encodeJson(applied) } };
-    const { barrier } = unlessDeleted(node as unknown as LearnerNode, () => Promise.resolve({ slot: 0 }));
+    const { barrier } = unlessDeleted(node as unknown as LearnerNode, () =>
+      Promise.resolve({ slot: 0, result: new Uint8Array(0) }),
+    );
     const read = (store: number): Promise<number> => barrier.linearizable(storeLog(store), Infinity, 1_000);
     expect(await read(2)).toBe(7);
     chosen = { next: 3, stores: [{ number: 3 }] };

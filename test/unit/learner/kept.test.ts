@@ -20,6 +20,7 @@ import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
+import { withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -45,6 +46,7 @@ function nodeOn(store: LearnerStore, clock: ManualClock): LearnerNode {
     },
     {
       clock,
+      ...withoutProposers(),
       random: { next: () => 0 },
       log: silentLog,
       soon: setImmediate,

@@ -7,6 +7,7 @@ import { expect, test } from '@jest/globals';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { KINDS, logInKey } from '../../../shared/replica/rows.ts';
+import { withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -42,6 +43,7 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
     },
     {
       clock,
+      ...withoutProposers(),
       random: { next: () => 0 },
       log: silentLog,
       soon: queueMicrotask,

@@ -21,7 +21,6 @@ import { KINDS } from '../../../shared/replica/rows.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { endedError } from '../../../shared/replica/damage.ts';
-import { Results } from '../../../services/learner/results.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
@@ -128,24 +127,6 @@ describe('a log with a state machine', () => {
       [3, { done: true, value: 7 }],
     ]);
     expect(ask(store, { get: 'x' })).toEqual({ done: true, value: 7 });
-  });
-
-  test('has results that keep nothing else in memory, should nobody come for them', () => {
-    const results = new Results();
-    results.expect('client');
-    results.applied('counters', 1, 'client', briefCopy(Uint8Array.of(1, 2, 3)));
-    expect(results.take('counters', 1)?.buffer.byteLength).toBe(3);
-  });
-
-  test('has results that do not take the place of those of other logs, however large they are', () => {
-    const results = new Results();
-    results.expect('client');
-    results.applied('other', 1, 'client', Uint8Array.of(1));
-    results.applied('large', 0, 'client', new Uint8Array(70_000_000));
-    const result = new Uint8Array(4_000_000);
-    for (let slot = 1; slot <= 17; slot++) results.applied('large', slot, 'client', result);
-    expect(results.take('other', 1)?.length).toBe(1);
-    expect([1, 2, 17].map((slot) => results.take('large', slot)?.length)).toEqual([undefined, 4e6, 4e6]);
   });
 
   test('pauses in a long command, whose changes are seen together, and others go on meanwhile', async () => {

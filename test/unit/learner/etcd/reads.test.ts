@@ -73,7 +73,7 @@ async function tenStores() {
     soon: setImmediate,
     version: () => 1,
     others: () => [],
-    propose: () => Promise.resolve({ slot: 0 }),
+    propose: () => Promise.resolve({ slot: 0, result: new Uint8Array(0) }),
   };
   return { learner, nodes: Array.from({ length: 10 }, (_, i) => new StoreNode(storeLog(i + 1), 1, ports)) };
 }
@@ -213,15 +213,17 @@ test('a change that took effect is not called one of too many requests', async (
 });
 
 test('a change is answered while readers have all places, also in a store that may be deleted', async () => {
-  const { store, results, stopped, id } = await new StoreLog(realClock).join(1);
+  const { store, stopped, id } = await new StoreLog(realClock).join(1);
   const tips = { ask: () => Promise.resolve(-1) };
   const ports = { store, stopped, tips, clock: realClock, waiting: new Waiting(realClock, 0) };
   const all = { progress: () => undefined, ask: () => encodeJson({ stores: [{ number: 1 }] }) };
   const learner = { barrier: new Barrier(ports as unknown as BarrierPorts), store: all, stopped };
-  const { barrier, propose } = unlessDeleted(learner as unknown as LearnerNode, () => Promise.resolve({ slot: 0 }));
-  results.take = () => Outcome.encode(Outcome.fromPartial({ results: [{ revision: 7n }] })).finish();
+  const result = Outcome.encode(Outcome.fromPartial({ results: [{ revision: 7n }] })).finish();
+  const { barrier, propose } = unlessDeleted(learner as unknown as LearnerNode, () =>
+    Promise.resolve({ slot: 0, result }),
+  );
   const node = new StoreNode(storeLog(1), id, {
-    learner: { ...ports, results, barrier },
+    learner: { ...ports, barrier },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,
@@ -240,17 +242,17 @@ test.each([
 ])('of $max places, one caller has $own reads waiting, and $part more at each store', async ({ max, own, part }) => {
   const log = new StoreLog(realClock);
   log.waitingMax = max;
-  const { store, results, stopped, waiting, id } = await log.join(1);
+  const { store, stopped, waiting, id } = await log.join(1);
   let answer = (_end: number): void => undefined;
   const answered = new Promise<number>((resolve) => (answer = resolve));
   const barrier = { linearizable: () => answered, applied: () => Promise.resolve() };
   const ports = {
-    learner: { store, results, stopped, barrier, waiting },
+    learner: { store, stopped, barrier, waiting },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,
     others: () => [],
-    propose: () => Promise.resolve({ slot: 0 }),
+    propose: () => Promise.resolve({ slot: 0, result: new Uint8Array(0) }),
   };
   const [first, second] = [new StoreNode(storeLog(1), id, ports), new StoreNode(storeLog(2), id, ports)];
   for (const node of [first, second]) node.start();
@@ -272,70 +274,22 @@ test.each(['RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
     const linearizable = (log: string): Promise<number> =>
       log === storeLog(1) ? Promise.resolve(0) : Promise.reject(new SynodError(code, 'no list'));
     const learner = { barrier: { linearizable }, stopped: { of: () => undefined } };
-    const { barrier } = unlessDeleted(learner as unknown as LearnerNode, () => Promise.resolve({ slot: 0 }));
+    const { barrier } = unlessDeleted(learner as unknown as LearnerNode, () =>
+      Promise.resolve({ slot: 0, result: new Uint8Array(0) }),
+    );
     await expect(barrier.linearizable(storeLog(1), Infinity, 1_000)).rejects.toMatchObject({ code });
   },
 );
 
-test('while a command that was given up is not applied, no other is proposed', async () => {
-  const learner = await new StoreLog(realClock).join(1);
-  const late = (): Promise<never> => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'not applied'));
-  const { store, results, stopped, waiting } = learner;
-  let proposed = 0;
-  const barrier = { applied: late, linearizable: late as () => Promise<number> };
-  const node = new StoreNode(storeLog(1), 1, {
-    learner: { store, results, stopped, waiting, barrier },
-    clock: realClock,
-    soon: setImmediate,
-    version: () => 3,
-    others: () => [],
-    propose: () => Promise.resolve({ slot: 100 + proposed++ }),
-  });
-  const renew = (): Promise<unknown> => node.submit({ request: { $case: 'leaseKeepAlive', value: { ID: 1n } } });
-  await expect(renew()).rejects.toMatchObject({ outcome: 'unknown' });
-  await expect(renew()).rejects.toMatchObject({ outcome: 'none' });
-  expect(proposed).toBe(1);
-  // Control: the learner catches up.
-  barrier.linearizable = () => Promise.resolve(1);
-  await expect(renew()).rejects.toMatchObject({ outcome: 'unknown' });
-  expect(proposed).toBe(2);
-  learner.node.stop();
-});
-
-test.each([
-  ['is answered, however long it takes to count its keys', 20_000, 'fulfilled'],
-  ['is given up after a minute', 70_000, 'rejected'],
-])('a command that is being applied %s', async (_, takesMs, status) => {
-  const learner = await new StoreLog(realClock).join(1);
-  const { store, results, stopped, waiting } = learner;
-  const clock = new ManualClock();
-  store.commandBytes = () => 1;
-  results.take = () => Outcome.encode(Outcome.fromPartial({ results: [{}] })).finish();
-  const applied = (_log: string, _next: number, timeoutMs: number): Promise<void> => {
-    clock.advance(timeoutMs);
-    return clock.now() < takesMs ? Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'late')) : Promise.resolve();
-  };
-  const node = new StoreNode(storeLog(1), 1, {
-    learner: { store, results, stopped, waiting, barrier: { ...learner.barrier, applied } },
-    clock,
-    soon: setImmediate,
-    version: () => 9,
-    others: () => [],
-    propose: () => Promise.resolve({ slot: 100 }),
-  });
-  const answer = node.submit({ request: { $case: 'leaseRevoke', value: { ID: 1n } } });
-  expect(await Promise.allSettled([answer])).toMatchObject([{ status }]);
-});
-
 test('only the first serializable read after a start waits for a quorum, and no longer than its caller', async () => {
   const learner = await new StoreLog(realClock).join(1);
-  const { store, results, stopped, waiting } = learner;
+  const { store, stopped, waiting } = learner;
   const waited: number[] = [];
   const linearizable = (_log: string, _to: number, timeoutMs: number): Promise<number> =>
     waited.push(timeoutMs) === 1 ? Promise.reject(new SynodError('UNAVAILABLE', 'no quorum')) : Promise.resolve(0);
   const unused = (): Promise<never> => Promise.reject(new Error('nothing is written'));
   const node = new StoreNode(storeLog(1), 1, {
-    learner: { store, results, stopped, waiting, barrier: { applied: unused, linearizable } },
+    learner: { store, stopped, waiting, barrier: { applied: unused, linearizable } },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,
@@ -473,7 +427,11 @@ describe('a large read', () => {
       return { rows: new TestStore().rows, failed: (error) => error, close: () => state.open-- };
     };
     const clock = { now: () => state.now, after: realClock.after.bind(realClock) };
-    const ports = { version: () => 1, others: () => [], propose: () => Promise.resolve({ slot: 0 }) };
+    const ports = {
+      version: () => 1,
+      others: () => [],
+      propose: () => Promise.resolve({ slot: 0, result: new Uint8Array(0) }),
+    };
     const node = new StoreNode(storeLog(1), 1, { ...ports, learner, clock, soon: setImmediate });
     const read = (caller: string, steps: number, more: Partial<Sharing> = {}): Promise<string> => {
       function* work(): Generator<void, string> {

@@ -1,13 +1,21 @@
 /**
- * Asks proposers to complete slots that have votes but no quorum. Any proposer will do; if one does not answer, the next is asked. It also
- * notices if none can be called, or all refuse this learner.
+ * The links to the proposers. They carry the streams of commands, and requests to fill gaps: slots that have votes but no quorum. This also
+ * notices if no proposer can be called, or all refuse this learner.
  */
+import type { ServiceError } from '@grpc/grpc-js';
+import { assert } from '../../../shared/base/assert.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeOf } from '../../../shared/wire/status.ts';
+import type { ProposalStream, Proposers, StreamEvent, StreamHello } from '../replicated-log.ts';
 import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
 
 const TIMEOUT_MS = 1_000;
@@ -25,10 +33,9 @@ const REFUSED = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTI
 /** Refusals in a row before a warning. One may come from a proposer that has not heard of a new configuration yet. */
 const REFUSALS_MIN = 2;
 
-export class Finishing {
+export class ProposerLinks implements Proposers {
   readonly #directory: Directory;
   readonly #ports: MemberPorts;
-  readonly #onProposers: (addresses: readonly string[]) => void;
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
   /** Those whose connection does not count, until they answer again. */
@@ -40,11 +47,9 @@ export class Finishing {
   #looks = 0;
   #misses = 0;
 
-  /** `onProposers`: called with the addresses of all proposers when they have changed. */
-  constructor(directory: Directory, ports: MemberPorts, onProposers: (addresses: readonly string[]) => void) {
+  constructor(directory: Directory, ports: MemberPorts) {
     this.#directory = directory;
     this.#ports = ports;
-    this.#onProposers = onProposers;
     this.#proposers = [...directory.members].map(([id, address]) => new Member('proposer', id, address, ports));
   }
 
@@ -68,6 +73,40 @@ export class Finishing {
     return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
   }
 
+  reachable(): number[] {
+    const connected = this.#connected;
+    return (connected.length > 0 ? connected : this.#proposers).map(({ id }) => id);
+  }
+
+  whyUnreachable(): string | undefined {
+    return this.isCutOff
+      ? 'this learner can call no proposer: check that one runs, its --proposers, and firewalls'
+      : undefined;
+  }
+
+  open(id: number, { log, key, session }: StreamHello, listener: (event: StreamEvent) => void): ProposalStream {
+    const proposer = this.#proposers.find((each) => each.id === id);
+    assert(proposer !== undefined, 'R12', () => `proposer ${id} is not known`);
+    const { connection } = proposer;
+    const stream = connection.bidi(ProposerServiceService.proposeStream);
+    stream.on('data', (message: ProposeStreamResponse) => {
+      for (const event of eventsOf(message)) listener(event);
+    });
+    stream.on('error', (status: ServiceError) => {
+      const error = connection.errorOf(status);
+      if (error.code !== 'CANCELLED') proposer.lookAgain(error);
+      listener({ kind: 'broken', error });
+    });
+    const header = writeHeader(this.#ports.header);
+    stream.write({ hello: { header, log, protocol: Protocol.PROTOCOL_MULTI, client: key, session }, proposals: [] });
+    return {
+      send: (proposals) => stream.write({ hello: undefined, proposals: [{ ...proposals, progress: false }] }),
+      close: () => {
+        stream.cancel();
+      },
+    };
+  }
+
   /** No proposer can be called, so commands fail. Readiness does not depend on it: reads go on, and proposers need learners to begin. */
   get isCutOff(): boolean {
     return this.#misses >= MISSES_MAX && !this.#isConnected;
@@ -78,18 +117,15 @@ export class Finishing {
     const { log } = this.#ports;
     if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
       for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
+    // Never rejects. The next look sees what came of it.
+    for (const { connection } of this.#proposers) if (!connection.isUp) void connection.connects(0);
     if (this.#isConnected) {
       if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
       this.#misses = 0;
       this.#tellRefusals();
       return;
     }
-    this.#misses++;
-    for (const { connection } of this.#proposers) {
-      if (this.#misses % MISSES_MAX === 0) connection.renewIfStuck();
-      // Never rejects. The next look sees what came of it.
-      void connection.connects(0);
-    }
+    if (++this.#misses % MISSES_MAX === 0) for (const { connection } of this.#proposers) connection.renewIfStuck();
     if (this.#misses === MISSES_MAX)
       log.warn(
         { proposers: this.#proposers.map(({ address }) => address) },
@@ -149,11 +185,10 @@ export class Finishing {
     const at = this.#proposers.findIndex((proposer) => proposer.id === id);
     for (const gone of at < 0 ? [] : this.#proposers.splice(at, 1)) gone.close();
     if (address !== undefined) this.#proposers.push(new Member('proposer', id, address, this.#ports));
-    this.#onProposers(this.#proposers.map((proposer) => proposer.address));
   }
 
   /** Asks for the slots [from, to) of a log to be completed. There is at most one request per log in flight. */
-  ask(log: string, from: number, to: number): void {
+  fillGap(log: string, from: number, to: number): void {
     if (this.#running.has(log) || this.#running.size >= RUNNING_MAX) return;
     this.#running.add(log);
     // Never rejects.
@@ -178,5 +213,15 @@ export class Finishing {
         );
       }
     }
+  }
+}
+
+function* eventsOf({ welcome, chosen, refused }: ProposeStreamResponse): Iterable<StreamEvent> {
+  if (welcome !== undefined) yield { kind: 'welcome', session: welcome.session, leader: welcome.leader };
+  for (const { firstSequence, count, firstSlot, leader } of chosen)
+    yield { kind: 'chosen', firstSequence, count, firstSlot, leader };
+  for (const { firstSequence, count, code, message, outcome } of refused) {
+    const error = new SynodError(codeOf(code), message, outcome === Outcome.OUTCOME_NONE ? 'none' : 'unknown');
+    yield { kind: 'refused', firstSequence, count, error };
   }
 }

@@ -1,0 +1,574 @@
+/**
+ * How stores and state machines reach consensus. A command goes to a proposer, in a session of this learner, and is answered where it is
+ * applied: matched by session and sequence number, without waiting for the proposer. It is sent again unchanged until it is chosen, and the
+ * log's session table lets it take effect once (R12).
+ */
+import { Backoff } from '../../shared/base/backoff.ts';
+import { copyOf } from '../../shared/base/bytes.ts';
+import type { Clock, Random } from '../../shared/base/clock.ts';
+import { SESSION_OVER, shortened, SynodError } from '../../shared/base/errors.ts';
+import type { Code } from '../../shared/base/errors.ts';
+import { Fifo } from '../../shared/base/fifo.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
+import { RoundTrip } from '../../shared/base/timing.ts';
+import type { Timing } from '../../shared/base/timing.ts';
+import { clientIdOf } from '../../shared/machine/client-id.ts';
+import type { Command } from '../../shared/machine/entry.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
+import { stoppedError } from '../../shared/replica/damage.ts';
+import type { Stopped } from '../../shared/replica/types.ts';
+
+export interface ReplicatedLog {
+  /** Resolves once the command is applied at this learner. Rejects with a SynodError that says whether it may take effect (R15). */
+  execute(command: Uint8Array, deadline: Deadline): Promise<Result>;
+  /** Resolves once everything is applied here that was acknowledged anywhere before the call (R13). */
+  barrier(timeoutMs: number): Promise<void>;
+}
+
+export interface Deadline {
+  readonly timeoutMs: number;
+  /** The time of a command that is chosen, as long as this learner is applying a long one of its log. Default: `timeoutMs`. */
+  readonly longMs?: number;
+  /** Read again and again: true once the caller has left. */
+  readonly isCancelled?: boolean;
+}
+
+export interface Result {
+  readonly slot: number;
+  /** What the state machine returned. */
+  readonly result: Uint8Array;
+}
+
+/** Commands with consecutive sequence numbers. */
+export interface Proposals {
+  readonly firstSequence: number;
+  readonly payloads: Uint8Array[];
+  readonly acknowledged: number;
+  /** An earlier attempt may take effect. */
+  readonly retry: boolean;
+}
+
+/** What comes of a stream to a proposer. `leader`: the proposer that leads the log, if that is known. */
+export type StreamEvent =
+  | { readonly kind: 'welcome'; readonly session: number; readonly leader: number | undefined }
+  | {
+      readonly kind: 'chosen';
+      readonly firstSequence: number;
+      readonly count: number;
+      readonly firstSlot: number;
+      readonly leader: number | undefined;
+    }
+  | { readonly kind: 'refused'; readonly firstSequence: number; readonly count: number; readonly error: SynodError }
+  | { readonly kind: 'broken'; readonly error: SynodError };
+
+export interface StreamHello {
+  readonly log: string;
+  /** The secret from which the client id is derived. */
+  readonly key: Uint8Array;
+  /** Undefined: the proposer opens one. */
+  readonly session: number | undefined;
+}
+
+export interface ProposalStream {
+  send(proposals: Proposals): void;
+  close(): void;
+}
+
+export interface Proposers {
+  /** The ids of those that are worth a try. */
+  reachable(): readonly number[];
+  /** Why none has been reachable for a while, for people; undefined if one is. */
+  whyUnreachable(): string | undefined;
+  /** `listener` is never called before this returns. */
+  open(proposer: number, hello: StreamHello, listener: (event: StreamEvent) => void): ProposalStream;
+}
+
+/** What is needed of the learner that applies the logs. */
+export interface Applying {
+  /** All slots below are applied. */
+  next(log: string): number;
+  stopped(log: string): Stopped | undefined;
+  isInLongCommand(log: string): boolean;
+  /** Somebody waits for this chosen slot. */
+  want(log: string, slot: number): void;
+  /** Why chosen slots are not applied yet, for people. */
+  waitsFor(log: string): string;
+  barrier(log: string, timeoutMs: number): Promise<unknown>;
+}
+
+export interface ReplicatedLogPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly timing: Timing;
+  /** Draws the secret of a new session. */
+  readonly newKey: () => Uint8Array;
+  readonly proposers: Proposers;
+  readonly learner: Applying;
+}
+
+export class ReplicatedLogs {
+  readonly #ports: ReplicatedLogPorts;
+  readonly #logs = new Map<string, SessionLog>();
+  #isStopped = false;
+
+  constructor(ports: ReplicatedLogPorts) {
+    this.#ports = ports;
+  }
+
+  of(log: string): ReplicatedLog {
+    return {
+      execute: (command, deadline) => this.#execute(log, command, deadline),
+      barrier: async (timeoutMs) => void (await this.#ports.learner.barrier(log, timeoutMs)),
+    };
+  }
+
+  /** A command of any learner took effect. */
+  applied(log: string, slot: number, command: Command, result: Uint8Array): void {
+    this.#logs.get(log)?.applied(slot, command, result);
+  }
+
+  /** To be called now and then: a proposer need not keep a stream for each of a thousand quiet stores. */
+  closeIdle(): void {
+    for (const log of this.#logs.values()) log.closeIfIdle();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const log of this.#logs.values()) log.failAll(stoppingError());
+  }
+
+  #execute(name: string, command: Uint8Array, deadline: Deadline): Promise<Result> {
+    if (this.#isStopped) return Promise.reject(stoppingError());
+    let log = this.#logs.get(name);
+    if (log === undefined) this.#logs.set(name, (log = new SessionLog(name, this.#ports)));
+    return log.execute(command, deadline);
+  }
+}
+
+/** The window of a stream: bytes of commands that are sent and not chosen yet. */
+const WINDOW_BYTES = 2 * LIMITS.messageBytesMax;
+
+/** After these, the same proposal may succeed later or elsewhere. */
+const TRANSIENT: ReadonlySet<Code> = new Set<Code>([
+  'UNAVAILABLE',
+  'RESOURCE_EXHAUSTED',
+  'DEADLINE_EXCEEDED',
+  'ABORTED',
+  'INTERNAL',
+  'CANCELLED',
+]);
+
+/** A command without an answer. */
+interface Pending {
+  readonly command: Uint8Array;
+  readonly deadline: Deadline;
+  readonly since: number;
+  readonly resolve: (result: Result) => void;
+  readonly reject: (error: SynodError) => void;
+  /** 0 until it is sent in a session. */
+  sequence: number;
+  state: 'unsent' | 'sent' | 'chosen' | 'done';
+  /** Valid once it is chosen. */
+  slot: number;
+  /** An attempt before the present one may take effect. */
+  isInDoubt: boolean;
+}
+
+interface Session {
+  readonly key: Uint8Array;
+  readonly client: string;
+  /** Undefined until a proposer has opened it. */
+  number: number | undefined;
+  lastSequence: number;
+  /** It takes no new commands. Another one follows once all in it have their answers. */
+  isOver: boolean;
+}
+
+interface Link {
+  readonly proposer: number;
+  readonly stream: ProposalStream;
+  isWelcome: boolean;
+}
+
+/** The commands of this learner in one log. */
+class SessionLog {
+  readonly #log: string;
+  readonly #ports: ReplicatedLogPorts;
+  readonly #backoff: Backoff;
+  readonly #roundTrip: RoundTrip;
+  /** Commands without a sequence number, the oldest first. */
+  readonly #queue = new Fifo<Pending>();
+  /** The others, by ascending number. */
+  readonly #numbered = new Map<number, Pending>();
+  #session: Session;
+  #link: Link | undefined;
+  #sentBytes = 0;
+  /** Some that have a number must be sent again. */
+  #mustResend = false;
+  #isFlushDue = false;
+  #isBackingOff = false;
+  #cancelTick: (() => void) | undefined;
+  #tickAt = Infinity;
+  /** Where the next stream goes. */
+  #preferred: number | undefined;
+  /** The proposer that failed last. It is not moved to for a while, even if it leads: others forward to it. */
+  #failed: { readonly proposer: number; readonly at: number } | undefined;
+  /** Streams in a row that failed before their welcome. */
+  #refusals = 0;
+  /** How long the proposer has owed an answer. It is summed up tick by tick, so that a pause of this process does not count. */
+  #silentMs = 0;
+  /** Each stream in a row that stays silent gets twice the time. */
+  #silences = 0;
+  /** Why the last attempt failed, for people. */
+  #trouble = '';
+  /** Below this slot are commands that were chosen, and given up before they were applied. */
+  #givenUp = 0;
+  #usedAt = 0;
+
+  constructor(log: string, ports: ReplicatedLogPorts) {
+    const { timing, random } = ports;
+    this.#log = log;
+    this.#ports = ports;
+    this.#backoff = new Backoff(timing.backoffMsMin, timing.roundMs, random);
+    this.#roundTrip = new RoundTrip(timing);
+    this.#session = this.#newSession();
+  }
+
+  execute(command: Uint8Array, deadline: Deadline): Promise<Result> {
+    const stopped = this.#ports.learner.stopped(this.#log);
+    if (stopped !== undefined) return Promise.reject(stoppedError(stopped));
+    return new Promise((resolve, reject) => {
+      const since = (this.#usedAt = this.#ports.clock.now());
+      const state = 'unsent';
+      this.#queue.push({ command, deadline, since, resolve, reject, sequence: 0, state, slot: 0, isInDoubt: false });
+      this.#tickWithin(deadline.timeoutMs, since);
+      this.#flushSoon();
+    });
+  }
+
+  applied(slot: number, { client, session, sequence }: Command, result: Uint8Array): void {
+    if (client !== this.#session.client || session !== this.#session.number) return;
+    const pending = this.#numbered.get(sequence);
+    if (pending === undefined) return;
+    this.#chosen(pending, slot);
+    // R11: the result may come from a state that differs from that of the other learners.
+    const stopped = this.#ports.learner.stopped(this.#log);
+    if (stopped !== undefined && stopped.slot <= slot) return this.#fail(pending, stoppedError(stopped));
+    this.#finish(pending);
+    // A module may reuse the memory of its result for the next command.
+    pending.resolve({ slot, result: isStoreLog(this.#log) ? result : copyOf(result) });
+  }
+
+  closeIfIdle(): void {
+    const { clock, timing } = this.#ports;
+    if (this.#isIdle && clock.now() - this.#usedAt >= timing.callMs) this.#close();
+  }
+
+  failAll(error: SynodError): void {
+    for (const pending of [...this.#numbered.values(), ...this.#queue.drain()]) this.#fail(pending, error);
+    this.#close();
+  }
+
+  get #isIdle(): boolean {
+    return this.#queue.length === 0 && this.#numbered.size === 0;
+  }
+
+  // ── sending ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Commands that come together leave together. */
+  #flushSoon(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    void Promise.resolve().then(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    this.#isFlushDue = false;
+    if (this.#isIdle || this.#isBackingOff) return;
+    if (this.#session.isOver && this.#numbered.size === 0) {
+      this.#close();
+      this.#session = this.#newSession();
+    }
+    const link = (this.#link ??= this.#open());
+    if (link?.isWelcome !== true) return;
+    if (this.#mustResend) {
+      this.#mustResend = false;
+      this.#send(
+        link,
+        [...this.#numbered.values()].filter(({ state }) => state === 'unsent'),
+      );
+    }
+    this.#send(link, this.#takeNew());
+  };
+
+  /** Gives numbers to as many commands as the windows of the session and of the stream allow. */
+  #takeNew(): Pending[] {
+    const session = this.#session;
+    // Callers that gave up make room for new ones, so without this there would be no end to what waits in the log.
+    const isBehind = this.#givenUp > 0 && this.#ports.learner.next(this.#log) < this.#givenUp;
+    if (session.isOver || isBehind) return [];
+    const taken: Pending[] = [];
+    const lastSequence = this.#acknowledged + LIMITS.sessionWindow;
+    for (let bytes = this.#sentBytes; bytes < WINDOW_BYTES && session.lastSequence < lastSequence;) {
+      const pending = this.#queue.shift();
+      if (pending === undefined) break;
+      pending.sequence = ++session.lastSequence;
+      this.#numbered.set(pending.sequence, pending);
+      bytes += pending.command.length;
+      taken.push(pending);
+    }
+    return taken;
+  }
+
+  /** No number up to this one is sent again. */
+  get #acknowledged(): number {
+    return (this.#numbered.keys().next().value ?? this.#session.lastSequence + 1) - 1;
+  }
+
+  #send({ stream }: Link, commands: readonly Pending[]): void {
+    const acknowledged = this.#acknowledged;
+    let run: Proposals | undefined;
+    let runBytes = 0;
+    for (const pending of commands) {
+      const { sequence, command, isInDoubt: retry } = pending;
+      const isNext = run?.retry === retry && run.firstSequence + run.payloads.length === sequence;
+      if (run === undefined || !isNext || runBytes + command.length > LIMITS.batchBytesMax) {
+        if (run !== undefined) stream.send(run);
+        run = { firstSequence: sequence, payloads: [], acknowledged, retry };
+        runBytes = 0;
+      }
+      run.payloads.push(command);
+      runBytes += command.length;
+      this.#move(pending, 'sent');
+    }
+    if (run !== undefined) stream.send(run);
+  }
+
+  #move(pending: Pending, state: Pending['state']): void {
+    if (pending.state === 'sent') this.#sentBytes -= pending.command.length;
+    pending.state = state;
+    if (state === 'sent') this.#sentBytes += pending.command.length;
+    if (state === 'unsent') this.#mustResend = true;
+  }
+
+  #newSession(): Session {
+    const key = this.#ports.newKey();
+    return { key, client: clientIdOf(key), number: undefined, lastSequence: 0, isOver: false };
+  }
+
+  // ── the stream ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  #open(): Link | undefined {
+    const { proposers } = this.#ports;
+    const ids = [...proposers.reachable()].sort((a, b) => a - b);
+    const proposer = ids.find((id) => id >= (this.#preferred ?? 0)) ?? ids[0];
+    if (proposer === undefined) return undefined;
+    const hello = { log: this.#log, key: this.#session.key, session: this.#session.number };
+    const stream = proposers.open(proposer, hello, (event) => {
+      if (this.#link?.stream === stream) this.#onEvent(this.#link, event);
+    });
+    this.#silentMs = 0;
+    return { proposer, stream, isWelcome: false };
+  }
+
+  #close(): void {
+    this.#link?.stream.close();
+    this.#link = undefined;
+    for (const pending of this.#numbered.values()) {
+      if (pending.state !== 'sent') continue;
+      pending.isInDoubt = true;
+      this.#move(pending, 'unsent');
+    }
+  }
+
+  #onEvent(link: Link, event: StreamEvent): void {
+    this.#silentMs = 0;
+    switch (event.kind) {
+      case 'welcome':
+        this.#session.number = event.session;
+        link.isWelcome = true;
+        this.#refusals = 0;
+        this.#trouble = '';
+        this.#follow(link, event.leader);
+        return this.#flushSoon();
+      case 'chosen':
+        for (const pending of this.#sentAmong(event))
+          this.#chosen(pending, event.firstSlot + pending.sequence - event.firstSequence);
+        return this.#follow(link, event.leader);
+      case 'refused':
+        for (const pending of this.#sentAmong(event)) this.#refused(pending, event.error);
+        return this.#backOff();
+      case 'broken':
+        return this.#onBroken(link, event.error);
+    }
+  }
+
+  *#sentAmong({ firstSequence, count }: { firstSequence: number; count: number }): Iterable<Pending> {
+    for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) {
+      const pending = this.#numbered.get(sequence);
+      if (pending?.state === 'sent') yield pending;
+    }
+  }
+
+  /** Any proposer forwards to the leader, so going there only saves a hop. */
+  #follow(link: Link, leader: number | undefined): void {
+    if (leader === undefined || leader === link.proposer) return;
+    const { clock, timing, proposers } = this.#ports;
+    const hasFailed = this.#failed?.proposer === leader && clock.now() - this.#failed.at < timing.stallMs;
+    if (hasFailed || !proposers.reachable().includes(leader)) return;
+    this.#preferred = leader;
+    this.#close();
+    this.#flushSoon();
+  }
+
+  #onBroken({ proposer, isWelcome }: Link, error: SynodError): void {
+    this.#trouble = error.message;
+    this.#failed = { proposer, at: this.#ports.clock.now() };
+    this.#preferred = proposer + 1;
+    this.#close();
+    this.#refusals = isWelcome || TRANSIENT.has(error.code) ? 0 : this.#refusals + 1;
+    if (this.#refusals < Math.max(1, this.#ports.proposers.reachable().length)) return this.#backOff();
+    this.#refusals = 0;
+    // Other settings or credentials are not the doing of the caller, who may try another learner.
+    const refusal = new SynodError('UNAVAILABLE', `proposers refuse this learner: ${error.message}`);
+    this.failAll(error.code === 'NOT_FOUND' ? error : refusal);
+  }
+
+  #backOff(): void {
+    if (this.#isBackingOff || this.#isIdle) return;
+    this.#isBackingOff = true;
+    this.#ports.clock.after(this.#backoff.next(), () => {
+      this.#isBackingOff = false;
+      this.#flush();
+    });
+  }
+
+  // ── answers ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  #chosen(pending: Pending, slot: number): void {
+    if (pending.state === 'sent') {
+      this.#roundTrip.measured(this.#ports.clock.now() - pending.since);
+      this.#backoff.reset();
+      this.#silentMs = this.#silences = 0;
+      this.#trouble = '';
+    }
+    pending.slot = slot;
+    this.#move(pending, 'chosen');
+    if (this.#queue.length > 0) this.#flushSoon();
+  }
+
+  #refused(pending: Pending, error: SynodError): void {
+    this.#trouble = error.message;
+    pending.isInDoubt ||= error.outcome === 'unknown';
+    this.#move(pending, 'unsent');
+    if (TRANSIENT.has(error.code)) return;
+    if (!SESSION_OVER.has(error.code)) return this.#fail(pending, error);
+    this.#session.isOver = true;
+    if (pending.isInDoubt) return this.#fail(pending, error);
+    // R12: only a command that had no effect in this session may be sent in another one.
+    this.#numbered.delete(pending.sequence);
+    pending.sequence = 0;
+    this.#queue.push(pending);
+  }
+
+  /** A command that has no number must have been taken from the queue. */
+  #finish(pending: Pending): void {
+    this.#move(pending, 'done');
+    this.#numbered.delete(pending.sequence);
+    if (this.#queue.length > 0) this.#flushSoon();
+  }
+
+  #fail(pending: Pending, error: SynodError): void {
+    const { state, slot, isInDoubt } = pending;
+    this.#finish(pending);
+    if (state !== 'chosen') {
+      const outcome = state === 'sent' || isInDoubt ? 'unknown' : 'none';
+      return pending.reject(new SynodError(error.code, error.message, outcome, error));
+    }
+    // The end of a long message is cut off on its way, and the advice matters more than the words of a module.
+    const advice = `The command is chosen in slot ${slot} and takes effect when that slot is applied: do not send it again`;
+    pending.reject(new SynodError(error.code, `${shortened(error.message, 800)}. ${advice}`, 'unknown', error));
+  }
+
+  // ── time: one timer for all commands, and only while one waits ─────────────────────────────────────────────────────────
+
+  #tickWithin(ms: number, now: number): void {
+    const waitMs = Math.max(0, Math.min(ms, this.#ports.timing.heartbeatMs));
+    if (this.#tickAt <= now + waitMs) return;
+    this.#cancelTick?.();
+    this.#tickAt = now + waitMs;
+    this.#cancelTick = this.#ports.clock.after(waitMs, () => {
+      this.#tickAt = Infinity;
+      this.#tick(waitMs);
+    });
+  }
+
+  #tick(elapsedMs: number): void {
+    const { clock, learner } = this.#ports;
+    const stopped = learner.stopped(this.#log);
+    if (stopped !== undefined) return this.failAll(stoppedError(stopped));
+    const now = clock.now();
+    let [leftMs, wanted] = [Infinity, -1];
+    for (const pending of [...this.#numbered.values(), ...this.#queue.toArray()]) {
+      const error = this.#whyOver(pending, now - pending.since);
+      if (pending.state === 'chosen') wanted = Math.max(wanted, pending.slot);
+      if (error === undefined) {
+        const ms = pending.since + pending.deadline.timeoutMs - now;
+        if (ms > 0) leftMs = Math.min(leftMs, ms);
+        continue;
+      }
+      if (pending.state === 'chosen' && isStoreLog(this.#log))
+        this.#givenUp = Math.max(this.#givenUp, pending.slot + 1);
+      this.#fail(pending, error);
+    }
+    this.#queue.drop(({ state }) => state === 'done');
+    wanted = Math.max(wanted, this.#givenUp - 1);
+    if (wanted >= learner.next(this.#log)) learner.want(this.#log, wanted);
+    this.#watchStream(elapsedMs);
+    if (this.#isIdle) return;
+    this.#tickWithin(Math.max(1, leftMs), now);
+    this.#flush();
+  }
+
+  /** Why a command waits no longer; undefined if it does. */
+  #whyOver({ state, slot, deadline }: Pending, waitedMs: number): SynodError | undefined {
+    const { learner, proposers, timing } = this.#ports;
+    const { timeoutMs, longMs = timeoutMs } = deadline;
+    const log = this.#log;
+    if (deadline.isCancelled === true) return new SynodError('CANCELLED', 'the caller has left');
+    if (state === 'chosen') {
+      if (slot < learner.next(log))
+        return new SynodError(
+          'ABORTED',
+          `this learner does not know the result of a command: it copied the state of log "${log}" after it from another one. Ask for the present state`,
+        );
+      if (waitedMs < timeoutMs || (waitedMs < longMs && learner.isInLongCommand(log))) return undefined;
+      return new SynodError(
+        'DEADLINE_EXCEEDED',
+        `log "${log}" is applied here up to slot ${learner.next(log)}; the rest did not come in time: ${learner.waitsFor(log)}`,
+      );
+    }
+    // Early, so that the caller has time left for another learner.
+    const unreachable = waitedMs >= Math.min(timeoutMs / 2, timing.tickMs) ? proposers.whyUnreachable() : undefined;
+    if (unreachable !== undefined) return new SynodError('UNAVAILABLE', unreachable);
+    if (waitedMs < timeoutMs) return undefined;
+    const why = this.#trouble === '' ? '' : `; last: ${this.#trouble}`;
+    return new SynodError('DEADLINE_EXCEEDED', `the command was not chosen within ${Math.round(timeoutMs)} ms${why}`);
+  }
+
+  /** A proposer that is paused or partitioned breaks no stream. */
+  #watchStream(elapsedMs: number): void {
+    const link = this.#link;
+    const isOwed = link !== undefined && (!link.isWelcome || this.#sentBytes > 0);
+    this.#silentMs = isOwed ? this.#silentMs + elapsedMs : 0;
+    const limitMs = Math.min(this.#roundTrip.timeoutMs * 2 ** this.#silences, this.#ports.timing.stallMs);
+    if (!isOwed || this.#silentMs <= limitMs) return;
+    this.#silences = Math.min(this.#silences + 1, 2);
+    const message = `proposer ${link.proposer} answered nothing within ${Math.round(limitMs)} ms`;
+    this.#onBroken(link, new SynodError('DEADLINE_EXCEEDED', this.#trouble || message));
+  }
+}
+
+function stoppingError(): SynodError {
+  return new SynodError('UNAVAILABLE', 'this learner is stopping');
+}
