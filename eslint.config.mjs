@@ -134,7 +134,7 @@ export default defineConfig(
         {
           selector:
             "CallExpression:matches([callee.name=/^mkdir/], [callee.property.name=/^mkdir/]) Property[key.name='recursive']",
-          message: 'Where a folder cannot be made, this may never end: use makeFolder (shared/process/make-folder.ts).',
+          message: 'Where a folder cannot be made, this may never end: use makeFolder (shared/process/files.ts).',
         },
       ],
     },

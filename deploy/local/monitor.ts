@@ -8,8 +8,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { integer, text, yesNo } from '../../shared/process/config/values.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
-import { makeFolder } from '../../shared/process/make-folder.ts';
-import { writeWhole } from '../../shared/process/whole-file.ts';
+import { makeFolder, replaceFile } from '../../shared/process/files.ts';
 import { prometheusConfig } from '../monitoring/prometheus/config.ts';
 import { filesFor } from '../../services/local/certificates.ts';
 import { stopRequest } from '../../services/local/signals.ts';
@@ -110,7 +109,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   let targets = await findTargets(options['port.base']);
   const write = (): void => {
     const { cluster, interval: intervalSeconds } = options;
-    writeWhole(
+    replaceFile(
       configFile,
       prometheusConfig({ cluster, targets: targets.all, ruleFiles: join(root, RULES), intervalSeconds, tls }),
     );

@@ -1,7 +1,7 @@
 /** `synodctl`. */
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
-import { closeStrayDebugger } from '../../shared/process/debugger.ts';
+import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
 import { APART, asChild, asParent } from './apart.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
 import { processIo } from './io.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { readPortBase } from '../../shared/client/places.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import { readConfigurations } from '../../shared/journal/configuration-file.ts';
+import { readConfigurations } from '../../shared/journal/state-files.ts';
 import { readStamp } from '../../shared/journal/stamp.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';

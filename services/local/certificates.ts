@@ -2,9 +2,9 @@
 import { createPrivateKey } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { AUTHORITY, authorityIn, fileOf, replace, revokedBy, writeNew } from '../cli/cert/folder.ts';
-import { certificatesIn, factsOf } from '../cli/cert/read.ts';
-import type { Pair } from '../cli/cert/authority.ts';
+import { AUTHORITY, authorityIn, fileOf, replace, revokedBy, writeNew } from '../../shared/ops/cert/folder.ts';
+import { certificatesIn, factsOf } from '../../shared/ops/cert/read.ts';
+import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
@@ -26,7 +26,7 @@ export async function certify(
   say: (line: string) => void = () => undefined,
 ): Promise<void> {
   // Loaded here, because it takes long, and most clusters have no TLS.
-  const { issue, makeAuthority } = await import('../cli/cert/authority.ts');
+  const { issue, makeAuthority } = await import('../../shared/ops/cert/authority.ts');
   const dir = join(folder, 'tls');
   const names = [...members.map(nameOf), ...PEOPLE];
   if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))

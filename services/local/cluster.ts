@@ -10,7 +10,7 @@ import type { TlsFiles } from '../../shared/client/index.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { announce } from '../../shared/client/local-clusters.ts';
-import { inodeOf } from '../../shared/process/whole-file.ts';
+import { inodeOf } from '../../shared/process/files.ts';
 import { initialise } from '../../shared/ops/init.ts';
 import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, isLeaving, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';

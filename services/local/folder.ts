@@ -17,11 +17,18 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { NEW_LEARNERS, START_WITH, USUAL } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/process/clock.ts';
-import { inodeOf, isThere, removeFile, syncFolder, writeWhole } from '../../shared/process/whole-file.ts';
+import {
+  holdsData,
+  inodeOf,
+  isThere,
+  makeFolder,
+  removeFile,
+  requireComplete,
+  syncFolder,
+  replaceFile,
+} from '../../shared/process/files.ts';
 import { diskErrorText } from '../../shared/process/disk-error.ts';
-import { requireComplete } from '../../shared/process/incomplete.ts';
-import { HeldError, lockFolder } from '../../shared/process/journal-lock.ts';
-import { holdsData, makeFolder } from '../../shared/process/make-folder.ts';
+import { HeldError, lockFolder } from '../../shared/process/folder-lock.ts';
 import { isSecret } from '../../shared/rpc/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { initRecord } from '../../shared/ops/init.ts';
@@ -86,9 +93,9 @@ async function takeFolder(
   try {
     const cluster = known ?? newId();
     if (known === undefined) {
-      writeWhole(join(folder, NEVER_READY), '');
+      replaceFile(join(folder, NEVER_READY), '');
       // After an interrupted start, the next one can still use the folder. Members write there only afterwards.
-      writeWhole(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
+      replaceFile(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
     }
     const secret = secretOf(folder);
     const removeNote = noteOwner(folder, portBase);
@@ -113,7 +120,7 @@ function secretOf(folder: string): string {
   const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
   if (isSecret(kept)) return kept;
   const secret = randomBytes(32).toString('hex');
-  writeWhole(file, `${secret}\n`);
+  replaceFile(file, `${secret}\n`);
   return secret;
 }
 
@@ -153,7 +160,7 @@ export function initRecordIn(folder: string, cluster: string): InitRecord {
 }
 
 export function saveInitRecord(folder: string, record: InitRecord): void {
-  writeWhole(join(folder, NEVER_READY), `${JSON.stringify(record)}\n`);
+  replaceFile(join(folder, NEVER_READY), `${JSON.stringify(record)}\n`);
 }
 
 /** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json and the secret. */
@@ -293,7 +300,7 @@ function isKept(value: unknown): value is Kept {
 function noteOwner(folder: string, portBase: number): () => void {
   const file = lockOf(folder);
   const note = `${process.pid} ${startOf(process.pid)} ${portBase} ${inodeOf(folder) ?? '?'}\n`;
-  writeWhole(file, note);
+  replaceFile(file, note);
   return () => {
     removeFile(file);
   };

@@ -1,7 +1,7 @@
 /** What ends a supervisor, and what does not. All its roles end with it, so it must outlive whatever they outlive. */
 import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
-import { closeStrayDebugger } from '../../shared/process/debugger.ts';
+import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
 import { standardError } from '../../shared/process/telemetry/output.ts';
 
 /** How often the parent process is looked at, and how long after a SIGHUP its end is taken for the result of that. Milliseconds. */

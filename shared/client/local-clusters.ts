@@ -7,7 +7,7 @@ import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { showSecrets } from '../rpc/keyring.ts';
-import { removeFile } from '../process/whole-file.ts';
+import { removeFile } from '../process/files.ts';
 
 /** The name of a note has the pid of its process. */
 const NOTE = /^synod-cluster\.([1-9]\d*)\./;

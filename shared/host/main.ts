@@ -7,8 +7,7 @@ import type { commonSettings } from './settings.ts';
 import { loadConfig } from '../process/config/load.ts';
 import type { Loaded } from '../process/config/load.ts';
 import type { RolePorts, RunningRole } from './host.ts';
-import { leaveReason } from '../process/last-words.ts';
-import { EXIT, Lifecycle, exitProcess } from '../process/lifecycle.ts';
+import { EXIT, exitProcess, leaveReason, Lifecycle } from '../process/lifecycle.ts';
 import { createLogger } from '../process/telemetry/logger.ts';
 import { queueDirectWrites, standardError, standardOutput } from '../process/telemetry/output.ts';
 

@@ -1,5 +1,4 @@
 /** The public interface of this module. */
-export { lostConfigurationsError, readConfigurations, writeConfigurations } from './configuration-file.ts';
 export type { JournalOptions } from './options.ts';
 export { JOURNAL_DEFAULTS } from './options.ts';
 export type { OpenedJournal } from './open.ts';
@@ -7,8 +6,15 @@ export { lostJournalError, openJournal } from './open.ts';
 export { isObsolete, isSpoiledReserve, journalsOn, partOf, removeBlanks, removePart, withFileNames } from './parts.ts';
 export type { RestoredAcceptor } from './restored.ts';
 export { writeRestored } from './restored.ts';
-export { markRefused, requireUnrefused } from './refused-file.ts';
-export { readRoster, writeRoster } from './roster-file.ts';
+export {
+  lostConfigurationsError,
+  markRefused,
+  readConfigurations,
+  readRoster,
+  requireUnrefused,
+  writeConfigurations,
+  writeRoster,
+} from './state-files.ts';
 export { sameIdentity } from './scan.ts';
 export type { JournalIdentity } from './segment.ts';
 export type { Stamp, StampOwner } from './stamp.ts';

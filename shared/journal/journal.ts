@@ -9,7 +9,7 @@ import type { Journal } from './port.ts';
 import { fetchedWith, readEntries } from './read.ts';
 import type { JournalOptions } from './options.ts';
 import { HEADER, recordBytes, SECTOR, writeRecord } from './record.ts';
-import { roomIn, spareBytes } from './room.ts';
+import { roomIn, spareBytes } from './options.ts';
 import type { Blank, Segment, Tail } from './segment.ts';
 import { beginSegment, closedError, discard, dropSegment, indexRecord, MARK_RESERVE, prepareBlank } from './segment.ts';
 

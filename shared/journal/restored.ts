@@ -10,7 +10,7 @@ import type { Disk } from '../base/disk.ts';
 import type { Journal } from './port.ts';
 import { encodeRecord } from '../wire/codec/record.ts';
 import { openJournal } from './open.ts';
-import { writeRoster } from './roster-file.ts';
+import { writeRoster } from './state-files.ts';
 import type { StampOwner } from './stamp.ts';
 import { requireUnused, stampRestored } from './stamp.ts';
 

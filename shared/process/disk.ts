@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { SynodError } from '../base/errors.ts';
 import type { Disk, DiskFile, OpenMode } from '../base/disk.ts';
 import { explained, folderError } from './disk-error.ts';
-import { makeFolder } from './make-folder.ts';
+import { makeFolder } from './files.ts';
 
 /** A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a `FileHandle`. */
 const calls = {

@@ -1,10 +1,9 @@
 /** A short list in a JSON file beside a role's data. The role goes on if the file cannot be read or written. */
 import { readFileSync } from 'node:fs';
-import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
-import { isThere } from './whole-file.ts';
+import { isThere, replaceFileWith } from './files.ts';
 
 export interface ListKind<Row> {
   readonly file: string;
@@ -65,10 +64,8 @@ export class KeptList<Row> {
 
   async #write(rows: readonly Row[]): Promise<void> {
     if (this.#file === undefined) return;
-    const draft = `${this.#file}.new`;
     try {
-      await writeFile(draft, JSON.stringify(rows), { mode: 0o600, flush: true });
-      await rename(draft, this.#file);
+      await replaceFileWith(this.#file, (file) => file.writeFile(JSON.stringify(rows)));
     } catch (error) {
       this.#hasFailed = true;
       this.#log.warn({ file: this.#file, error: messageOf(error) }, `${this.#what} cannot be saved`);

@@ -10,10 +10,9 @@ import { InvariantError } from '../base/assert.ts';
 import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../base/disk.ts';
 import type { Log } from '../base/log.ts';
+import { Shortage } from '../base/shortage.ts';
 import { realClock, within } from './clock.ts';
-import { closeStrayDebugger } from './debugger.ts';
-import { leaveReason } from './last-words.ts';
-import { hasLookupOlderThan } from './lookups.ts';
+import { closeSync, constants, openSync, writeSync } from 'node:fs';
 
 /** Exit codes with a meaning for whoever started the process. */
 export const EXIT = {
@@ -42,7 +41,6 @@ const SAME_SIGNAL_MS = 500;
 /** Node's pool for small buffers, as in Node 20. One small buffer of a waiting call keeps a whole pool alive, and Node 24 makes it 64 KiB. */
 const POOL_BYTES = 8 * 1024;
 
-const REFUSED_EVERY_MS = 10_000;
 const SLOW_LOOKUP_MS = 1_000;
 
 interface Step {
@@ -64,13 +62,14 @@ export class Lifecycle {
   readonly #exit: (code: number) => void;
   readonly #leave: (reason: string) => void;
   readonly #signals: Pick<NodeJS.EventEmitter, 'on'>;
+  readonly #descriptors: Shortage;
   readonly #steps: Step[] = [];
   #stopping = false;
   #stoppingSince = 0;
-  #refusedAt = -Infinity;
 
   constructor(options: LifecycleOptions) {
     this.#log = options.log;
+    this.#descriptors = new Shortage('file descriptors', options.log, realClock);
     this.#graceMs = options.graceMs;
     this.#exit = options.exit ?? exitProcess;
     this.#leave = options.leave ?? leaveReason;
@@ -151,12 +150,10 @@ export class Lifecycle {
     return true;
   }
 
-  /** Nothing is harmed: who called tries again. Said once in a while, as it may come with every call. */
+  /** Nothing is harmed: the client tries again. Nobody says when descriptors suffice again, so the shortage ends when refusals do. */
   #refusedConnection(error: Error): void {
-    const now = performance.now();
-    if (now - this.#refusedAt < REFUSED_EVERY_MS) return;
-    this.#refusedAt = now;
-    this.#log.error({ error: error.message }, 'no connection can be taken: too many files and connections are open');
+    this.#descriptors.begin({ error: error.message, limit: 'ulimit -n', effect: 'no connection can be taken' });
+    this.#descriptors.end();
   }
 
   /** Whether the step has ended in time, and without an error. */
@@ -224,4 +221,44 @@ function readable(thrown: unknown): unknown {
 /** A server that has no descriptor left for a connection says so as an error of its own, to which nobody listens, and goes on. */
 function isRefusedConnection(error: unknown): error is Error {
   return error instanceof Error && isShortage(error) && 'syscall' in error && error.syscall === 'accept';
+}
+
+/** Node opens its debugger on a SIGUSR1 that comes while it still loads the program. Closes it, unless a flag of Node asked for it. */
+export function closeStrayDebugger(): void {
+  const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ');
+  if (!process.features.inspector || /--inspect(?!-p)/.test(flags)) return;
+  const inspector = process.getBuiltinModule('node:inspector');
+  if (inspector.url() !== undefined) inspector.close();
+}
+
+/**
+ * Kubernetes shows what a container leaves here as the message of its end. The file is there in each of its containers, and nowhere
+ * else (`terminationMessagePath`).
+ */
+const TERMINATION_LOG = '/dev/termination-log';
+/** Kubernetes shows no more. */
+const REASON_BYTES_MAX = 4_096;
+
+/** Leaves the reason for the end of this process. Never waits, never fails. */
+export function leaveReason(reason: string, file = TERMINATION_LOG): void {
+  try {
+    const fd = openSync(file, constants.O_WRONLY | constants.O_TRUNC | constants.O_NONBLOCK);
+    writeSync(fd, Buffer.from(reason).subarray(0, REASON_BYTES_MAX));
+    closeSync(fd);
+  } catch {
+    // Nobody asks there; the log says it, too.
+  }
+}
+
+/** Lookups of host names that are under way. They cannot be cancelled, and Node's exit waits for them. */
+const lookups = new Set<{ readonly since: number }>();
+
+export function tracked<T>(lookup: Promise<T>): Promise<T> {
+  const entry = { since: performance.now() };
+  lookups.add(entry);
+  return lookup.finally(() => lookups.delete(entry));
+}
+
+function hasLookupOlderThan(ms: number): boolean {
+  return [...lookups].some(({ since }) => performance.now() - since >= ms);
 }

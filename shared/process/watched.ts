@@ -1,7 +1,7 @@
 /** A process that goes on with a file that was removed or replaced loses what it writes, and no call fails. So it looks, and ends. */
 import { join } from 'node:path';
 import type { Disk } from '../base/disk.ts';
-import { inodeOf } from './whole-file.ts';
+import { inodeOf } from './files.ts';
 
 const LOOK_MS = 250;
 

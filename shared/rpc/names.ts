@@ -7,7 +7,7 @@ import dns from 'node:dns';
 import type { LookupAddress } from 'node:dns';
 import { isIP } from 'node:net';
 import { Metadata, experimental, status } from '@grpc/grpc-js';
-import { tracked } from '../process/lookups.ts';
+import { tracked } from '../process/lifecycle.ts';
 
 const SCHEME = 'synod-name';
 /** An answer is kept for as long as it took, up to this: the channel that gets it may be renewed before it has connected. Milliseconds. */

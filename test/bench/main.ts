@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster, ClusterOptions, RoleCommand } from '../../services/local/cluster.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { makeFolder } from '../../shared/process/make-folder.ts';
+import { makeFolder } from '../../shared/process/files.ts';
 import { measureAgainst, measureTls } from './against.ts';
 import { casesOf, runCase, warmCluster } from './cases.ts';
 import type { CaseResult } from './cases.ts';

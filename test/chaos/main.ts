@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { dirname, join } from 'node:path';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { makeFolder } from '../../shared/process/make-folder.ts';
+import { makeFolder } from '../../shared/process/files.ts';
 import { plain } from '../linear/store/judge.ts';
 import type { Moment, Outcome } from './history.ts';
 import { hasOwnNetwork, inOwnNetwork, whyNoOwnNetwork } from './network.ts';

@@ -4,9 +4,9 @@
  */
 import { dirname } from 'node:path';
 import { connect } from 'node:tls';
-import { authorityIn, fileOf, hostsBefore, replace } from '../../services/cli/cert/folder.ts';
-import type { Pair } from '../../services/cli/cert/authority.ts';
-import { certificatesIn, textIn } from '../../services/cli/cert/read.ts';
+import { authorityIn, fileOf, hostsBefore, replace } from '../../shared/ops/cert/folder.ts';
+import type { Pair } from '../../shared/ops/cert/authority.ts';
+import { certificatesIn, textIn } from '../../shared/ops/cert/read.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
 import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew.ts';
@@ -120,7 +120,7 @@ async function renew(dir: string, names: readonly string[]): Promise<undefined> 
 
 async function pairFor(dir: string, name: string): Promise<Pair> {
   // Loaded here, because it takes long, and most runs have no TLS.
-  const { issue } = await import('../../services/cli/cert/authority.ts');
+  const { issue } = await import('../../shared/ops/cert/authority.ts');
   const { authority, cluster } = authorityIn(dir);
   return issue(authority, { cluster, name, hosts: hostsBefore(dir, name) });
 }

@@ -12,7 +12,7 @@ import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
 import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
-import { lockFolder } from '../../shared/process/journal-lock.ts';
+import { lockFolder } from '../../shared/process/folder-lock.ts';
 import { sealed } from '../../shared/replica/lmdb/checksums.ts';
 import { openLearnerStore } from '../../shared/replica/lmdb/open.ts';
 import { keys } from '../../shared/replica/rows.ts';

@@ -2,10 +2,10 @@
 import { X509Certificate, createPrivateKey, sign } from 'node:crypto';
 import { BitString } from 'asn1js';
 import { Certificate, Extension, GeneralName, GeneralNames } from 'pkijs';
-import { issue, makeAuthority } from '../../services/cli/cert/authority.ts';
-import type { Pair } from '../../services/cli/cert/authority.ts';
-import { makePair } from '../../services/cli/cert/x509.ts';
-import type { Content } from '../../services/cli/cert/x509.ts';
+import { issue, makeAuthority } from '../../shared/ops/cert/authority.ts';
+import type { Pair } from '../../shared/ops/cert/authority.ts';
+import { makePair } from '../../shared/ops/cert/x509.ts';
+import type { Content } from '../../shared/ops/cert/x509.ts';
 
 const DAY_MS = 86_400_000;
 const NAMES = '2.5.29.17';

@@ -12,7 +12,7 @@ import { startLearner } from '../../services/learner/grpc/start.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { startProposer } from '../../services/proposer/grpc/start.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
-import type { Pair } from '../../services/cli/cert/authority.ts';
+import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { configurationId } from '../../shared/host/configuration.ts';
 import type { RolePorts, RunningRole } from '../../shared/host/host.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';

@@ -11,7 +11,7 @@ import type { PeerCertificate, TlsOptions } from 'node:tls';
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
-import type { Pair } from '../../services/cli/cert/authority.ts';
+import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { connect as connectClient } from '../../shared/client/index.ts';

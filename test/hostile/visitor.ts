@@ -5,7 +5,7 @@ import { connect } from 'node:tls';
 import type { ConnectionOptions, SecureVersion } from 'node:tls';
 import { credentials, Metadata, status as STATUS } from '@grpc/grpc-js';
 import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
-import type { Pair } from '../../services/cli/cert/authority.ts';
+import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { SECRET_HEADER } from '../../shared/rpc/keyring.ts';
 import { until } from '../support/until.ts';
 import { grpcClient } from '../support/grpc-client.ts';

@@ -25,7 +25,7 @@ const BELOW: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
 
 /** What a room may import from outside the repository. Rooms that are missing may import anything that is installed. */
 const OUTSIDE: Readonly<Record<string, RegExp>> = {
-  base: /^$/,
+  base: /^node:crypto$/,
   paxos: /^$/,
   machine: /^$/,
   membership: /^$/,
@@ -34,8 +34,8 @@ const OUTSIDE: Readonly<Record<string, RegExp>> = {
   wire: /^@bufbuild\/protobuf(\/.*)?$|^@grpc\/grpc-js$/,
 };
 
-/** What a local cluster may import of other services: all but their programs. */
-const LAUNCHED = /^services\/\w+\/(?!main\.ts)/;
+/** What a local cluster may import of other services: all but their programs, and nothing of synodctl. */
+const LAUNCHED = /^services\/(?!cli\/)\w+\/(?!main\.ts)/;
 
 const API = 'services/console/api/';
 const PAGE = 'services/console/page/';

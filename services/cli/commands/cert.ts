@@ -17,12 +17,12 @@ import {
   replace,
   revokedBy,
   writeNew,
-} from '../cert/folder.ts';
-import { inspect } from '../cert/inspect.ts';
-import type { Report } from '../cert/inspect.ts';
-import { domainOf, hostsOf, isMemberName } from '../cert/names.ts';
-import { certificatesIn, dayText, factsOf } from '../cert/read.ts';
-import type { Pair } from '../cert/x509.ts';
+} from '../../../shared/ops/cert/folder.ts';
+import { inspect } from '../../../shared/ops/cert/inspect.ts';
+import type { Report } from '../../../shared/ops/cert/inspect.ts';
+import { domainOf, hostsOf, isMemberName } from '../../../shared/ops/cert/names.ts';
+import { certificatesIn, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
+import type { Pair } from '../../../shared/ops/cert/x509.ts';
 import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -60,7 +60,7 @@ export async function initCertificates(options: CertOptions, io: Io): Promise<nu
   const hosts = new Map([...listedMembers(options), [OPERATOR, []], [CLIENT, []]]);
   refuseExisting(dir, [AUTHORITY, ...hosts.keys()]);
   // It uses a library that takes a while to load, and only these commands need it.
-  const { makeAuthority } = await import('../cert/authority.ts');
+  const { makeAuthority } = await import('../../../shared/ops/cert/authority.ts');
   const authority = await makeAuthority({ cluster });
   const made = await issueAll(authority, cluster, hosts, days);
   writeNew(dir, new Map([[AUTHORITY, authority], ...made]));
@@ -147,7 +147,7 @@ async function issueAll(
   hosts: ReadonlyMap<string, readonly string[]>,
   days: { readonly days?: number },
 ): Promise<Map<string, Pair>> {
-  const { issue } = await import('../cert/authority.ts');
+  const { issue } = await import('../../../shared/ops/cert/authority.ts');
   const made = new Map<string, Pair>();
   for (const [name, its] of hosts) made.set(name, await issue(authority, { cluster, name, hosts: its, ...days }));
   return made;

@@ -9,7 +9,7 @@ import { apiOf, ofAccount } from '../../../shared/process/kubernetes.ts';
 import { initialise } from '../../../shared/ops/init.ts';
 import { showLine } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { hostsOf } from '../cert/names.ts';
+import { hostsOf } from '../../../shared/ops/cert/names.ts';
 import { EXIT } from '../exit.ts';
 import { idFormOf, provideCertificates } from '../init/certificates.ts';
 import { Folder } from '../init/folder.ts';

@@ -3,10 +3,10 @@ import { X509Certificate, createHash, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { isSignedBy } from '../../../shared/rpc/tls/chain.ts';
 import type { InitRecord } from '../../../shared/ops/init.ts';
-import { issue, makeAuthority } from '../cert/authority.ts';
-import type { Pair } from '../cert/authority.ts';
-import { domainOf } from '../cert/names.ts';
-import { clusterOf, dayText, factsOf } from '../cert/read.ts';
+import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
+import type { Pair } from '../../../shared/ops/cert/authority.ts';
+import { domainOf } from '../../../shared/ops/cert/names.ts';
+import { clusterOf, dayText, factsOf } from '../../../shared/ops/cert/read.ts';
 import { AUTHORITY } from './site.ts';
 import type { Files, Holder, Site } from './site.ts';
 

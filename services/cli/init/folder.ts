@@ -11,11 +11,10 @@ import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import type { RoleName } from '../../../shared/client/local-ports.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
-import { makeFolder } from '../../../shared/process/make-folder.ts';
-import { writeWhole } from '../../../shared/process/whole-file.ts';
+import { makeFolder, replaceFile } from '../../../shared/process/files.ts';
 import { shellText } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { textIn } from '../cert/read.ts';
+import { textIn } from '../../../shared/ops/cert/read.ts';
 import { addressesOf, isOnLoopback, membersOf } from './members.ts';
 import type { Member } from './members.ts';
 import { OPERATOR, RECORD } from './site.ts';
@@ -172,8 +171,8 @@ export class Folder implements Site {
       chmodSync(this.#dir, 0o700);
       // The folder may lie in a checkout, and has keys.
       const ignore = join(this.#dir, '.gitignore');
-      if (textIn(ignore) === undefined) writeWhole(ignore, '*\n');
-      writeWhole(path, text);
+      if (textIn(ignore) === undefined) replaceFile(ignore, '*\n');
+      replaceFile(path, text);
       // In a container, Prometheus is another user, in our group. Only a mount leads past the mode of the folder above.
       if (dirname(file) === 'prometheus') {
         chmodSync(dirname(path), 0o750);

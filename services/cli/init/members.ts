@@ -2,7 +2,7 @@
 import type { RoleName } from '../../../shared/client/local-ports.ts';
 import { endpoints, parseHostPort } from '../../../shared/process/config/values.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { hostsOf } from '../cert/names.ts';
+import { hostsOf } from '../../../shared/ops/cert/names.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
 
 export interface Member {

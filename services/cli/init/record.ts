@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { initRecord } from '../../../shared/ops/init.ts';
 import type { InitRecord } from '../../../shared/ops/init.ts';
-import { domainOf } from '../cert/names.ts';
+import { domainOf } from '../../../shared/ops/cert/names.ts';
 import { RECORD } from './site.ts';
 import type { Site } from './site.ts';
 

@@ -7,7 +7,7 @@ import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quoru
 import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import { requireComplete } from '../../../shared/process/incomplete.ts';
+import { requireComplete } from '../../../shared/process/files.ts';
 import { parseNumber } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 

@@ -26,11 +26,9 @@ import type { Disks, Remembered } from '../../../shared/membership/introduction.
 import { newId } from '../../../shared/process/clock.ts';
 import { diskErrorText } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
-import { isIncomplete } from '../../../shared/process/incomplete.ts';
-import { lockFolder } from '../../../shared/process/journal-lock.ts';
-import type { FolderLock } from '../../../shared/process/journal-lock.ts';
-import { makeFolder } from '../../../shared/process/make-folder.ts';
-import { writeWhole } from '../../../shared/process/whole-file.ts';
+import { isIncomplete, makeFolder, replaceFile } from '../../../shared/process/files.ts';
+import { lockFolder } from '../../../shared/process/folder-lock.ts';
+import type { FolderLock } from '../../../shared/process/folder-lock.ts';
 import { reasonOf, WriteFailure } from '../../../shared/replica/lmdb/rows.ts';
 import { asLeftOut, openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
@@ -73,7 +71,7 @@ export async function writeCluster(plan: Plan, source: Source, learner: number, 
     requireEmpty(plan, learner);
     hasBegun = true;
     await io.making?.(folders);
-    for (const folder of folders) writeWhole(join(folder, INCOMPLETE), '');
+    for (const folder of folders) replaceFile(join(folder, INCOMPLETE), '');
     await writeAll(plan, source, learner);
     for (const folder of folders) {
       const disk = await openFolder(folder);
@@ -255,7 +253,7 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
 
 function writeClusterFile({ into, cluster, acceptors, quorum }: Plan): void {
   const kept = { format: 1, cluster, acceptors: acceptors.length, quorum, learners: NEW_LEARNERS };
-  writeWhole(join(into, CLUSTER_FILE), `${JSON.stringify(kept, null, 2)}\n`);
+  replaceFile(join(into, CLUSTER_FILE), `${JSON.stringify(kept, null, 2)}\n`);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** A snapshot of a store in a file: saved whole or not at all, and read only if nothing in it was changed. */
 import { createHash, randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { open, readlink, realpath, stat } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -19,6 +19,7 @@ import {
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { replaceFileWith } from '../../../shared/process/files.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { Io } from '../io.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
@@ -83,24 +84,14 @@ async function saveWhole(
   // Two may save to one file at the same time: the last one that is whole stays.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
   await making?.([part]);
-  // Values may be secret. Append mode makes writes start at the beginning again after `truncate`.
-  const file = await open(part, 'a', 0o600).catch((error: unknown) => {
-    throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
-  });
-  let size: number;
   try {
-    size = await write(file);
-    await file.sync();
-    await rename(part, place);
+    return await replaceFileWith(place, write, part);
   } catch (error) {
     if (error instanceof SynodError) throw error;
+    const isOfDraft = ['open', 'lstat'].includes((error as NodeJS.ErrnoException).syscall ?? '');
+    if (isOfDraft) throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
     throw new SynodError('FAILED_PRECONDITION', `the snapshot cannot be written to ${place}: ${messageOf(error)}`);
-  } finally {
-    await file.close();
-    await rm(part, { force: true });
   }
-  await syncFolder(dirname(place));
-  return size;
 }
 
 /** The file that a name leads to. Throws UsageError for a device or a pipe: a file would take its place, and nobody would find it again. */
@@ -116,18 +107,6 @@ export async function placeOf(path: string): Promise<string> {
   if (!there.isFile())
     throw new UsageError(`${path} is a folder, a device or a pipe: a snapshot is saved whole, so it needs a file`);
   return realpath(path);
-}
-
-/** So that a crash of the machine does not undo the new name. Some shares and folders do not allow it, and the file is whole: only a bad disk counts. */
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path).catch(() => undefined);
-  try {
-    await folder?.sync();
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EIO') throw error;
-  } finally {
-    await folder?.close();
-  }
 }
 
 async function writeAll(file: FileHandle, messages: AsyncIterable<SnapshotResponse>): Promise<number> {

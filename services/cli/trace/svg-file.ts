@@ -1,7 +1,7 @@
 /** The file of `--svg`. */
 import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { isThere } from '../../../shared/process/whole-file.ts';
+import { isThere } from '../../../shared/process/files.ts';
 import { showName } from '../../../shared/ops/text.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';

@@ -5,8 +5,7 @@ import { z } from 'zod';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { newId } from '../../../shared/process/clock.ts';
 import { commonSettings } from '../../../shared/host/settings.ts';
-import { holdsData } from '../../../shared/process/make-folder.ts';
-import { writeWhole } from '../../../shared/process/whole-file.ts';
+import { holdsData, replaceFile } from '../../../shared/process/files.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { initRecord } from '../../../shared/ops/init.ts';
 import type { ClusterOptions } from './types.ts';
@@ -87,7 +86,7 @@ function hasStore(folder: string): boolean {
 }
 
 export function writeIdentity(folder: string, what: Identity): void {
-  writeWhole(join(folder, FILE), `${JSON.stringify(what)}\n`);
+  replaceFile(join(folder, FILE), `${JSON.stringify(what)}\n`);
 }
 
 function read(file: string): Identity {

@@ -8,7 +8,7 @@ import { codeInCheck, isRefusal, REPLACE_DISK, type RefusalKind } from '../../..
 import { newId } from '../../../shared/process/clock.ts';
 import { folderError } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
-import { lockFolder } from '../../../shared/process/journal-lock.ts';
+import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import { announce } from '../../../shared/client/local-clusters.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { initialise } from '../../../shared/ops/init.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { messageOf, SynodError } from '../../base/errors.ts';
 import { diskErrorCode } from '../../base/disk.ts';
 import { StoreDamage } from '../damage.ts';
-import { isThere } from '../../process/whole-file.ts';
+import { isThere } from '../../process/files.ts';
 
 const MAGIC = 0xbeefc0de;
 const VERSION = 2;

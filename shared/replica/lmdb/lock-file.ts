@@ -1,7 +1,7 @@
 /** LMDB maps `lock.mdb` into memory without writing it. On a full disk, the first use of a page that has no block ends the process. */
 import { closeSync, constants, existsSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { giveToOwner } from '../../process/owner.ts';
+import { giveToOwner } from '../../process/files.ts';
 
 const FILE = 'lock.mdb';
 /** The size that LMDB gives it for 126 readers. */

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
+import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
 import { built, eventually } from '../../e2e/cluster.ts';
 import { DOMAIN, PodCluster, statefulSet } from '../pod-cluster.ts';
 import { podsMissing } from '../pod.ts';

@@ -19,9 +19,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
-import type { Pair } from '../../../services/cli/cert/authority.ts';
-import { hostsOf, ipBytes } from '../../../services/cli/cert/names.ts';
+import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
+import type { Pair } from '../../../shared/ops/cert/authority.ts';
+import { hostsOf, ipBytes } from '../../../shared/ops/cert/names.ts';
 import { run } from '../../../services/cli/program.ts';
 
 const DAY_MS = 86_400_000;

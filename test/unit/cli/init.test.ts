@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { parseEnv } from 'node:util';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
-import type { Pair } from '../../../services/cli/cert/authority.ts';
-import { factsOf } from '../../../services/cli/cert/read.ts';
-import type { Facts } from '../../../services/cli/cert/read.ts';
+import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
+import type { Pair } from '../../../shared/ops/cert/authority.ts';
+import { factsOf } from '../../../shared/ops/cert/read.ts';
+import type { Facts } from '../../../shared/ops/cert/read.ts';
 import { run } from '../../../services/cli/program.ts';
 
 const listsAt = (host: string): string[] =>

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { Journal } from '../../../shared/journal/port.ts';
 import { openFolder, readFolder } from '../../../shared/process/disk.ts';
 import { until } from '../../support/until.ts';
-import { lockFolder } from '../../../shared/process/journal-lock.ts';
+import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import { verifyJournal } from '../../../shared/journal/index.ts';
 import { entry, open, positions, range } from './support.ts';
 

@@ -10,7 +10,7 @@ import { memberOf } from '../../../services/local/layout.ts';
 import { decidersOf, suffices } from '../../../services/local/ready.ts';
 import { RoleProcess } from '../../../services/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../services/local/signals.ts';
-import { inodeOf } from '../../../shared/process/whole-file.ts';
+import { inodeOf } from '../../../shared/process/files.ts';
 import { openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';

@@ -5,8 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { folderError } from '../../../shared/process/disk-error.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
-import { holdsData, makeFolder } from '../../../shared/process/make-folder.ts';
-import { isThere } from '../../../shared/process/whole-file.ts';
+import { holdsData, isThere, makeFolder } from '../../../shared/process/files.ts';
 import type { Disk } from '../../../shared/base/disk.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-disk-'));

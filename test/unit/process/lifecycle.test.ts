@@ -121,7 +121,7 @@ describe('a process', () => {
     const error = (syscall: string): Error =>
       Object.assign(new Error(`${syscall} EMFILE`), { code: 'EMFILE', syscall });
     for (let i = 0; i < 3; i++) signals.emit('uncaughtException', error('accept'));
-    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^no connection can be taken/)]]);
+    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^out of file descriptors/)]]);
     signals.emit('uncaughtException', error('open'));
     expect(codes).toEqual([1]);
   });

@@ -2,9 +2,9 @@
 import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { isSignedBy, SOON_DAYS } from '../../../shared/rpc/tls/chain.ts';
-import { isRevoked, shownOf } from '../../../shared/rpc/tls/revoked.ts';
+import { messageOf } from '../../base/errors.ts';
+import { isSignedBy, SOON_DAYS } from '../../rpc/tls/chain.ts';
+import { isRevoked, shownOf } from '../../rpc/tls/revoked.ts';
 import { revokedBy } from './folder.ts';
 import { certificatesIn, dayText, factsOf, subjectText, textIn } from './read.ts';
 import type { Facts } from './read.ts';

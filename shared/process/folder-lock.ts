@@ -12,11 +12,10 @@ import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../base/errors.ts';
-import { giveToOwner } from './owner.ts';
+import { giveToOwner, isThere, removeFile } from './files.ts';
 import { diskErrorCode, isDenied } from '../base/disk.ts';
 import { folderError } from './disk-error.ts';
 import { watchFile } from './watched.ts';
-import { isThere, removeFile } from './whole-file.ts';
 
 export interface FolderLock {
   /** Lets the folder go. */

@@ -1,11 +1,11 @@
 /** The folder of an authority: its certificate and key, and those that it has signed, by the names that they are for. */
-import { randomBytes } from 'node:crypto';
-import { appendFileSync, chmodSync, chownSync, existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { makeFolder } from '../../../shared/process/make-folder.ts';
-import { revokedIn } from '../../../shared/rpc/tls/revoked.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { SynodError, messageOf } from '../../base/errors.ts';
+import { makeFolder, replaceFiles, syncFolder } from '../../process/files.ts';
+import type { NewFile } from '../../process/files.ts';
+import { revokedIn } from '../../rpc/tls/revoked.ts';
+import { UsageError } from '../usage.ts';
 import { isMemberName } from './names.ts';
 import { certificatesIn, clusterOf, factsOf, textIn } from './read.ts';
 import type { Pair } from './x509.ts';
@@ -95,11 +95,12 @@ export function writeNew(dir: string, pairs: ReadonlyMap<string, Pair>): void {
   const written: string[] = [];
   try {
     makeFolder(dir);
-    for (const { path, text, mode } of filesOf(dir, pairs)) {
+    for (const { path, content, mode } of filesOf(dir, pairs)) {
       writeFileSync(path, '', { flag: 'wx', mode });
       written.push(path);
-      writeFileSync(path, text, { flush: true });
+      writeFileSync(path, content, { flush: true });
     }
+    syncFolder(dir);
   } catch (error) {
     for (const path of written) rmSync(path, { force: true });
     throw new SynodError('FAILED_PRECONDITION', `${dir} cannot be written: ${messageOf(error)}`);
@@ -111,43 +112,18 @@ export function writeNew(dir: string, pairs: ReadonlyMap<string, Pair>): void {
  * follows its key at once. A role that reads one without the other keeps its old pair.
  */
 export function replace(dir: string, pairs: ReadonlyMap<string, Pair>): void {
-  const suffix = `.${randomBytes(4).toString('hex')}.tmp`;
-  const files = filesOf(dir, pairs);
-  let isBegun = false;
   try {
-    for (const { path, text, mode } of files) {
-      writeFileSync(`${path}${suffix}`, text, { flag: 'wx', mode, flush: true });
-      keepOwner(path, `${path}${suffix}`);
-    }
-    for (const { path } of files) {
-      renameSync(`${path}${suffix}`, path);
-      isBegun = true;
-    }
+    replaceFiles(filesOf(dir, pairs));
   } catch (error) {
-    for (const { path } of files) rmSync(`${path}${suffix}`, { force: true });
+    const isBegun = ['rename', 'fsync'].includes((error as NodeJS.ErrnoException).syscall ?? '');
     const text = `${dir} cannot be written: ${messageOf(error)}`;
     throw new SynodError('FAILED_PRECONDITION', text, isBegun ? 'unknown' : 'none');
   }
 }
 
-interface File {
-  readonly path: string;
-  readonly text: string;
-  readonly mode: number;
-}
-
-function filesOf(dir: string, pairs: ReadonlyMap<string, Pair>): File[] {
+function filesOf(dir: string, pairs: ReadonlyMap<string, Pair>): NewFile[] {
   return [...pairs].flatMap(([name, { key, certificate }]) => [
-    { path: fileOf(dir, name, 'key'), text: key, mode: 0o600 },
-    { path: fileOf(dir, name, 'crt'), text: certificate, mode: 0o644 },
+    { path: fileOf(dir, name, 'key'), content: key, mode: 0o600, inherits: true },
+    { path: fileOf(dir, name, 'crt'), content: certificate, mode: 0o644, inherits: true },
   ]);
-}
-
-/** A role that could read the old file can read the new one, whichever user renews it. */
-function keepOwner(old: string, path: string): void {
-  const before = statSync(old, { throwIfNoEntry: false });
-  if (before === undefined) return;
-  const now = statSync(path);
-  if (before.uid !== now.uid || before.gid !== now.gid) chownSync(path, before.uid, before.gid);
-  chmodSync(path, before.mode & 0o777);
 }

@@ -1,8 +1,8 @@
 /** Reads certificates, those that Synod made and others. */
-import { namesIn } from '../../../shared/rpc/tls/identity.ts';
+import { namesIn } from '../../rpc/tls/identity.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { SynodError, messageOf } from '../../base/errors.ts';
 import { ipText } from './names.ts';
 
 /** What a certificate says, in the words of Synod. */

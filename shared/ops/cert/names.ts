@@ -1,8 +1,8 @@
 /** What certificates are made for: a cluster, a member or a person of it, and the hosts of a member. */
-import { ID_MAX } from '../../../shared/process/config/values.ts';
+import { ID_MAX } from '../../process/config/values.ts';
 import { isIP } from 'node:net';
-import { UsageError } from '../../../shared/ops/usage.ts';
-import { ROLES } from '../../../shared/client/local-ports.ts';
+import { UsageError } from '../usage.ts';
+import { ROLES } from '../../client/local-ports.ts';
 
 const PEOPLE = ['operator', 'client', 'reader'] as const;
 

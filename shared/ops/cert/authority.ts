@@ -3,8 +3,8 @@
  * `spiffe://shop/acceptor/3`. `synodctl cert`, a local cluster with TLS and tests use this.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { UsageError } from '../../../shared/ops/usage.ts';
+import { SynodError, messageOf } from '../../base/errors.ts';
+import { UsageError } from '../usage.ts';
 import { domainOf, hostsOf, isMemberName } from './names.ts';
 import { clusterOf, dayText, factsOf } from './read.ts';
 import { makePair } from './x509.ts';

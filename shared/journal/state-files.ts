@@ -1,0 +1,91 @@
+/**
+ * The small files beside an acceptor's journal: its roster with its starts and what it remembers of others (R5), its configurations
+ * (R17), and the mark of a refused start.
+ */
+import { SynodError } from '../base/errors.ts';
+import type { RosterState } from '../membership/introduction.ts';
+import { EMPTY_ROSTER_STATE } from '../membership/introduction.ts';
+import { REPLACE_DISK } from '../membership/refusals.ts';
+import type { Disk } from '../base/disk.ts';
+import { decodeRosterState, encodeRosterState } from '../wire/codec/introduction.ts';
+import { prefixOf } from './parts.ts';
+import { readSmallFile, writeSmallFile } from './small-file.ts';
+import { NO_CHANGE } from '../membership/successor.ts';
+import type { ConfigurationState } from '../membership/successor.ts';
+import { decodeConfigurationState, encodeConfigurationState } from '../wire/codec/configuration.ts';
+
+const ROSTER = 'roster';
+
+/**
+ * Reads the roster of a configuration from the whole folder. It is durable before the acceptor takes part, so a missing one is DATA_LOSS if
+ * the journal proves that (`tookPart`). Otherwise the folder is new, or is older than its roster, which the other acceptors will report (R5).
+ */
+export async function readRoster(disk: Disk, number = 1, tookPart = false): Promise<RosterState> {
+  const name = prefixOf(number) + ROSTER;
+  const state = await readSmallFile(disk, name, decodeRosterState);
+  if (state === undefined && tookPart)
+    throw new SynodError(
+      'DATA_LOSS',
+      `the file ${name} in the data folder is missing, although the journal holds promises or votes. If it was moved, put it back, but never an older copy. ${REPLACE_DISK}`,
+    );
+  return state ?? EMPTY_ROSTER_STATE;
+}
+
+/** Replaces the roster. It is durable when the promise resolves. */
+export function writeRoster(disk: Disk, state: RosterState): Promise<void> {
+  return writeSmallFile(disk, ROSTER, encodeRosterState(state));
+}
+
+const CONFIGURATIONS = 'configurations';
+
+/** What the disk knows of configurations (R17). The file is missing until a change is proposed. Rejects with DATA_LOSS if it is damaged. */
+export async function readConfigurations(disk: Disk): Promise<ConfigurationState> {
+  return (await readSmallFile(disk, CONFIGURATIONS, decodeConfigurationState)) ?? NO_CHANGE;
+}
+
+/** Replaces the file. It is durable when the promise resolves. */
+export function writeConfigurations(disk: Disk, state: ConfigurationState): Promise<void> {
+  return writeSmallFile(disk, CONFIGURATIONS, encodeConfigurationState(state));
+}
+
+export function lostConfigurationsError(): SynodError {
+  return new SynodError(
+    'DATA_LOSS',
+    `the data folder has known a later configuration than the first, and its file ${CONFIGURATIONS} names none. ${REPLACE_DISK}`,
+  );
+}
+
+const REFUSED = 'refused';
+const REASON_BYTES_MAX = 4_096;
+
+/**
+ * Marks a data directory that lacks entries or a start that its disk has reported (R5). Each start raises the start number, and may write a
+ * little before the member with the proof reaches it. Without the mark, the directory would catch up with that proof, and pass for the
+ * right one. The name alone counts, so it is made durable first: a full disk may not take the text.
+ */
+export async function markRefused(disk: Disk, reason: string): Promise<void> {
+  const file = await disk.open(REFUSED, 'create');
+  try {
+    await disk.syncFolder();
+    await file.write(0, Buffer.from(reason));
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+/** Rejects with DATA_LOSS if the folder is marked. */
+export async function requireUnrefused(disk: Disk): Promise<void> {
+  if (!(await disk.list()).includes(REFUSED)) return;
+  const file = await disk.open(REFUSED, 'read');
+  try {
+    const reason = Buffer.from(await file.read(0, Math.min(await file.size(), REASON_BYTES_MAX))).toString();
+    throw new SynodError(
+      'DATA_LOSS',
+      `an earlier start found that this disk may lack promises or votes, and left the file ${REFUSED} in the data folder. Replace the disk; ` +
+        `remove the file only if this is certainly its latest state and no copy of it has taken part in this cluster. That start said: ${reason}`,
+    );
+  } finally {
+    await file.close();
+  }
+}
