@@ -26,7 +26,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   R11: ['shared/paxos/learner.ts', '#deliver(log: LearnerLog)'],
   R12: ['shared/machine/sessions.ts', '#command(slot: number'],
   R13: ['services/learner/tips.ts', 'onTip(acceptor: number'],
-  R14: ['shared/rpc/stream-writer.ts', 'write(message: Message)'],
+  R14: ['shared/wire/stream-writer.ts', 'write(message: Message)'],
   R15: ['shared/paxos/proposer/proposals.ts', 'function judged('],
   R16: ['shared/replica/disk-check.ts', 'function* checkLog('],
   R17: [ACCEPTOR, '// R17: this also ends what was postponed', 'this.#isClosed'],

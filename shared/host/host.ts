@@ -293,14 +293,11 @@ export class Host {
       ...this.faults.served,
       services: [...services, this.faults.service, this.#tracing.service],
       log: this.log,
-      callsMax: config['calls.max'],
-      streamsMax: config['streams.max'],
       limits: config,
       admit: (call) => this.#admit(call),
       onHandled: (call, caller, error) => {
         this.#audit(call, caller, error);
       },
-      isMember: (call, caller) => this.membership.isMember(call, caller),
       deadlineMs: config['call.deadline'],
       ...(ports.reflectionFile === undefined ? {} : { reflectionFile: ports.reflectionFile }),
     };
@@ -331,8 +328,6 @@ export class Host {
     const [port] = this.storeDoor.ports(listen);
     if (port === undefined) throw new Error('a member has no port for clients');
     const server = await serve({
-      callsMax: config['calls.max'],
-      streamsMax: config['streams.max'],
       limits: config,
       room: this.#room,
       ...port,
@@ -353,17 +348,17 @@ export class Host {
 
   #admit(call: CallHead): Caller | undefined {
     const caller = this.membership.admit(call);
-    if (isOperation(call.getPath()))
-      this.log.info({ method: call.getPath(), by: caller?.name, peer: call.getPeer() }, 'an operation is asked for');
+    if (isOperation(call.path))
+      this.log.info({ method: call.path, by: caller?.name, peer: call.peer }, 'an operation is asked for');
     return caller;
   }
 
   /** A flood of calls that are refused may push 'an operation is asked for' out of the log, but not this line. */
   #audit(call: CallHead, caller: Caller | undefined, error: unknown): void {
-    const method = call.getPath();
+    const method = call.path;
     if (!isOperation(method) || (error instanceof SynodError && error.outcome === 'none')) return;
     const outcome = error === undefined ? 'done' : 'unknown';
-    this.log.info({ audit: true, method, by: caller?.name, peer: call.getPeer(), outcome }, 'an operation has ended');
+    this.log.info({ audit: true, method, by: caller?.name, peer: call.peer, outcome }, 'an operation has ended');
   }
 
   /**

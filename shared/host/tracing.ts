@@ -2,7 +2,6 @@
  * TraceService of a role: its tracer, and one stream for each follower. Events are collected for a moment and sent together, outside of the
  * turns in which they happened. If a follower does not read, its queue fills up, and the role goes on.
  */
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../base/errors.ts';
 import { Shares } from '../base/shares.ts';
 import type { Clock } from '../base/clock.ts';
@@ -16,11 +15,11 @@ import { TraceServiceService } from '../wire/gen/synod/v1/trace_service.ts';
 import type { TraceServiceFollowRequest, TraceServiceFollowResponse } from '../wire/gen/synod/v1/trace_service.ts';
 import { served } from '../wire/raw.ts';
 import { realClock } from '../process/clock.ts';
-import type { StreamContext } from '../rpc/context.ts';
 import { service } from '../rpc/methods.ts';
 import type { ServedService } from '../rpc/methods.ts';
 import type { Metrics } from '../process/telemetry/metrics.ts';
 import { isOperator } from '../wire/rights.ts';
+import type { Stream } from '../wire/calls.ts';
 
 export interface TracingOptions {
   readonly self: Header;
@@ -29,7 +28,7 @@ export interface TracingOptions {
   readonly clock?: Clock;
 }
 
-type Stream = ServerWritableStream<unknown, TraceServiceFollowResponse>;
+type Follower = Stream<TraceServiceFollowResponse>;
 
 /** How long events are collected before they are sent. Milliseconds. */
 const GATHER_MS = 20;
@@ -61,18 +60,18 @@ export class Tracing {
 
   get service(): ServedService {
     return service(served(TraceServiceService), {
-      follow: (request, stream, context) => {
-        this.#follow(request, stream, context);
+      follow: (request, stream) => {
+        this.#follow(request, stream);
       },
     });
   }
 
-  #follow(request: TraceServiceFollowRequest, stream: Stream, context: StreamContext): void {
+  #follow(request: TraceServiceFollowRequest, stream: Follower): void {
     const { self, log } = this.#options;
-    checkHeader(readClientHeader(request.header), self, ANY_ROLE, context);
-    const filter = { ...readFollow(request), storeValues: isOperator(context) };
+    checkHeader(readClientHeader(request.header), self, ANY_ROLE, stream);
+    const filter = { ...readFollow(request), storeValues: isOperator(stream) };
     const { followers } = this.tracer;
-    const { source } = context;
+    const { source } = stream;
     if (!this.#places.take(source))
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
@@ -82,24 +81,21 @@ export class Tracing {
       outlet.gather();
     });
     const outlet = new Outlet(stream, queue, this.#clock, self);
-    log.info({ peer: context.peer, log: filter.log }, 'a client follows the trace');
-    let isGone = false;
+    log.info({ peer: stream.peer, log: filter.log }, 'a client follows the trace');
     const gone = (): void => {
-      if (isGone) return;
-      isGone = true;
       this.#places.giveBack(source);
       outlet.close();
       this.tracer.unfollow(queue);
-      log.info({ peer: context.peer, dropped: queue.dropped }, 'a client no longer follows the trace');
+      log.info({ peer: stream.peer, dropped: queue.dropped }, 'a client no longer follows the trace');
     };
-    stream.once('close', gone).once('cancelled', gone).once('error', gone).once('finish', gone);
+    stream.onCancelled(gone);
     outlet.greet();
   }
 }
 
 /** Writes one follower's queue to its stream. */
 class Outlet {
-  readonly #stream: Stream;
+  readonly #stream: Follower;
   readonly #queue: TraceQueue;
   readonly #clock: Clock;
   readonly #self: Header;
@@ -108,15 +104,15 @@ class Outlet {
   /** The transport is full: events stay in the queue until it has drained. */
   #isFull = false;
 
-  constructor(stream: Stream, queue: TraceQueue, clock: Clock, self: Header) {
+  constructor(stream: Follower, queue: TraceQueue, clock: Clock, self: Header) {
     this.#stream = stream;
     this.#queue = queue;
     this.#clock = clock;
     this.#self = self;
-    stream.on('drain', () => {
+    stream.onDrain = () => {
       this.#isFull = false;
       if (this.#queue.length > 0) this.gather();
-    });
+    };
   }
 
   /** Says which role this is. The follower misses no event from now on. */
@@ -154,7 +150,7 @@ class Outlet {
   #write(events: TraceServiceFollowResponse['events']): void {
     const { role, id } = this.#self;
     const nowMs = this.#clock.now();
-    const taken = this.#stream.write({
+    const taken = this.#stream.send({
       role: writeRole(role),
       id,
       timeUs: Math.round(nowMs * 1_000),

@@ -69,7 +69,7 @@ export function storeDoorOf(config: MembershipConfig, membership: Membership): D
   if (config['etcd.insecure'] !== true || !usesTls(config)) return membership;
   return {
     ports: (listen) => [{ address: hostPortText(listen) }],
-    admit: (call, rights = RIGHTS) => requireRight(ANONYMOUS, call.getPath(), rights),
+    admit: (call, rights = RIGHTS) => requireRight(ANONYMOUS, call.path, rights),
     pages: undefined,
   };
 }

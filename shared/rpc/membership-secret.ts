@@ -38,9 +38,9 @@ export class MembershipSecret implements Membership {
   }
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller {
-    const [given] = call.metadata.get(SECRET_HEADER);
-    if (given === undefined) return requireRight(ANONYMOUS, call.getPath(), rights);
-    if (this.#isRight(given.toString())) return SECRET_HOLDER;
+    const given = call.metadata(SECRET_HEADER);
+    if (given === undefined) return requireRight(ANONYMOUS, call.path, rights);
+    if (this.#isRight(given)) return SECRET_HOLDER;
     throw new SynodError(
       'PERMISSION_DENIED',
       'the caller sent another secret than this member has: it is that of another cluster',
@@ -48,7 +48,7 @@ export class MembershipSecret implements Membership {
   }
 
   isMember(call: CallHead, caller: Caller | undefined): boolean {
-    return caller === SECRET_HOLDER && call.metadata.get(OPERATOR_HEADER).length === 0;
+    return caller === SECRET_HOLDER && call.metadata(OPERATOR_HEADER) === undefined;
   }
 
   ports(listen: HostPort): readonly ServedPort[] {

@@ -1,6 +1,7 @@
-/** What this room needs to know of generated code: the definitions of methods, and the types that follow from them. */
-import type { ServerDuplexStream, ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
-import type { CallContext, StreamContext } from './context.ts';
+/** What the server needs to know of generated code: the definitions of methods, and the types that follow from them. */
+import type { ServiceDefinition } from '@grpc/grpc-js';
+import { messageOf, SynodError } from '../base/errors.ts';
+import type { BidiHandler, ServerStreamHandler, UnaryHandler } from '../wire/calls.ts';
 
 /** A method as generators describe it. The serializers decide whether messages travel decoded or as raw bytes. */
 export interface Method<Req, Res> {
@@ -12,14 +13,6 @@ export interface Method<Req, Res> {
   readonly responseSerialize: (value: Res) => Buffer;
   readonly responseDeserialize: (bytes: Buffer) => Res;
 }
-
-export type UnaryHandler<Req, Res> = (request: Req, call: CallContext) => Res | Promise<Res>;
-export type ServerStreamHandler<Req, Res> = (
-  request: Req,
-  stream: ServerWritableStream<unknown, Res>,
-  call: StreamContext,
-) => void | Promise<void>;
-export type BidiHandler<Req, Res> = (stream: ServerDuplexStream<Req, Res>, call: StreamContext) => void | Promise<void>;
 
 type RequestOf<M> = M extends { readonly requestDeserialize: (bytes: Buffer) => infer Req } ? Req : never;
 type ResponseOf<M> = M extends { readonly responseDeserialize: (bytes: Buffer) => infer Res } ? Res : never;
@@ -44,4 +37,24 @@ export interface ServedService {
 /** Pairs a generated service with its handlers; the compiler checks each of them. */
 export function service<S>(definition: S, handlers: Handlers<S>): ServedService {
   return { definition: definition as ServiceDefinition, handlers };
+}
+
+/** A request of gRPC's own services names a service, a file or a symbol. */
+const SHORT_BYTES_MAX = 1_024;
+
+/** For gRPC's own services, whose clients need no credential. As with `served`, a request that cannot be read becomes an error. */
+export function withShortRequests(definition: ServiceDefinition): ServiceDefinition {
+  return Object.fromEntries(
+    Object.entries(definition).map(([name, method]) => {
+      const requestDeserialize = (bytes: Buffer): unknown => {
+        try {
+          if (bytes.length <= SHORT_BYTES_MAX) return method.requestDeserialize(bytes);
+          throw new Error(`it has ${bytes.length} bytes; the limit is ${SHORT_BYTES_MAX}`);
+        } catch (error) {
+          return new SynodError('INVALID_ARGUMENT', `the request cannot be read: ${messageOf(error)}`);
+        }
+      };
+      return [name, { ...method, requestDeserialize }];
+    }),
+  );
 }

@@ -12,8 +12,9 @@ import { realClock, realRandom } from '../process/clock.ts';
 import { Backoff } from '../base/backoff.ts';
 import type { Connection } from './connection.ts';
 import type { Method } from './methods.ts';
-import { StreamWriter } from './stream-writer.ts';
-import type { StreamWriterOptions } from './stream-writer.ts';
+import { StreamWriter } from '../wire/stream-writer.ts';
+import type { FrameSink, StreamWriterOptions } from '../wire/stream-writer.ts';
+import { same } from '../wire/raw.ts';
 
 export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
   StreamWriterOptions<Message, Req>,
@@ -45,7 +46,7 @@ type State<Message, Req, Res> =
   | { readonly kind: 'waiting'; readonly cancel: () => void }
   | {
       readonly kind: 'opening' | 'up';
-      readonly stream: ClientDuplexStream<Req, Res>;
+      readonly stream: ClientDuplexStream<Buffer, Res>;
       readonly writer: StreamWriter<Message, Req>;
       readonly since: number;
     };
@@ -121,8 +122,8 @@ export class PersistentStream<Message, Req, Res> {
 
   #open(): void {
     const { connection, method } = this.#options;
-    const stream = connection.bidi(method);
-    const writer = new StreamWriter<Message, Req>(stream, {
+    const stream = connection.bidi({ ...method, requestSerialize: same, requestDeserialize: same });
+    const writer = new StreamWriter<Message, Req>(new Sink(stream, method.requestSerialize), {
       ...this.#options,
       onOverflow: (queued) => {
         this.#options.onOverflow?.(queued);
@@ -152,7 +153,7 @@ export class PersistentStream<Message, Req, Res> {
         if (current()) this.#onBroken(new SynodError('UNAVAILABLE', `${connection.address} ended the stream`), false);
       });
     });
-    stream.write(this.#options.hello());
+    stream.write(method.requestSerialize(this.#options.hello()));
     this.#limitWait(current);
   }
 
@@ -173,7 +174,7 @@ export class PersistentStream<Message, Req, Res> {
     state.stream.cancel();
   }
 
-  #onAlive(stream: ClientDuplexStream<Req, Res>, writer: StreamWriter<Message, Req>): void {
+  #onAlive(stream: ClientDuplexStream<Buffer, Res>, writer: StreamWriter<Message, Req>): void {
     if (this.#state.kind === 'up') return;
     this.#state = { kind: 'up', stream, writer, since: this.#clock.now() };
     this.#options.onUp();
@@ -194,5 +195,43 @@ export class PersistentStream<Message, Req, Res> {
     });
     this.#state = { kind: 'waiting', cancel };
     this.#options.onDown(reason, refused);
+  }
+}
+
+/** grpc-js sends few frames in a tick. With so many unsent, or so many bytes, messages gather into larger frames. */
+const WINDOW = { frames: 4, bytes: 512 * 1024 };
+
+/** A stream of grpc-js, as a `StreamWriter` needs it. */
+class Sink<Req> implements FrameSink<Req> {
+  unsentBytes = 0;
+  onDrain: (() => void) | undefined;
+  readonly #stream: ClientDuplexStream<Buffer, unknown>;
+  readonly #encode: (frame: Req) => Buffer;
+  #unsentFrames = 0;
+
+  constructor(stream: ClientDuplexStream<Buffer, unknown>, encode: (frame: Req) => Buffer) {
+    this.#stream = stream;
+    this.#encode = encode;
+  }
+
+  get #hasRoom(): boolean {
+    return this.#unsentFrames < WINDOW.frames && this.unsentBytes < WINDOW.bytes;
+  }
+
+  send(frame: Req): boolean {
+    const bytes = this.#encode(frame);
+    this.unsentBytes += bytes.length;
+    this.#unsentFrames++;
+    this.#stream.write(bytes, () => {
+      const wasFull = !this.#hasRoom;
+      this.unsentBytes -= bytes.length;
+      this.#unsentFrames--;
+      if (wasFull && this.#hasRoom) this.onDrain?.();
+    });
+    return this.#hasRoom;
+  }
+
+  end(): void {
+    this.#stream.end();
   }
 }

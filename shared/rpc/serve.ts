@@ -1,10 +1,7 @@
 /** A gRPC server as every role runs one: guarded handlers, limits, health, reflection on request, and an end in order. */
 import type { TlsOptions } from 'node:tls';
-import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
-import type { InvariantError } from '../base/assert.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Route } from './server/call.ts';
-import { Services } from './server/grpc-js.ts';
 import { LIMIT_NAMES, SERVER_LIMITS } from './server/limits.ts';
 import type { LimitSetting, ServerLimits } from './server/limits.ts';
 import { Room } from './server/relief.ts';
@@ -13,12 +10,12 @@ import type { GrpcServerOptions } from './server/server.ts';
 import { OUTCOME_TRAILER, statusOf } from '../wire/status.ts';
 import { bindError } from './bind-error.ts';
 import { connectionLimits } from './descriptors.ts';
-import { Guard } from './guard.ts';
+import { Guard, throwLater } from './guard.ts';
 import type { GuardOptions } from './guard.ts';
 import { Health } from './health.ts';
 import type { HttpServer } from './http.ts';
-import type { BidiHandler, ServedService, ServerStreamHandler, UnaryHandler } from './methods.ts';
-import { addReflection } from './reflection.ts';
+import type { ServedService } from './methods.ts';
+import { reflectionServices } from './reflection.ts';
 
 /** Before the end of the grace, for answers that say so. */
 const LAST_WORDS_MS = 100;
@@ -56,6 +53,8 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   readonly around?: (path: string, route: Route) => Route;
   /** What callers may use (`connections.max` and others). Default: those of `shared/rpc/server`. */
   readonly limits?: Partial<LimitSettings>;
+  /** Shared with other servers of the process. */
+  readonly room?: Room;
   /** Certificates. Default: no TLS. */
   readonly secured?: SecuredServer;
   /** Whether a caller gets a place although all are taken. Default: none does. */
@@ -87,29 +86,16 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
   const { around = (_path: string, route: Route): Route => route, secured, room = new Room(), http1 } = options;
   const limits = limitsOf(options, ageMsMax);
-  const { unfinishedBytesMax: answerBytesMax } = limits;
   const routes = new Map<string, Route>();
   const pages = http1?.(routes);
   const server = serverOf(options, { routes, limits, room, ...(pages && { onHttp1: pages.take.bind(pages) }) });
-  const countRefusal = server.countRefusal.bind(server);
-  const guard = new Guard({
-    toStatus: statusOf,
-    callsMax: 10_000,
-    streamsMax: 1_000,
-    requestMemory: room.requests,
-    deadlineMs: 5_000,
-    onInvariant: throwLater,
-    ...options,
-    streamAgeMsMax: ageMsMax,
-    onRefused: countRefusal,
-  });
-  const { backlog, trustedBacklog } = room;
-  const services = new Services({ backlog, trustedBacklog, bytesMax: answerBytesMax, onShed: countRefusal });
-  for (const served of options.services) services.addService(undecoded(served.definition), guarded(guard, served));
+  const basics = { log: options.log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
+  const guard = new Guard({ ...basics, ...options, streamAgeMsMax: ageMsMax });
   const health = new Health();
-  health.addTo(services);
-  if (options.reflectionFile !== undefined) addReflection(services, options.reflectionFile);
-  for (const [path, route] of services.routes) routes.set(path, around(path, route));
+  const reflection = options.reflectionFile === undefined ? [] : reflectionServices(options.reflectionFile);
+  // gRPC's own services are open to everybody, also while the server stops.
+  const open = routesOf(new Guard(basics), [health.service, ...reflection]);
+  for (const [path, route] of [...routesOf(guard, options.services), ...open]) routes.set(path, around(path, route));
 
   const port = await bind(server, options.address, options.setting ?? '--listen');
   const address = `${options.address.slice(0, options.address.lastIndexOf(':'))}:${port}`;
@@ -186,29 +172,14 @@ function limitsOf({ limits: settings = {}, facing }: ServeOptions, ageMsMax: num
   };
 }
 
-/** The guard decodes the request of a call that has only one. */
-function undecoded(definition: ServiceDefinition): ServiceDefinition {
-  const requestDeserialize = (bytes: Buffer): Buffer => bytes;
-  return Object.fromEntries(
-    Object.entries(definition).map(([name, method]) => [
-      name,
-      method.requestStream ? method : { ...method, requestDeserialize },
-    ]),
+function routesOf(guard: Guard, services: readonly ServedService[]): [path: string, Route][] {
+  return services.flatMap(({ definition, handlers }) =>
+    Object.entries(definition).map(([name, method]): [string, Route] => {
+      const handler = handlers[name];
+      if (typeof handler !== 'function') throw new Error(`the method ${method.path} has no handler`);
+      return [method.path, guard.route(method, handler)];
+    }),
   );
-}
-
-function guarded(guard: Guard, served: ServedService): UntypedServiceImplementation {
-  const out: UntypedServiceImplementation = {};
-  for (const [name, method] of Object.entries(served.definition)) {
-    const handler = served.handlers[name];
-    if (typeof handler !== 'function') throw new Error(`the method ${method.path} has no handler`);
-    if (!method.responseStream)
-      out[name] = guard.unary(handler as UnaryHandler<unknown, unknown>, method.requestDeserialize);
-    else if (!method.requestStream)
-      out[name] = guard.serverStream(handler as ServerStreamHandler<unknown, unknown>, method.requestDeserialize);
-    else out[name] = guard.bidi(handler as BidiHandler<unknown, unknown>);
-  }
-  return out;
 }
 
 /**
@@ -225,10 +196,4 @@ async function bind(server: GrpcServer, address: string, setting: string): Promi
   } catch (error) {
     throw bindError(error, address, setting);
   }
-}
-
-function throwLater(error: InvariantError): void {
-  setImmediate(() => {
-    throw error;
-  });
 }

@@ -9,10 +9,13 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { Services } from '../../shared/rpc/server/grpc-js.ts';
 import { GrpcServer } from '../../shared/rpc/server/server.ts';
 import { ECHO } from './server.ts';
 import type { ServerKind } from './server.ts';
+import { Guard, throwLater } from '../../shared/rpc/guard.ts';
+import type { BidiHandler } from '../../shared/wire/calls.ts';
+import { statusOf } from '../../shared/wire/status.ts';
+import { silentLog } from '../support/silent-log.ts';
 
 interface Keys {
   readonly key: Buffer;
@@ -48,12 +51,16 @@ async function grpcJs(keys: Keys | undefined): Promise<number> {
 }
 
 function synod(keys: Keys | undefined): Promise<number> {
-  const services = new Services();
-  services.addService(ECHO, HANDLERS);
-  return new GrpcServer({ routes: services.routes, ...(keys === undefined ? {} : { tls: keys }) }).listen(
-    '127.0.0.1',
-    0,
-  );
+  const guard = new Guard({ log: silentLog, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater });
+  const many: BidiHandler<Buffer, Buffer> = (stream) => ({
+    onMessage: (message) => void stream.send(message),
+    onEnd: () => stream.end(),
+  });
+  const routes = new Map([
+    [ECHO.one.path, guard.route(ECHO.one, (request: Buffer) => request)],
+    [ECHO.many.path, guard.route(ECHO.many, many)],
+  ]);
+  return new GrpcServer({ routes, ...(keys === undefined ? {} : { tls: keys }) }).listen('127.0.0.1', 0);
 }
 
 /** What `node:http2` alone needs for a call: no deadline is kept, and no message is read. */

@@ -7,7 +7,6 @@ import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { allRenewals } from '../../services/learner/etcd/lease.ts';
-import { CallContext } from '../../shared/rpc/context.ts';
 import {
   AuthService,
   ClusterService,
@@ -26,6 +25,8 @@ import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
+import type { Call } from '../../shared/wire/calls.ts';
+import { MemoryCall } from '../support/calls.ts';
 
 const INVALID = { code: 16, text: 'etcdserver: invalid auth token' };
 const DONE = { header: {} };
@@ -260,11 +261,6 @@ describe('a stream of renewals', () => {
   });
 });
 
-function callWith(token = ''): CallContext {
-  const metadata = new Metadata();
-  metadata.set('token', token);
-  return new CallContext(
-    { getPeer: () => '', metadata, cancelled: false, once: () => undefined, off: () => undefined },
-    Infinity,
-  );
+function callWith(token = ''): Call {
+  return new MemoryCall({ metadata: { token } });
 }

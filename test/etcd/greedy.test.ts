@@ -3,7 +3,6 @@ import { EventEmitter } from 'node:events';
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
@@ -21,7 +20,6 @@ import { realClock } from '../../shared/process/clock.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { errorReader } from '../../shared/rpc/call-error.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
-import { CallContext } from '../../shared/rpc/context.ts';
 import { Exchange } from '../../shared/rpc/http.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
@@ -33,6 +31,8 @@ import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
+import type { Call } from '../../shared/wire/calls.ts';
+import { MemoryCall } from '../support/calls.ts';
 
 let store: LocalStore;
 beforeEach(async () => {
@@ -216,28 +216,17 @@ test.each([
   expect(await Promise.all(outcomes)).toEqual(expected);
 });
 
-const callOf = (source: string, caller?: Caller, identity?: unknown): CallContext =>
-  new CallContext(
-    {
-      identity,
-      getPeer: () => source,
-      metadata: new Metadata(),
-      cancelled: false,
-      once: () => undefined,
-      off: () => undefined,
-    },
-    Infinity,
-    caller,
-  );
+const callOf = (source: string, caller?: Caller, identity?: unknown): MemoryCall =>
+  new MemoryCall({ peer: source, ...(caller && { caller }), hasCertificate: identity !== undefined });
 
 test.each([
   ['long reads that wait take no more steps once their caller has left', true, 0],
   ['long reads that wait, and then end in their first step, have a turn each', false, 1],
 ])('%s', async (_, hasLeft, stepsInTurn) => {
   const calls = Array.from({ length: 100 }, () => callOf('greedy'));
-  const begun = new Set<CallContext>();
+  const begun = new Set<Call>();
   let isOver = false;
-  const steps: CallContext[] = [];
+  const steps: Call[] = [];
   const reads = calls.map((call) =>
     store.served.read(call, true, function* () {
       if (isOver) steps.push(call);
@@ -351,12 +340,10 @@ test('large reads that wait for one another, and then end in their first step, h
 });
 
 test('calls whose tokens made them wait for a quorum together go on in turns', async () => {
-  const metadata = new Metadata();
-  metadata.set('token', 'a.b.9');
-  const call = { getPeer: () => 'greedy', metadata, cancelled: false, once: () => undefined, off: () => undefined };
+  const metadata = { token: 'a.b.9' };
   const ready: number[] = [];
   const calls = Array.from({ length: 500 }, (_, at) =>
-    store.served.ready(new CallContext(call, Infinity)).then(() => ready.push(at)),
+    store.served.ready(new MemoryCall({ metadata })).then(() => ready.push(at)),
   );
   expect(await mostInTurn(calls, () => ready.splice(0).length)).toBe(128);
 });

@@ -1,17 +1,16 @@
 /** Goal: password hashes and installs are for root and operators, also while login is off. Method: each kind of caller, at a served store. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { Metadata } from '@grpc/grpc-js';
 import { isPrivileged, requireInstaller } from '../../services/learner/etcd/privilege.ts';
-import { CallContext } from '../../shared/rpc/context.ts';
 import { ANONYMOUS, SECRET_HOLDER } from '../../shared/wire/codec/header.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
+import type { Call } from '../../shared/wire/calls.ts';
+import { MemoryCall } from '../support/calls.ts';
 
-function callOf(caller: Caller, hasTls = true): CallContext {
-  const call = { getPeer: () => 'peer', metadata: new Metadata(), identity: hasTls ? {} : undefined };
-  return new CallContext(call as never, Infinity, caller);
+function callOf(caller: Caller, hasTls = true): Call {
+  return new MemoryCall({ caller, hasCertificate: hasTls && caller !== ANONYMOUS });
 }
 
 const named = (role: Caller['role'], name: string): Caller => ({ role, id: undefined, name: `${role} ${name}` });
@@ -40,7 +39,7 @@ describe.each(['off', 'on'])('while login is %s', (login) => {
   });
   afterAll(() => store.stop());
 
-  async function whoMay(may: (call: CallContext) => Promise<unknown>): Promise<string[]> {
+  async function whoMay(may: (call: Call) => Promise<unknown>): Promise<string[]> {
     const found: string[] = [];
     for (const [who, call] of Object.entries(CALLS))
       if ((await may(call).catch(() => false)) !== false) found.push(who);
@@ -49,8 +48,7 @@ describe.each(['off', 'on'])('while login is %s', (login) => {
 
   test('a snapshot has the hashes only for root and operators', async () => {
     const { served } = store;
-    const may = (call: CallContext): Promise<boolean> =>
-      served.look(call, true, (rows) => isPrivileged(served, rows, call));
+    const may = (call: Call): Promise<boolean> => served.look(call, true, (rows) => isPrivileged(served, rows, call));
     expect(await whoMay(may)).toEqual(PRIVILEGED);
   });
 

@@ -36,13 +36,14 @@ import type { ReadableRows } from '../../shared/machine/state-machine.ts';
 import { Permits } from '../../shared/kv/rights.ts';
 import { KIND } from '../../shared/kv/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
-import { CallContext } from '../../shared/rpc/context.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
 import { getPage } from '../support/page.ts';
+import type { Call } from '../../shared/wire/calls.ts';
+import { MemoryCall } from '../support/calls.ts';
 
 let store: LocalStore;
 let client: Peer;
@@ -105,12 +106,8 @@ test('few reads of a large value that is still in memory are answered in one tur
   await Promise.all(reads);
 });
 
-const contextOf = ({ cancelled = false, caller }: { cancelled?: boolean; caller?: Caller }): CallContext =>
-  new CallContext(
-    { getPeer: () => '', metadata: new Metadata(), cancelled, once: () => undefined, off: () => undefined },
-    Infinity,
-    caller,
-  );
+const contextOf = ({ cancelled = false, caller }: { cancelled?: boolean; caller?: Caller }): Call =>
+  Object.assign(new MemoryCall(caller && { caller }), { isCancelled: cancelled });
 
 /** Whether it is answered before `other`. */
 async function isBefore(answer: Promise<unknown>, other: Promise<unknown>): Promise<boolean> {

@@ -4,7 +4,7 @@
  */
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { Services } from '../../shared/rpc/server/grpc-js.ts';
+import { Guard } from '../../shared/rpc/guard.ts';
 import { listens } from '../../shared/rpc/listens.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -35,7 +35,7 @@ const READING = [
   ...['Auth/AuthStatus', 'Auth/Authenticate', 'Auth/UserGet', 'Auth/RoleGet', 'Election/Leader', 'Election/Observe'],
 ];
 
-const addService = Services.prototype.addService;
+const route = Guard.prototype.route;
 
 /** One of each kind, and at which port it calls. */
 const CALLERS: readonly (readonly [role: Caller['role'], name: string, port: 'members' | 'grpc'])[] = [
@@ -114,9 +114,9 @@ describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients 
   let roles: Roles;
   let store: string;
   beforeAll(async () => {
-    const add = jest.spyOn(Services.prototype, 'addService').mockImplementation(function (this: Services, ...given) {
-      for (const { path } of Object.values(given[0])) served.add(path);
-      addService.apply(this, given);
+    const add = jest.spyOn(Guard.prototype, 'route').mockImplementation(function (this: Guard, ...given) {
+      served.add(given[0].path);
+      return route.apply(this, given);
     });
     roles = await Roles.start({ settings: { 'tls.clients': clients }, reflection: true, store: true });
     const ca = roles.authority.certificate;

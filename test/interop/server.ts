@@ -1,18 +1,12 @@
 /** The service that the official interop tests of gRPC call, served by our own server. What each method does: interop.proto. */
 import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
-import { Metadata } from '@grpc/grpc-js';
-import type {
-  sendUnaryData,
-  ServerDuplexStream,
-  ServerReadableStream,
-  ServerUnaryCall,
-  ServerWritableStream,
-  ServiceDefinition,
-} from '@grpc/grpc-js';
+import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { Services } from '../../shared/rpc/server/grpc-js.ts';
+import type { Route, ServedCall } from '../../shared/rpc/server/call.ts';
+import type { Fields } from '../../shared/rpc/server/response-headers.ts';
 import { GrpcServer } from '../../shared/rpc/server/server.ts';
+import type { Listener } from '../../shared/wire/calls.ts';
 
 export const PROTO = join(import.meta.dirname, 'interop.proto');
 
@@ -44,15 +38,7 @@ interface OutputRequest {
   readonly responseStatus: EchoStatus | null;
 }
 
-interface Answer {
-  readonly payload: Payload;
-}
-
-/** What calls have in common that answer with a stream. */
-interface Answering {
-  write(answer: Answer): unknown;
-  emit(event: 'error', error: object): unknown;
-}
+const SERVICE = loadSync(PROTO, { defaults: true })['grpc.testing.TestService'] as ServiceDefinition;
 
 export class InteropServer {
   port = 0;
@@ -64,40 +50,36 @@ export class InteropServer {
   readonly #server: GrpcServer;
 
   private constructor(tls: TlsOptions | undefined) {
-    const services = new Services();
-    const definitions = loadSync(PROTO, { defaults: true });
-    services.addService(definitions['grpc.testing.TestService'] as ServiceDefinition, {
-      EmptyCall: (_: unknown, answer: sendUnaryData<object>) => {
+    const routes = [
+      single('EmptyCall', (_request, call, encode) => {
         this.emptyCalls++;
-        answer(null, {});
-      },
-      UnaryCall: answerOnce,
-      StreamingInputCall: (call: ServerReadableStream<InputRequest, object>, answer: sendUnaryData<object>) => {
+        call.respond(encode({}));
+      }),
+      single('UnaryCall', answerOnce),
+      single('StreamingOutputCall', (request: OutputRequest, call, encode) => {
+        this.#watch(call);
+        answerEach(request, call, encode);
+        call.end();
+      }),
+      stream('StreamingInputCall', (call, encode) => {
         this.#watch(call);
         let bytes = 0;
-        call.on('data', ({ payload }: InputRequest) => (bytes += payload?.body.length ?? 0));
-        call.on('end', () => {
-          answer(null, { aggregatedPayloadSize: bytes });
-        });
-      },
-      StreamingOutputCall: (call: ServerWritableStream<OutputRequest, Answer>) => {
+        return {
+          onMessage: ({ payload }: InputRequest) => void (bytes += payload?.body.length ?? 0),
+          onEnd: () => call.respond(encode({ aggregatedPayloadSize: bytes })),
+        };
+      }),
+      stream('FullDuplexCall', (call, encode) => {
         this.#watch(call);
-        answerEach(call, call.request);
-        call.end();
-      },
-      FullDuplexCall: (call: ServerDuplexStream<OutputRequest, Answer>) => {
-        this.#watch(call);
-        const trailers = echo(call);
-        call.on('data', (request: OutputRequest) => {
-          answerEach(call, request);
-        });
-        call.on('end', () => {
-          call.end(trailers);
-        });
-      },
-    });
+        const fields = echo(call);
+        return {
+          onMessage: (request: OutputRequest) => answerEach(request, call, encode),
+          onEnd: () => call.end({ code: 0, message: '', fields }),
+        };
+      }),
+    ];
     this.#server = new GrpcServer({
-      routes: services.routes,
+      routes: new Map(routes),
       onRefused: (peer, why) => this.refusals.push(`${peer}: ${why}`),
       ...(tls === undefined ? {} : { tls }),
     });
@@ -114,35 +96,63 @@ export class InteropServer {
     return this.#server.close(0);
   }
 
-  #watch(call: ServerReadableStream<InputRequest, object> | ServerWritableStream<OutputRequest, Answer>): void {
+  #watch(call: ServedCall): void {
     this.openStreams++;
-    call.on('close', () => this.openStreams--);
+    call.onEnded = () => this.openStreams--;
+    call.onCancelled = () => {
+      this.openStreams--;
+      call.end();
+    };
   }
 }
 
-function answerOnce(call: ServerUnaryCall<SimpleRequest, object>, answer: sendUnaryData<object>): void {
-  const { responseSize, responseStatus, fillServerId } = call.request;
-  const trailers = echo(call);
-  if (responseStatus !== null) return answer({ ...errorOf(responseStatus), metadata: trailers });
-  answer(null, { payload: payloadOf(responseSize), serverId: fillServerId ? 'synod' : '' }, trailers);
+type Encode = (answer: object) => Buffer;
+
+function single(name: string, handle: (request: never, call: ServedCall, encode: Encode) => void): [string, Route] {
+  const { path, requestDeserialize, responseSerialize } = SERVICE[name]!;
+  return [
+    path,
+    { kind: 'single', handle: (bytes, call) => handle(requestDeserialize(bytes) as never, call, responseSerialize) },
+  ];
 }
 
-function answerEach(call: Answering, request: OutputRequest): void {
-  if (request.responseStatus !== null) call.emit('error', errorOf(request.responseStatus));
-  else for (const { size } of request.responseParameters) call.write({ payload: payloadOf(size) });
+function stream(name: string, open: (call: ServedCall, encode: Encode) => Listener<never>): [string, Route] {
+  const { path, requestDeserialize, responseSerialize } = SERVICE[name]!;
+  const route: Route = {
+    kind: 'stream',
+    open: (call) => {
+      const listener = open(call, responseSerialize);
+      return {
+        onMessage: (bytes) => void listener.onMessage(requestDeserialize(bytes) as never),
+        onEnd: () => listener.onEnd(),
+      };
+    },
+  };
+  return [path, route];
+}
+
+function answerOnce(
+  { responseSize, responseStatus, fillServerId }: SimpleRequest,
+  call: ServedCall,
+  encode: Encode,
+): void {
+  const fields = echo(call);
+  if (responseStatus !== null) return call.fail({ code: responseStatus.code, message: responseStatus.message, fields });
+  const answer = { payload: payloadOf(responseSize), serverId: fillServerId ? 'synod' : '' };
+  call.respond(encode(answer), { code: 0, message: '', fields });
+}
+
+function answerEach(request: OutputRequest, call: ServedCall, encode: Encode): void {
+  if (request.responseStatus !== null) call.fail(request.responseStatus);
+  else for (const { size } of request.responseParameters) call.write(encode({ payload: payloadOf(size) }));
 }
 
 const payloadOf = (size: number): Payload => ({ body: Buffer.alloc(size) });
-const errorOf = ({ code, message }: EchoStatus) => ({ code, details: message });
 
 /** Sends back what is to come with the headers; returns what is to come with the status. */
-function echo(call: ServerUnaryCall<SimpleRequest, object> | ServerDuplexStream<OutputRequest, Answer>): Metadata {
-  const copy = (name: string): Metadata => {
-    const copied = new Metadata();
-    for (const value of call.metadata.get(name)) copied.add(name, value);
-    return copied;
-  };
-  const headers = copy(ECHO_INITIAL);
-  if (headers.get(ECHO_INITIAL).length > 0) call.sendMetadata(headers);
+function echo(call: ServedCall): Fields {
+  const copy = (name: string): Fields =>
+    call.headers.metadata.filter((field) => field.name === name).map(({ value }) => [name, value]);
+  if (copy(ECHO_INITIAL).length > 0) call.start(copy(ECHO_INITIAL));
   return copy(ECHO_TRAILING);
 }

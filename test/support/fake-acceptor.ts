@@ -183,23 +183,23 @@ export class FakeAcceptor {
       follow: (stream) => {
         const name = `learner-${++this.#names}`;
         let follower: Follower | undefined;
-        stream.on('data', (bytes: Buffer) => {
+        const onMessage = (bytes: Buffer): void => {
           const { hello, messages } = decodeFollowRequest(bytes);
           if (hello !== undefined) {
-            follower = { disk: hello.learnerDisk, values: hello.values, write: (frame) => stream.write(frame) };
+            follower = { disk: hello.learnerDisk, values: hello.values, write: (frame) => stream.send(frame) };
             this.#followers.set(name, follower);
             const { id, start, draw, roster } = this;
             const position = this.#records.length - 1;
-            stream.write(
+            stream.send(
               encodeFollowWelcome({ acceptor: id, disk: String(id).repeat(32), start, draw, position, roster }),
             );
             this.#step({ kind: 'learner-joined', from: name, disk: hello.learnerDisk, learner: hello.header.id });
           }
           if (follower === undefined) return;
           for (const message of messages) this.#heard(name, follower, message);
-        });
-        stream.on('end', () => stream.end());
-        stream.once('close', () => this.#followers.delete(name));
+        };
+        stream.onCancelled(() => this.#followers.delete(name));
+        return { onMessage, onEnd: () => stream.end() };
       },
     });
   }

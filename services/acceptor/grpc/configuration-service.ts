@@ -5,7 +5,6 @@ import type { Newcomer } from '../../../shared/reconfiguration/plan.ts';
 import { isFast } from '../../../shared/paxos/ballot.ts';
 import { idsOf } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import {
@@ -32,15 +31,16 @@ import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/com
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type * as wire from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { served } from '../../../shared/wire/raw.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 const METHODS = served({ ...ConfigurationServiceService, get: withSharedAnswers(ConfigurationServiceService.get) });
 
 export function configurationService(own: Configurations, cluster: string, hasLearner: () => boolean): ServedService {
   const expected = { cluster, configuration: '', hasChanged: true };
-  const anybody = (header: WireHeader | undefined, call: CallContext): void => {
+  const anybody = (header: WireHeader | undefined, call: Call): void => {
     checkHeader(readClientHeader(header), expected, ANY_ROLE, call);
   };
-  const acceptor = (header: WireHeader | undefined, call: CallContext): number =>
+  const acceptor = (header: WireHeader | undefined, call: Call): number =>
     checkHeader(readHeader(header), expected, ['acceptor'], call).id;
   let getting: Promise<wire.GetResponse> | undefined;
   return service(METHODS, {

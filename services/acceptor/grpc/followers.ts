@@ -5,7 +5,6 @@
  * too slowly loses live votes, but never a part of an answer. The acceptor keeps a list of the logs concerned. When the learner's
  * queue is empty, it gets the heads of these logs, and fetches the missing votes from the journal (R14).
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { assertNever } from '../../../shared/base/assert.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
@@ -14,8 +13,7 @@ import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../../shared/paxos/messages.ts';
 import { FETCHES_MAX } from '../../../shared/paxos/places.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
-import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
+import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
 import { checkHeader } from '../../../shared/wire/codec/header.ts';
 import {
   decodeFollowRequest,
@@ -31,6 +29,7 @@ import type { ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
 import { withoutValues } from './without-values.ts';
+import type { Listener, Stream } from '../../../shared/wire/calls.ts';
 
 interface Greeted {
   readonly learner: number;
@@ -39,8 +38,7 @@ interface Greeted {
 
 interface Follower {
   readonly token: string;
-  readonly stream: ServerDuplexStream<Buffer, Buffer>;
-  readonly context: StreamContext;
+  readonly stream: Stream<Buffer>;
   /** Writes encoded frames, several at once if they wait. */
   readonly writer: StreamWriter<Buffer, Buffer>;
   greeted: Greeted | undefined;
@@ -119,11 +117,11 @@ export class Followers {
   }
 
   *status(): IterableIterator<FollowerStatus> {
-    for (const { greeted, context, writer, heardAt } of this.#byToken.values())
+    for (const { greeted, stream, writer, heardAt } of this.#byToken.values())
       if (greeted !== undefined)
         yield {
           ...greeted,
-          peer: context.peer,
+          peer: stream.peer,
           queuedBytes: writer.queuedBytes,
           heardAt,
           doubt: this.#learners.doubt(greeted.learner),
@@ -131,7 +129,7 @@ export class Followers {
   }
 
   /** Serves one stream. It may be refused only after the hello, because the learner's record of this acceptor counts before the acceptor is ready. */
-  open(stream: ServerDuplexStream<Buffer, Buffer>, context: StreamContext): void {
+  open(stream: Stream<Buffer>): Listener<Buffer> {
     const writer = new StreamWriter<Buffer, Buffer>(stream, {
       frame: (frames) => (frames.length === 1 ? (frames[0] as Buffer) : Buffer.concat(frames)),
       bytesOf: (frame) => frame.length,
@@ -147,7 +145,6 @@ export class Followers {
     const follower: Follower = {
       token: String(this.#next++),
       stream,
-      context,
       writer,
       greeted: undefined,
       incarnation: undefined,
@@ -167,7 +164,7 @@ export class Followers {
       fetches: 0,
       closed: false,
     };
-    receiveFrames(stream, this.#ports.clock, {
+    const onMessage = receiveFrames(this.#ports.clock, {
       isClosed: () => follower.closed,
       mayWait: (bytes) => follower.greeted === undefined && isLater(decodeFollowRequest(bytes).hello?.header),
       onFrame: (bytes) => {
@@ -180,17 +177,18 @@ export class Followers {
     const gone = (): void => {
       this.#close(follower);
     };
-    stream.on('end', () => {
+    stream.onCancelled(gone);
+    const onEnd = (): void => {
       writer.end();
       gone();
-    });
-    stream.once('close', gone).once('cancelled', gone).once('error', gone);
+    };
+    return { onMessage, onEnd };
   }
 
   #fail(follower: Follower, error: unknown): void {
     this.#close(follower);
     follower.writer.close();
-    follower.context.fail(error);
+    follower.stream.fail(error);
   }
 
   /** R17: the configuration of all streams is closed. They get its last votes, and end with the newest one. */
@@ -310,8 +308,8 @@ export class Followers {
     follower.take(messages);
   }
 
-  #newerThan(hello: FollowHello, { context }: Follower): Configuration | undefined {
-    return newerThan(hello.header, this.#ports, 'learner', context, () => {
+  #newerThan(hello: FollowHello, { stream }: Follower): Configuration | undefined {
+    return newerThan(hello.header, this.#ports, 'learner', stream, () => {
       if (this.#learners.doubt(hello.header.id) === undefined) this.#ports.onOvertaken?.(hello.header);
     });
   }
@@ -319,7 +317,7 @@ export class Followers {
   #greet(follower: Follower, hello: FollowHello | undefined): void {
     if (hello === undefined) throw new SynodError('INVALID_ARGUMENT', 'the first frame of a follower needs a hello');
     const { header, learnerDisk, values, remembered, acceptor } = hello;
-    const { id, incarnation } = checkHeader(header, this.#ports.expected, ['learner'], follower.context);
+    const { id, incarnation } = checkHeader(header, this.#ports.expected, ['learner'], follower.stream);
     const core = this.#ports.core();
     const own = core.welcome().acceptor;
     // Its record is about another acceptor, and says nothing against this one.
@@ -337,15 +335,12 @@ export class Followers {
     follower.configuration = header.configuration;
     follower.incarnation = incarnation;
     follower.values = values;
-    follower.stream.write(encodeFollowWelcome(core.welcome()));
+    follower.stream.send(encodeFollowWelcome(core.welcome()));
     this.#byToken.set(follower.token, follower);
     const reason = this.#learners.doubt(id);
     const learner = reason === undefined ? id : undefined;
     core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, disk: learnerDisk, learner });
-    this.#ports.log.info(
-      { learner: id, disk: learnerDisk, values, peer: follower.context.peer },
-      'a learner connected',
-    );
+    this.#ports.log.info({ learner: id, disk: learnerDisk, values, peer: follower.stream.peer }, 'a learner connected');
     if (reason !== undefined)
       this.#ports.log.warn({ learner: id, reason }, 'the disk of a learner does not count for trim.holders');
     this.#endOldStreams(id);
@@ -377,7 +372,7 @@ export class Followers {
       if (this.#ports.clock.now() - other.heardAt < HEARD_MS)
         throw new SynodError(
           'FAILED_PRECONDITION',
-          `${name} runs already, with the same disk, from ${other.context.peer}: two processes have the same --id, and one runs on a copy of the other's folder`,
+          `${name} runs already, with the same disk, from ${other.stream.peer}: two processes have the same --id, and one runs on a copy of the other's folder`,
         );
       this.#fail(other, new SynodError('ABORTED', `${name}: another start of it connected while this one was silent`));
     }

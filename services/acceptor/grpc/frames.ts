@@ -2,7 +2,6 @@
  * The frames of a proposer's or a learner's stream. These hear of a new configuration (R17) some syncs before its acceptors speak. A hello
  * that was refused would cost them a warning and a random wait, so it waits here.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
@@ -27,7 +26,7 @@ export function isLater(hello: Header | undefined): boolean {
   return (hello?.configurationNumber ?? 1) > 1;
 }
 
-export function receiveFrames(stream: ServerDuplexStream<Buffer, Buffer>, clock: Clock, receiver: Receiver): void {
+export function receiveFrames(clock: Clock, receiver: Receiver): (frame: Buffer) => void {
   /** Why the hello waits. */
   let refusal: SynodError | undefined;
   // It is tried, not only put aside: what a learner remembers of this acceptor must count before the acceptor speaks (R5).
@@ -47,11 +46,11 @@ export function receiveFrames(stream: ServerDuplexStream<Buffer, Buffer>, clock:
       });
     }
   };
-  stream.on('data', (frame: Buffer) => {
+  return (frame) => {
     if (refusal === undefined) receive(frame);
     // Its sender does not wait for the welcome.
     else if (!receiver.isClosed()) receiver.onError(refusal);
-  });
+  };
 }
 
 /**

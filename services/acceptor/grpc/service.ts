@@ -7,7 +7,6 @@ import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Named } from '../../../shared/reconfiguration/peer.ts';
 import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { Handlers, ServedService } from '../../../shared/rpc/methods.ts';
 import { oncePerTurn, SortedNames } from '../../../shared/process/shared-work.ts';
@@ -49,6 +48,7 @@ import type { Peers } from './peers.ts';
 import { busy, checkOwner, ownerOf } from './sessions.ts';
 import type { Sessions, StreamPorts } from './sessions.ts';
 import { logsResponse, lostWith } from './status.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
 const DEFINITION = {
@@ -74,7 +74,7 @@ export interface ServiceParts {
 
 export function acceptorService(parts: ServiceParts): ServedService {
   const { own, present, self, sessions, followers } = parts;
-  const anybody = (header: WireHeader | undefined, call: CallContext): void => {
+  const anybody = (header: WireHeader | undefined, call: Call): void => {
     checkHeader(readClientHeader(header), self, ANY_ROLE, call);
   };
   const names = new SortedNames();
@@ -82,12 +82,8 @@ export function acceptorService(parts: ServiceParts): ServedService {
   const handlers: Handlers<typeof DEFINITION> = {
     prepare: (request, call) => onPrepare(parts, request, call),
     accept: (request, call) => onAccept(parts, request, call),
-    session: (stream, context) => {
-      sessions.open(stream, context);
-    },
-    follow: (stream, context) => {
-      followers.open(stream, context);
-    },
+    session: (stream) => sessions.open(stream),
+    follow: (stream) => followers.open(stream),
     tip: (request, call) => {
       checkHeader(readClientHeader(request.header), present.expected, ANY_ROLE, call);
       return onTip(present.core(), request, call);
@@ -127,14 +123,14 @@ export function acceptorService(parts: ServiceParts): ServedService {
   return service(DEFINITION, handlers);
 }
 
-async function onPrepare(parts: ServiceParts, request: PrepareRequest, call: CallContext): Promise<PrepareResponse> {
+async function onPrepare(parts: ServiceParts, request: PrepareRequest, call: Call): Promise<PrepareResponse> {
   const message: Prepare = readPrepare(need(request.prepare, 'prepare'));
   const answer = await propose(parts, request.header, message, call);
   assert(isPhase1(answer), 'R10', () => `a Prepare was answered by ${answer.kind}`);
   return writePrepareResponse(answer);
 }
 
-async function onAccept(parts: ServiceParts, request: AcceptRequest, call: CallContext): Promise<AcceptResponse> {
+async function onAccept(parts: ServiceParts, request: AcceptRequest, call: Call): Promise<AcceptResponse> {
   const message: Accept = readAccept(need(request.accept, 'accept'));
   const core = parts.present.core();
   if (core.isBusy) {
@@ -151,7 +147,7 @@ function propose(
   { present }: ServiceParts,
   header: WireHeader | undefined,
   message: Prepare | Accept,
-  call: CallContext,
+  call: Call,
 ): Promise<CallAnswer> {
   const owner: Owner = ownerOf(readHeader(header), present.expected, call);
   checkOwner(message, owner);
@@ -172,7 +168,7 @@ function isPhase2(answer: CallAnswer): answer is Extract<CallAnswer, { kind: 'ac
 }
 
 /** A fetch of no slots returns the ends of a log. */
-async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: CallContext): Promise<TipResponse> {
+async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: Call): Promise<TipResponse> {
   const log = logName(request.log);
   core.membership.admit();
   const message = { kind: 'fetch', log, from: 0, to: 0, values: false } as const;
@@ -186,7 +182,7 @@ async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: CallCon
 async function onIntroduce(
   { own, self, listed, peers }: ServiceParts,
   request: IntroduceRequest,
-  call: CallContext,
+  call: Call,
 ): Promise<IntroduceResponse> {
   const header = readHeader(request.header);
   const named = namedBy(header);
@@ -214,7 +210,7 @@ function namedBy({ configuration: id, configurationNumber: number = 1 }: Header)
 async function onForget(
   { present, followers }: ServiceParts,
   request: ForgetRequest,
-  call: CallContext,
+  call: Call,
 ): Promise<ForgetResponse> {
   const disk = hexOf(request.learnerDisk, ID_BYTES, 'learner_disk');
   const core = present.core();

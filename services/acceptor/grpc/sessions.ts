@@ -2,7 +2,6 @@
  * Sessions of proposers: the hot path. Frames become messages for the machine. Its answers between two syncs leave as one frame, in
  * which neighbouring votes form one range.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { SMALL_VALUE_BYTES } from '../../../shared/base/limits.ts';
 import type { Core } from '../core.ts';
@@ -10,8 +9,7 @@ import { BALLOT_ZERO, formatBallot, isFast, ownedBy, sameBallot } from '../../..
 import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Accept, Accepted, FromAcceptor, Rejected, ToAcceptor } from '../../../shared/paxos/messages.ts';
-import type { CallContext, StreamContext } from '../../../shared/rpc/context.ts';
-import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
+import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import {
@@ -25,6 +23,7 @@ import type { Expected, Header } from '../../../shared/wire/codec/header.ts';
 import { Echo } from './echo.ts';
 import { isLater, receiveFrames } from './frames.ts';
 import type { AcceptorMetrics } from '../metrics.ts';
+import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
 /** What the streams of proposers and of learners need from the acceptor. */
 export interface StreamPorts {
@@ -46,9 +45,8 @@ export interface StreamPorts {
 
 interface Session {
   readonly token: string;
-  readonly context: StreamContext;
   readonly writer: StreamWriter<FromAcceptor, Buffer>;
-  readonly stream: ServerDuplexStream<Buffer, Buffer>;
+  readonly stream: Stream<Buffer>;
   /** Known after the hello. */
   owner: Owner | undefined;
   configuration?: string;
@@ -89,7 +87,7 @@ export class Sessions {
 
   *status(): IterableIterator<SessionStatus> {
     for (const [proposer, session] of this.#byProposer)
-      yield { proposer, peer: session.context.peer, queuedBytes: session.writer.queuedBytes, heardAt: session.heardAt };
+      yield { proposer, peer: session.stream.peer, queuedBytes: session.writer.queuedBytes, heardAt: session.heardAt };
   }
 
   /** True while this start of a proposer has a session. */
@@ -98,7 +96,7 @@ export class Sessions {
   }
 
   /** Serves one stream. */
-  open(stream: ServerDuplexStream<Buffer, Buffer>, context: StreamContext): void {
+  open(stream: Stream<Buffer>): Listener<Buffer> {
     const writer = new StreamWriter<FromAcceptor, Buffer>(stream, {
       frame: (messages) => encodeFromAcceptor(joinAccepted(messages)),
       bytesOf,
@@ -110,7 +108,6 @@ export class Sessions {
     });
     const session: Session = {
       token: `${SESSION}${this.#next++}`,
-      context,
       writer,
       stream,
       owner: undefined,
@@ -119,7 +116,7 @@ export class Sessions {
       closed: false,
     };
     this.#byToken.set(session.token, session);
-    receiveFrames(stream, this.#ports.clock, {
+    const onMessage = receiveFrames(this.#ports.clock, {
       isClosed: () => session.closed,
       mayWait: (bytes) => session.owner === undefined && isLater(decodeSessionRequest(bytes).hello),
       onFrame: (bytes) => {
@@ -132,11 +129,12 @@ export class Sessions {
     const gone = (): void => {
       this.#close(session);
     };
-    stream.on('end', () => {
+    stream.onCancelled(gone);
+    const onEnd = (): void => {
       writer.end();
       gone();
-    });
-    stream.once('close', gone).once('cancelled', gone).once('error', gone);
+    };
+    return { onMessage, onEnd };
   }
 
   /** R17: the configuration of all sessions is closed. They end with the newest one. */
@@ -147,7 +145,7 @@ export class Sessions {
 
   #dismiss(session: Session, newest: Configuration): void {
     this.#close(session);
-    session.stream.write(encodeSessionNotice(newest));
+    session.stream.send(encodeSessionNotice(newest));
     session.writer.end();
   }
 
@@ -164,7 +162,7 @@ export class Sessions {
   #onFrame(session: Session, bytes: Buffer): void {
     const { hello, messages, pulse } = decodeSessionRequest(bytes);
     session.heardAt = this.#ports.clock.now();
-    const newest = session.owner === undefined ? newerThan(hello, this.#ports, 'proposer', session.context) : undefined;
+    const newest = session.owner === undefined ? newerThan(hello, this.#ports, 'proposer', session.stream) : undefined;
     if (newest !== undefined) return this.#dismiss(session, newest);
     // Its configuration has closed, and it is about to be told.
     if (session.owner !== undefined && session.configuration !== this.#ports.expected.configuration) return;
@@ -183,7 +181,7 @@ export class Sessions {
   #greet(session: Session, hello: Header | undefined): Owner {
     const { log } = this.#ports;
     if (hello === undefined) throw new SynodError('INVALID_ARGUMENT', 'the first frame of a session needs a hello');
-    const owner = ownerOf(hello, this.#ports.expected, session.context);
+    const owner = ownerOf(hello, this.#ports.expected, session.stream);
     this.#ports.core().membership.admit();
     session.configuration = hello.configuration;
     const before = this.#byProposer.get(owner.proposer);
@@ -193,7 +191,7 @@ export class Sessions {
     if (isTaken && this.#ports.isAtAddress?.(owner) !== true)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `proposer ${owner.proposer} runs already, as start ${other.incarnation.slice(0, 8)} from ${before.context.peer}, ` +
+        `proposer ${owner.proposer} runs already, as start ${other.incarnation.slice(0, 8)} from ${before.stream.peer}, ` +
           `and this is start ${owner.incarnation.slice(0, 8)}: two processes have the same --id`,
       );
     session.owner = owner;
@@ -207,9 +205,9 @@ export class Sessions {
           : `another start of it, ${owner.incarnation}, connected ${isTaken ? 'from the address that --proposers gives' : 'while this one was silent'}`;
       this.#fail(before, new SynodError('ABORTED', `proposer ${owner.proposer}: ${what}`, 'unknown'));
     }
-    session.stream.write(encodeSessionWelcome(this.#ports.core().welcome()));
+    session.stream.send(encodeSessionWelcome(this.#ports.core().welcome()));
     log.info(
-      { proposer: owner.proposer, incarnation: owner.incarnation, peer: session.context.peer },
+      { proposer: owner.proposer, incarnation: owner.incarnation, peer: session.stream.peer },
       'a proposer connected',
     );
     return owner;
@@ -219,7 +217,7 @@ export class Sessions {
     if (session.closed) return;
     this.#close(session);
     session.writer.close();
-    session.context.fail(error);
+    session.stream.fail(error);
   }
 
   #close(session: Session): void {
@@ -245,7 +243,7 @@ export function newerThan(
   hello: Header | undefined,
   { expected, later }: Pick<StreamPorts, 'expected' | 'later'>,
   role: Header['role'],
-  call: Pick<CallContext, 'caller'>,
+  call: Pick<Call, 'caller'>,
   onAhead?: () => void,
 ): Configuration | undefined {
   if (hello === undefined) return undefined;
@@ -258,7 +256,7 @@ export function newerThan(
 }
 
 /** The start of a proposer that a header names. Refuses other roles, clusters and configurations (R7). */
-export function ownerOf(header: Header, expected: Expected, call: Pick<CallContext, 'caller'>): Owner {
+export function ownerOf(header: Header, expected: Expected, call: Pick<Call, 'caller'>): Owner {
   const { id, incarnation } = checkHeader(header, expected, ['proposer'], call);
   if (incarnation === undefined) throw new SynodError('INVALID_ARGUMENT', 'header.incarnation is missing');
   return { proposer: id, incarnation };

@@ -12,11 +12,11 @@ import type {
   ResponseHeader,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { hashPassword, isPassword, makeToken, newTokenKey } from './tokens.ts';
 import { unsupported } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 const EVERYTHING = { permType: Permission_Type.READWRITE, key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) };
 
@@ -27,10 +27,10 @@ export function authService(store: ServedStore): ServedService {
   const { definition, handlers } = unlimitedService(store);
   const limited = Object.entries(handlers).map(([name, handler]) => [
     name,
-    (request: object, call: CallContext): unknown => {
+    (request: object, call: Call): unknown => {
       if (Object.values(request).some((field) => typeof field === 'string' && field.length > TEXT_LENGTH_MAX))
         throw new Refusal('request is too large');
-      return (handler as (request: object, call: CallContext) => unknown)(request, call);
+      return (handler as (request: object, call: Call) => unknown)(request, call);
     },
   ]);
   return { definition, handlers: Object.fromEntries(limited) as ServedService['handlers'] };
@@ -38,7 +38,7 @@ export function authService(store: ServedStore): ServedService {
 
 function unlimitedService(store: ServedStore): ServedService {
   type Change = NonNullable<Request['request']>;
-  const change = async (call: CallContext, request: Change): Promise<{ readonly header: ResponseHeader }> => {
+  const change = async (call: Call, request: Change): Promise<{ readonly header: ResponseHeader }> => {
     const { revision } = await store.change(call, request);
     return { header: store.header(revision) };
   };
@@ -110,7 +110,7 @@ function unlimitedService(store: ServedStore): ServedService {
 async function authenticate(
   store: ServedStore,
   { name, password }: AuthenticateRequest,
-  call: CallContext,
+  call: Call,
 ): Promise<AuthenticateResponse> {
   // Whoever logs in may still show an old token.
   const login = await store.lookAsNobody(call, (rows) => {

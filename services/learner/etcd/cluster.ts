@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
@@ -12,6 +11,7 @@ import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/
 import { served } from '../../../shared/wire/raw.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import type { Change, ServedStore } from './served-store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Of one member. Every list of members carries them. */
 const URLS_MAX = 16;
@@ -29,7 +29,7 @@ export function clusterService(
 ): ServedService {
   // As in etcd, these answers name no revision.
   const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
-  const change = async (call: CallContext, request: Change): Promise<MemberListResponse> => {
+  const change = async (call: Call, request: Change): Promise<MemberListResponse> => {
     await store.change(call, request);
     return store.lookAfterChange(call, answer);
   };

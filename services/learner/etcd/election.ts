@@ -2,7 +2,6 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import type { LeaderKey } from '../../../shared/wire/gen-store/etcd/election.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -10,6 +9,7 @@ import { served } from '../../../shared/wire/raw.ts';
 import { first, ifCreatedAt, newLease, takePlace, waitForTurn } from './line.ts';
 import { observe } from './observe.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 const NOTHING = new Uint8Array(0);
 
@@ -33,7 +33,7 @@ export function electionService(store: ServedStore): ServedService {
       if (kv === undefined) throw new SynodError('UNKNOWN', 'election: no leader');
       return { header: store.header(), kv };
     },
-    observe: ({ name }, stream, call) => observe(store, name, stream, call),
+    observe: ({ name }, stream) => observe(store, name, stream, stream),
     resign: async ({ leader }, call) => {
       const { key, rev } = requireLeader(leader);
       const value = { key, rangeEnd: NOTHING, prevKv: false };
@@ -47,7 +47,7 @@ export function electionService(store: ServedStore): ServedService {
 
 async function proclaim(
   store: ServedStore,
-  call: CallContext,
+  call: Call,
   { key, rev, lease }: LeaderKey,
   value: Uint8Array,
 ): Promise<ResponseHeader | undefined> {

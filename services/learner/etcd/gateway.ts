@@ -2,12 +2,11 @@
  * HTTP/1 at the port of a store: every method of etcd's services as JSON, and a few pages. A call passes through the same handlers as one by
  * gRPC, so it has the same rights and limits.
  */
-import { Metadata } from '@grpc/grpc-js';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { marksIn } from '../../../shared/base/json-marks.ts';
 import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
 import { peerOf } from '../../../shared/rpc/server/peer.ts';
-import { sourceOf } from '../../../shared/rpc/context.ts';
+import { sourceOf } from '../../../shared/rpc/guard.ts';
 import type { Caller } from '../../../shared/wire/codec/header.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { CallHead } from '../../../shared/rpc/guard.ts';
@@ -48,7 +47,7 @@ export function gateway(
 ): HttpServer {
   /** Whose work a call is. */
   const sourceFor = ({ request, identity }: Exchange, path: string): string => {
-    const head = { getPath: () => path, getPeer: () => peerOf(request.socket), metadata: new Metadata(), identity };
+    const head = { path, peer: peerOf(request.socket), metadata: () => undefined, identity };
     try {
       return sourceOf(head, admit(head));
     } catch (error) {

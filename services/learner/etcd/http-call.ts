@@ -26,12 +26,13 @@ export class HttpCall implements ServedCall {
   readonly peer: string;
   readonly identity: unknown;
   readonly holder: ServedCall['holder'];
-  readonly deadline = Infinity;
+  deadline = Infinity;
   onCancelled: (() => void) | undefined;
   onEnded: (() => void) | undefined;
   readonly #exchange: Exchange;
   readonly #method: JsonMethod;
   readonly #isStream: boolean;
+  readonly #pieces: Buffer[] = [];
   #isDone = false;
   #isPaused = false;
   #waiting: (() => void)[] = [];
@@ -86,19 +87,28 @@ export class HttpCall implements ServedCall {
     this.#exchange.write(line, onSent);
   }
 
+  /** JSON is made of the whole message. */
+  writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
+    if (!this.#fits(length)) return this.onCancelled?.();
+    this.#pieces.push(Buffer.from(piece));
+    onSent();
+  }
+
+  /** If not, the call has failed. */
+  #fits(bytes: number): boolean {
+    if (bytes <= ANSWER_BYTES_MAX) return true;
+    const why = `the answer has ${bytes} bytes, and by JSON the limit is ${ANSWER_BYTES_MAX}`;
+    this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `${why}; ask for less at a time, or use gRPC` });
+    return false;
+  }
+
   /** Undefined if the call has ended, perhaps because the message is too large. */
   #jsonOf(message: Buffer, before = '', after = ''): Buffer | undefined {
-    if (this.#isDone) return undefined;
-    const code = codeNumber('RESOURCE_EXHAUSTED');
-    if (message.length > ANSWER_BYTES_MAX) {
-      const why = `the answer has ${message.length} bytes, and by JSON the limit is ${ANSWER_BYTES_MAX}`;
-      this.fail({ code, message: `${why}; ask for less at a time, or use gRPC` });
-      return undefined;
-    }
+    if (this.#isDone || !this.#fits(message.length)) return undefined;
     try {
       return Buffer.concat([Buffer.from(before), ...this.#method.write(message), Buffer.from(after)]);
     } catch (error) {
-      this.fail({ code, message: `the answer cannot be JSON: ${messageOf(error)}` });
+      this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `the answer cannot be JSON: ${messageOf(error)}` });
       return undefined;
     }
   }
@@ -106,6 +116,7 @@ export class HttpCall implements ServedCall {
   end(status?: CallStatus): void {
     if (status !== undefined && status.code !== 0) return this.fail(status);
     if (this.#isDone) return;
+    if (this.#pieces.length > 0) return this.respond(Buffer.concat(this.#pieces.splice(0)));
     this.#exchange.end();
     this.#onAnswered();
   }

@@ -1,6 +1,5 @@
 /** Synod's Install service. What must not differ between learners is settled here: the time, the key for tokens, the hash of a password. */
 import { LIMITS } from '../../../shared/base/limits.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
@@ -12,6 +11,7 @@ import { served } from '../../../shared/wire/raw.ts';
 import { requireInstaller } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 import { hashPassword, newTokenKey } from './tokens.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** The largest key and value that a put can have, with their revisions. It leaves room for the command around them in a slot. */
 const STEP_BYTES_MAX = LIMITS.valueBytesMax - 32 * 1024;
@@ -30,7 +30,7 @@ export function installService(store: ServedStore): ServedService {
   });
 }
 
-async function settled(store: ServedStore, { id, step }: InstallRequest, call: CallContext): Promise<Install> {
+async function settled(store: ServedStore, { id, step }: InstallRequest, call: Call): Promise<Install> {
   const plain = (given: InstallRequest['step']): Install => ({ ...Install.create(), request: { id, step: given } });
   if (step === undefined) throw new Refusal('the install names no step');
   if (step.$case === 'part') return plain({ $case: 'part', value: await admitted(store, id, step.value) });
@@ -51,7 +51,7 @@ async function admitted(store: ServedStore, id: bigint, { index, records }: Inst
   return { index, records };
 }
 
-async function hashed(store: ServedStore, publish: InstallPublish, call: CallContext): Promise<InstallPublish> {
+async function hashed(store: ServedStore, publish: InstallPublish, call: Call): Promise<InstallPublish> {
   const { origin, rootPassword } = publish;
   if ((origin?.revision ?? 0n) > LIMITS.firstRevisionMax)
     throw new Refusal('a revision or version of the install is out of range');

@@ -10,10 +10,10 @@ import { orEncoded, withSharedWriter } from '../../../shared/wire/encoded.ts';
 import { KVService, PutResponse, RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { wholeDeletion, wholeTxn } from './previous.ts';
 import type { ServedStore } from './served-store.ts';
 import { streamRange } from './range-stream.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Operations of one transaction, as in etcd. */
 const OPS_MAX = 128;
@@ -34,7 +34,7 @@ export function kvService(store: ServedStore): ServedService {
       checkRange(request);
       return isPlainGet(request) ? get(store, request, call) : getRange(store, request, call);
     },
-    rangeStream: (request, stream, call) => streamRange(store, request, stream, call),
+    rangeStream: (request, stream) => streamRange(store, request, stream, stream),
     put: async (request, call) => {
       checkPut(request);
       const { response, revision } = await store.change(call, { $case: 'put', value: request });
@@ -62,11 +62,7 @@ export function kvService(store: ServedStore): ServedService {
 }
 
 /** The same answer as that of `getRange`, for a fraction of the work. */
-function get(
-  store: ServedStore,
-  { key, rangeEnd, serializable }: RangeRequest,
-  call: CallContext,
-): Promise<RangeResponse> {
+function get(store: ServedStore, { key, rangeEnd, serializable }: RangeRequest, call: Call): Promise<RangeResponse> {
   return store.look(call, serializable, (rows, head, permits) => {
     permits.read(key, rangeEnd);
     const found = find(store.answerable(rows), head, key);
@@ -75,7 +71,7 @@ function get(
   });
 }
 
-async function getRange(store: ServedStore, request: RangeRequest, call: CallContext): Promise<RangeResponse> {
+async function getRange(store: ServedStore, request: RangeRequest, call: Call): Promise<RangeResponse> {
   const response = await store.read(call, request.serializable, (rows, head, permits) => {
     permits.read(request.key, request.rangeEnd);
     return range(rows, head, request, store.answerable(rows));
@@ -83,7 +79,7 @@ async function getRange(store: ServedStore, request: RangeRequest, call: CallCon
   return { ...response, header: store.header(response.header?.revision) };
 }
 
-async function readTxn(store: ServedStore, request: TxnRequest, call: CallContext): Promise<TxnResponse> {
+async function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<TxnResponse> {
   const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
   const hasInner = ops.some((op) => op?.$case === 'requestTxn');
   // As in etcd, one with an inner transaction is linearizable.

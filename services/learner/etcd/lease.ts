@@ -1,7 +1,4 @@
 /** etcd's Lease service. */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
@@ -11,6 +8,7 @@ import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../sha
 import { served } from '../../../shared/wire/raw.ts';
 import { newLeaseId } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Listener, Stream } from '../../../shared/wire/calls.ts';
 
 /** Renewals of one stream that wait for their answers; more are not read until then (R14). */
 const WAITING_MAX = 1_000;
@@ -36,9 +34,9 @@ export function leaseService(store: ServedStore): ServedService {
       const { revision } = await store.change(call, { $case: 'leaseRevoke', value: request });
       return { header: store.header(revision) };
     },
-    leaseKeepAlive: (stream, call) => {
-      store.led.add(stream, call);
-      keepAlive(store, stream, call);
+    leaseKeepAlive: (stream) => {
+      store.led.add(stream);
+      return keepAlive(store, stream);
     },
     leaseTimeToLive: async ({ ID, keys: withKeys }, call) => {
       const found = await store.read(call, false, function* (rows, head, permits) {
@@ -67,12 +65,8 @@ export function leaseService(store: ServedStore): ServedService {
   });
 }
 
-function keepAlive(
-  store: ServedStore,
-  stream: ServerDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
-  call: StreamContext,
-): void {
-  const { source } = call;
+function keepAlive(store: ServedStore, stream: Stream<LeaseKeepAliveResponse>): Listener<LeaseKeepAliveRequest> {
+  const { source } = stream;
   let waiting = 0;
   /** The first renewal goes alone: a token that is new or not valid costs reads of a quorum, and all renewals of a stream have the same. */
   let waitingMax = 1;
@@ -85,7 +79,7 @@ function keepAlive(
     await store.node.ready();
     // As of before the renewal: a lease that ended at revision 3 was not alive at 4.
     const header = store.header();
-    const { response } = await store.renewing(() => store.change(call, { $case: 'leaseKeepAlive', value: { ID } }));
+    const { response } = await store.renewing(() => store.change(stream, { $case: 'leaseKeepAlive', value: { ID } }));
     return { header, ID, TTL: response?.$case === 'leaseKeepAlive' ? response.value.TTL : 0n };
   };
   const stop = (): void => {
@@ -93,38 +87,31 @@ function keepAlive(
     stream.pause();
   };
   /** A renewal keeps its place until it is answered: it may wait behind a slow one. */
-  const answer = async (renewed: Promise<LeaseKeepAliveResponse>, release: () => void): Promise<void> => {
+  const answer = async (renewed: Promise<LeaseKeepAliveResponse>): Promise<void> => {
     const response = await renewed.finally(() => {
       store.renewals.giveBack(source);
       allRenewals.waiting--;
-      release();
     });
-    stream.write(response);
+    stream.send(response);
     waiting--;
     waitingMax = WAITING_MAX;
-    if (!isOver && stream.isPaused()) stream.resume();
+    if (!isOver) stream.resume();
   };
-  stream.on('data', (request: LeaseKeepAliveRequest | SynodError) => {
+  const onMessage = (request: LeaseKeepAliveRequest): void => {
     if (isOver) return;
-    if (request instanceof SynodError) {
-      call.fail(request);
-      return;
-    }
     if (!store.renewals.take(source)) {
       stop();
       before = before.then(() => {
-        call.fail(new Refusal('too many requests'));
+        stream.fail(new Refusal('too many requests'));
       });
       return;
     }
     const own = store.renewals.taken;
     const others = ++allRenewals.waiting - own;
     if (++waiting === waitingMax || (own >= CROWDED.own && others >= CROWDED.others)) stream.pause();
-    const [release, renewed] = [call.hold(), renew(request)];
+    const renewed = renew(request);
     renewed.catch(stop);
-    before = before.then(() => answer(renewed, release)).catch(call.fail);
-  });
-  stream.on('end', () => {
-    void before.then(() => stream.end());
-  });
+    before = before.then(() => answer(renewed)).catch((error: unknown) => stream.fail(error));
+  };
+  return { onMessage, onEnd: () => void before.then(() => stream.end()) };
 }

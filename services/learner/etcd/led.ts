@@ -4,15 +4,15 @@
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { StoreNode } from './node.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 const EVERY_MS = 1_000;
 const LATE_MS = 3_000;
 
 export class LedStreams {
   readonly #node: StoreNode;
-  readonly #open = new Set<StreamContext>();
+  readonly #open = new Set<Stream<never>>();
   #timer: NodeJS.Timeout | undefined;
   #isAsking = false;
 
@@ -20,13 +20,13 @@ export class LedStreams {
     this.#node = node;
   }
 
-  add(stream: { once(event: 'close', listener: () => void): unknown }, call: StreamContext): void {
+  add(call: Stream<never>): void {
     if (call.metadata('hasleader') !== 'true') return;
     this.#open.add(call);
     this.#timer ??= setInterval(() => {
       void this.#ask();
     }, EVERY_MS);
-    stream.once('close', () => {
+    call.onCancelled(() => {
       this.#open.delete(call);
       if (this.#open.size > 0) return;
       clearInterval(this.#timer);

@@ -4,7 +4,6 @@
  */
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { requireKey } from '../../../shared/kv/checks.ts';
 import { range } from '../../../shared/kv/range.ts';
 import { boundsOf, find } from '../../../shared/kv/reading.ts';
@@ -20,6 +19,7 @@ import {
 import type { Compare, RequestOp, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { afterChange, newLeaseId } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** A lease that the server makes for somebody who has none. Seconds; nobody renews it. */
 const OWN_TTL = 60n;
@@ -45,7 +45,7 @@ export function lineOf(name: Uint8Array): { readonly from: Uint8Array; readonly 
 /** Takes a place in line; the same lease gets the same place again. */
 export async function takePlace(
   store: ServedStore,
-  call: CallContext,
+  call: Call,
   { name, lease: given, value }: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
 ): Promise<Place> {
   const lease = given === 0n ? await newLease(store, call) : given;
@@ -64,7 +64,7 @@ const PUT = { key: NOTHING, value: NOTHING, lease: 0n, prevKv: false, ignoreValu
 /** Does this only if the key was made at this revision; 0: if it is absent; and if `other` is still there. Otherwise, the answer has the key. */
 export async function ifCreatedAt(
   store: ServedStore,
-  call: CallContext,
+  call: Call,
   { key, revision }: Pick<Place, 'key' | 'revision'>,
   success: RequestOp[],
   other?: KeyValue,
@@ -93,12 +93,7 @@ export async function ifCreatedAt(
  * this lease gives up. If the caller gives up, or a read fails, the place is given back if somebody was seen ahead; otherwise the key stays until
  * its lease ends or somebody unlocks it.
  */
-export async function waitForTurn(
-  store: ServedStore,
-  call: CallContext,
-  name: Uint8Array,
-  place: Place,
-): Promise<boolean> {
+export async function waitForTurn(store: ServedStore, call: Call, name: Uint8Array, place: Place): Promise<boolean> {
   let ahead: KeyValue | undefined;
   try {
     for (;;) {
@@ -122,7 +117,7 @@ export async function waitForTurn(
 /** The key of a line that was made first, or last. */
 export async function first(
   store: ServedStore,
-  call: CallContext,
+  call: Call,
   name: Uint8Array,
   which: Partial<RangeRequest> = { sortOrder: Order.ASCEND },
 ): Promise<{ readonly kv: KeyValue | undefined; readonly revision: number }> {
@@ -136,12 +131,12 @@ export async function first(
 }
 
 /** The key as it is now. */
-function present(store: ServedStore, call: CallContext, key: Uint8Array): Promise<KeyValue | undefined> {
+function present(store: ServedStore, call: Call, key: Uint8Array): Promise<KeyValue | undefined> {
   return store.look(call, false, (rows, head) => find(rows, head, key));
 }
 
 /** Resolves when the key, which was there at this revision, is deleted, or the caller has left. */
-function deletion({ node }: ServedStore, call: CallContext, key: Uint8Array, revision: number): Promise<void> {
+function deletion({ node }: ServedStore, call: Call, key: Uint8Array, revision: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       node.watches.delete(watcher);
@@ -170,7 +165,7 @@ function deletion({ node }: ServedStore, call: CallContext, key: Uint8Array, rev
   });
 }
 
-export async function newLease(store: ServedStore, call: CallContext): Promise<bigint> {
+export async function newLease(store: ServedStore, call: Call): Promise<bigint> {
   const ID = newLeaseId();
   await store.change(call, { $case: 'leaseGrant', value: { ID, TTL: OWN_TTL } });
   return ID;

@@ -7,12 +7,12 @@ import { alarmsOf } from '../../../shared/kv/machine.ts';
 import { membersOf } from '../../../shared/kv/members.ts';
 import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import { unsupported } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 import { sendSnapshot } from './snapshot.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** What clients look for: Kubernetes uses requests for progress from 3.5.13 on. */
 export const ETCD_VERSION = '3.6.0';
@@ -29,7 +29,7 @@ export interface StoreStatus {
 }
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {
-  const hashKV = async (revision: bigint, call: CallContext): Promise<HashKVResponse> => {
+  const hashKV = async (revision: bigint, call: Call): Promise<HashKVResponse> => {
     const found = await store.read(call, true, function* (rows, head, permits) {
       permits.manage();
       return { ...(yield* hashAt(rows, head, revision)), compacted: head.compacted };
@@ -85,7 +85,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
       return { header, hash };
     },
     hashKv: ({ revision }, call) => hashKV(revision, call),
-    snapshot: (_request, stream, call) => sendSnapshot(store, stream, call),
+    snapshot: (_request, stream) => sendSnapshot(store, stream, stream),
     moveLeader: () => {
       throw unsupported('every learner takes writes. To move the proposer that leads the log: synodctl leader move');
     },

@@ -2,10 +2,8 @@
  * Tells who leads an election and what the leader says, in order, whenever that changes. Of all who wait in line, only the leader is watched: who
  * is next is looked up in the store, so that an election with thousands of candidates costs its observers no memory.
  */
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Watcher } from './watches.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { boundsOf, keyValue } from '../../../shared/kv/reading.ts';
 import type { Bounds } from '../../../shared/kv/reading.ts';
@@ -15,29 +13,31 @@ import type { LeaderResponse } from '../../../shared/wire/gen-store/etcd/electio
 import { RangeRequest_SortOrder as Order } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { first, lineOf } from './line.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call, Stream } from '../../../shared/wire/calls.ts';
 
 export async function observe(
   store: ServedStore,
   name: Uint8Array,
-  stream: ServerWritableStream<unknown, LeaderResponse>,
-  call: StreamContext,
+  stream: Stream<LeaderResponse>,
+  call: Call,
 ): Promise<void> {
   const { watches } = store.node;
   let hasRoom = true;
   let isDenied = false;
   let resume = (): void => undefined;
   let leave = (): void => undefined;
-  stream.on('drain', () => {
+  stream.onDrain = () => {
     hasRoom = true;
     resume();
-  });
+  };
+  let unguard: (() => void) | undefined;
   const left = (): void => {
     unguard?.();
     leave();
   };
-  stream.once('cancelled', left).once('close', left);
+  stream.onCancelled(left);
   const tell = (kv: KeyValue): void => {
-    hasRoom = stream.write({ header: store.header(), kv });
+    hasRoom = stream.send({ header: store.header(), kv });
   };
   /** Resolves with the revision of the first event for which `isEnd` holds; undefined when the caller has left. */
   const next = (bounds: Bounds, from: number, isEnd: (event: Event) => boolean): Promise<number | undefined> =>
@@ -69,15 +69,14 @@ export async function observe(
       leave = end;
       watches.add(watcher, from);
     });
-  let unguard: (() => void) | undefined;
   const guard = (): (() => void) =>
     store.guard(call, (mayRead) => {
       if (mayRead(lineOf(name))) return;
       isDenied = true;
-      call.fail(new Refusal('permission denied'));
+      stream.fail(new Refusal('permission denied'));
       leave();
     });
-  const isOver = (): boolean => isDenied || stream.cancelled || stream.destroyed;
+  const isOver = (): boolean => isDenied || stream.isCancelled;
   for (let at: number | undefined; ;) {
     // Only the key comes here: this loop would keep the value for as long as it waits.
     const { key, revision } = await leaderAt(store, call, name, at).then(({ kv, ...rest }) => {
@@ -99,12 +98,7 @@ export async function observe(
 }
 
 /** The leader after a revision, or now. */
-async function leaderAt(
-  store: ServedStore,
-  call: StreamContext,
-  name: Uint8Array,
-  at?: number,
-): ReturnType<typeof first> {
+async function leaderAt(store: ServedStore, call: Call, name: Uint8Array, at?: number): ReturnType<typeof first> {
   // This learner has had that revision, so nobody else need be asked.
   const past = at === undefined ? {} : { revision: BigInt(at), serializable: true };
   try {

@@ -5,7 +5,6 @@
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
 import { marksOf } from '../../../shared/kv/marks.ts';
 import { eventAt, keyValue, PAUSE_BYTES } from '../../../shared/kv/reading.ts';
@@ -15,6 +14,7 @@ import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { DeleteRangeResponse, ResponseOp, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { DeleteRangeRequest, RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** The numbers of the fields that hold other answers, in `TxnResponse` and `ResponseOp`. */
 const FIELD = { responses: 3, deleteRange: 3, txn: 4 };
@@ -30,7 +30,7 @@ interface Deletion {
 /** The response as it is, or encoded with the values that it lacks. */
 export function wholeDeletion(
   store: ServedStore,
-  call: CallContext,
+  call: Call,
   request: DeleteRangeRequest,
   response: DeleteRangeResponse,
 ): DeleteRangeResponse | Promise<Buffer> {
@@ -44,7 +44,7 @@ export function wholeDeletion(
 /** The same for a transaction. */
 export function wholeTxn(
   store: ServedStore,
-  call: CallContext,
+  call: Call,
   request: TxnRequest,
   response: TxnResponse,
 ): TxnResponse | Promise<Buffer> {

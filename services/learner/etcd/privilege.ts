@@ -1,17 +1,17 @@
 /** Who may have a whole store with its password hashes, and who may replace it. Unlike etcd's calls, these are not open while login is off. */
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readRights, ROOT } from '../../../shared/kv/rights.ts';
 import type { Permits } from '../../../shared/kv/rights.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /**
  * Whether the caller has proved that it is root or an operator. While login is on, it throws a Refusal for anybody else. While it is off,
  * only a credential of the cluster proves anything.
  */
-export function isPrivileged(store: ServedStore, rows: ReadableRows, call: CallContext): boolean {
+export function isPrivileged(store: ServedStore, rows: ReadableRows, call: Call): boolean {
   if (isOperator(call)) return true;
   if (!readRights(rows).isOn) return call.hasCertificate && call.caller?.name === `client ${ROOT}`;
   store.permitsOf(rows, call).manage();
@@ -19,12 +19,12 @@ export function isPrivileged(store: ServedStore, rows: ReadableRows, call: CallC
 }
 
 /** For what tells which store this is. An operator needs that before it saves or replaces one, and need not be a user. */
-export function requireUserOrOperator(permits: Permits, call: CallContext): void {
+export function requireUserOrOperator(permits: Permits, call: Call): void {
   if (!isOperator(call)) permits.identify();
 }
 
 /** Throws a Refusal unless the caller may replace the store. */
-export async function requireInstaller(store: ServedStore, call: CallContext): Promise<void> {
+export async function requireInstaller(store: ServedStore, call: Call): Promise<void> {
   const may = await store.lookAsNobody(call, (rows) => isPrivileged(store, rows, call));
   if (!may) throw new Refusal('only root or an operator may install a state');
 }

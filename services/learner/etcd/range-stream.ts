@@ -1,7 +1,5 @@
 /** etcd's RangeStream: the answer of a Range in parts, all of one revision. */
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { after } from '../../../shared/base/bytes.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { checkRange } from '../../../shared/kv/checks.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { hasFilters, isSorted, range } from '../../../shared/kv/range.ts';
@@ -14,6 +12,7 @@ import type { RangeRequest, RangeResponse, RangeStreamResponse } from '../../../
 import { writeTo } from '../grpc/streaming.ts';
 import { unsupported } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Call, Stream } from '../../../shared/wire/calls.ts';
 
 /** Keys of the first part; the next ones have as many as fit into `PART_BYTES`. */
 const FIRST_KEYS = 10;
@@ -28,8 +27,8 @@ interface Written {
 export async function streamRange(
   store: ServedStore,
   asked: RangeRequest,
-  stream: ServerWritableStream<unknown, RangeStreamResponse>,
-  call: CallContext,
+  stream: Stream<RangeStreamResponse>,
+  call: Call,
 ): Promise<void> {
   checkRange(asked);
   // A target without an order sorts nothing.

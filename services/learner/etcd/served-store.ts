@@ -7,7 +7,6 @@ import { GaveWay } from '../../../shared/rpc/server/limits.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { LONG_READS_MAX } from './node.ts';
 import type { Sharing, StoreNode } from './node.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Slices } from '../../../shared/process/shared-work.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readHead } from '../../../shared/kv/head.ts';
@@ -24,6 +23,7 @@ import { LedStreams } from './led.ts';
 import { SnapshotPlaces } from './snapshot-places.ts';
 import { StorePlaces } from './store-places.ts';
 import { isNewer, passwordPlaces, readToken } from './tokens.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 export interface StoreSettings {
   /** Bytes of keys and values; above it, nothing more is taken. */
@@ -33,7 +33,7 @@ export interface StoreSettings {
   /** Told before this learner raises the alarm NOSPACE. */
   readonly onNoSpace?: (cause: 'quota' | 'disk') => void;
   /** Told before this learner proposes a change of the store's members, users or roles. `user` is empty while users are switched off. */
-  readonly onManaging?: (change: Change['$case'], user: string, call: CallContext) => void;
+  readonly onManaging?: (change: Change['$case'], user: string, call: Call) => void;
   /** The shortest time that a lease lives. Seconds. */
   readonly ttlMin: number;
   /** How often a watch hears that nothing has happened, if it wants that. Milliseconds. */
@@ -136,7 +136,7 @@ export class ServedStore {
     whyTooLong: (ms, isTooCostly) => this.#whyTooLong(ms, isTooCostly),
   };
   /** Calls for whose tokens this learner has caught up. */
-  readonly #caughtUp = new WeakSet<CallContext>();
+  readonly #caughtUp = new WeakSet<Call>();
   readonly #goingOn = new Turns(CAUGHT_UP_MAX);
   #alarm: Promise<unknown> | undefined;
 
@@ -165,7 +165,7 @@ export class ServedStore {
   }
 
   /** Resolves once this learner shows nothing that is older than what it showed before, or than the caller's login. */
-  async ready(call: CallContext): Promise<void> {
+  async ready(call: Call): Promise<void> {
     await this.node.ready();
     if (!this.#isBehind(call)) return;
     await this.node.look(false, timeoutOf(call), () => undefined, call.source);
@@ -175,14 +175,14 @@ export class ServedStore {
   }
 
   /** Whether the caller logged in at a learner that had applied more. One linearizable read catches up, whatever the token claims (R13). */
-  #isBehind(call: CallContext): boolean {
+  #isBehind(call: Call): boolean {
     const token = tokenOf(call);
     return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
   }
 
   /** Reads as the caller; `work` asks `permits` what it may see. `isDivisible`: see `Sharing`. `line`: for whom it counts in turns and limits. */
   async read<T>(
-    call: CallContext,
+    call: Call,
     serializable: boolean,
     work: (rows: ReadableRows, head: Head, permits: Permits) => Steps<T>,
     { isDivisible = false, line = call.source } = {},
@@ -211,7 +211,7 @@ export class ServedStore {
 
   /** The same as `read`, for what takes no time. */
   async look<T>(
-    call: CallContext,
+    call: Call,
     serializable: boolean,
     read: (rows: ReadableRows, head: Head, permits: Permits) => T,
   ): Promise<T> {
@@ -225,19 +225,19 @@ export class ServedStore {
   }
 
   /** The same, linearizable, whatever token the caller shows. */
-  async lookAsNobody<T>(call: CallContext, read: (rows: ReadableRows) => T): Promise<T> {
+  async lookAsNobody<T>(call: Call, read: (rows: ReadableRows) => T): Promise<T> {
     return this.node.look(false, timeoutOf(call), read, call.source, this.#sharing);
   }
 
   /** For the answer to a change that has taken effect. The caller's token may have ended since, and that must not look like a refusal. */
-  async lookAfterChange<T>(call: CallContext, read: (rows: ReadableRows) => T): Promise<T> {
+  async lookAfterChange<T>(call: Call, read: (rows: ReadableRows) => T): Promise<T> {
     return this.node.look(true, timeoutOf(call), read, call.source, this.#sharing).catch((error: unknown) => {
       throw afterChange(error);
     });
   }
 
   /** The same for a long read, whose size the change has limited. It counts as large, and may take its time: nobody can repeat it. */
-  async readAfterChange<T>(call: CallContext, work: (rows: ReadableRows) => Steps<T>): Promise<T> {
+  async readAfterChange<T>(call: Call, work: (rows: ReadableRows) => Steps<T>): Promise<T> {
     const sharing: Sharing = {
       ...this.#sharing,
       isLarge: () => true,
@@ -253,7 +253,7 @@ export class ServedStore {
    * For a stream that lasts: calls `check` now, and whenever users, roles or permissions have changed. The caller stays the same user, also
    * once its token has ended. Call the returned function to end this.
    */
-  guard(call: CallContext, check: (mayRead: (bounds: Bounds) => boolean) => void): () => void {
+  guard(call: Call, check: (mayRead: (bounds: Bounds) => boolean) => void): () => void {
     let user = '';
     const look = (): void => {
       this.node.view((rows) => {
@@ -302,12 +302,12 @@ export class ServedStore {
   }
 
   /** What the caller may do. */
-  permitsOf(rows: ReadableRows, call: CallContext): Permits {
+  permitsOf(rows: ReadableRows, call: Call): Permits {
     return new Permits(rows, askerOf(rows, call));
   }
 
   /** Changes something as the caller. */
-  async change(call: CallContext, request: Change): Promise<Result> {
+  async change(call: Call, request: Change): Promise<Result> {
     await this.ready(call);
     // First, so that only those who may write raise the alarm.
     if (this.node.view(readRights).isOn) await this.#admit(call, request);
@@ -330,7 +330,7 @@ export class ServedStore {
   }
 
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
-  async #admit(call: CallContext, request: Change): Promise<void> {
+  async #admit(call: Call, request: Change): Promise<void> {
     if (!ADMITTED_LOCALLY.has(request.$case)) return this.#check(call, request, false);
     try {
       await this.#check(call, request, true);
@@ -341,7 +341,7 @@ export class ServedStore {
     }
   }
 
-  async #check(call: CallContext, request: Change, serializable: boolean): Promise<void> {
+  async #check(call: Call, request: Change, serializable: boolean): Promise<void> {
     // The renewal of a lease that is allowed must not wait behind its caller's reads and writes.
     const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
     if (request.$case !== 'txn' && (await this.#checkAtOnce(call, request, serializable, line))) return;
@@ -349,7 +349,7 @@ export class ServedStore {
   }
 
   /** False if it takes more than one step, because a lease has keys in many permitted ranges. */
-  #checkAtOnce(call: CallContext, request: Change, serializable: boolean, line: string): Promise<boolean> {
+  #checkAtOnce(call: Call, request: Change, serializable: boolean, line: string): Promise<boolean> {
     const check = (rows: ReadableRows): boolean =>
       admit(readHead(rows), request, this.permitsOf(rows, call)).next().done === true;
     if (!serializable) return this.look(call, false, check);
@@ -389,7 +389,7 @@ export class ServedStore {
   }
 
   /** Throws a Refusal unless the caller is root, or the store has no users. */
-  async requireRoot(call: CallContext): Promise<void> {
+  async requireRoot(call: Call): Promise<void> {
     await this.look(call, true, (_rows, _head, permits) => {
       permits.manage();
     });
@@ -415,7 +415,7 @@ function* admitWithinLimit(head: Head, request: Change, permits: Permits): Steps
 }
 
 /** The same steps, until the caller leaves. The first is taken in any case: to give up a place in line takes a read. */
-function* whileWanted<T>(call: CallContext, steps: Steps<T>): Steps<T> {
+function* whileWanted<T>(call: Call, steps: Steps<T>): Steps<T> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -425,7 +425,7 @@ function* whileWanted<T>(call: CallContext, steps: Steps<T>): Steps<T> {
   }
 }
 
-function whyAbandoned({ isCancelled }: CallContext): SynodError | undefined {
+function whyAbandoned({ isCancelled }: Call): SynodError | undefined {
   return isCancelled ? new SynodError('CANCELLED', 'the caller has left') : undefined;
 }
 
@@ -454,7 +454,7 @@ function growthByOp(rows: ReadableRows, { request: op }: RequestOp): number {
   return op?.$case === 'requestTxn' ? growthBy(rows, { $case: 'txn', value: op.value }) : 0;
 }
 
-export function timeoutOf({ timeoutMs }: CallContext): number {
+export function timeoutOf({ timeoutMs }: Call): number {
   return Math.min(timeoutMs, CALL_MS);
 }
 
@@ -478,7 +478,7 @@ export function newLeaseId(): bigint {
  * The caller's user, by the token of `Authenticate` or by the certificate of a client or operator with the same name; nobody while the store has
  * no users. Throws a Refusal for a token that is not valid.
  */
-function askerOf(rows: ReadableRows, call: CallContext): Asker {
+function askerOf(rows: ReadableRows, call: Call): Asker {
   const rights = readRights(rows);
   if (!rights.isOn) return NOBODY;
   const token = tokenOf(call);
@@ -487,7 +487,7 @@ function askerOf(rows: ReadableRows, call: CallContext): Asker {
   return user === undefined || userOf(rows, user) === undefined ? NOBODY : { user, revision: rights.revision };
 }
 
-function tokenOf(call: CallContext): string | undefined {
+function tokenOf(call: Call): string | undefined {
   return (call.metadata('token') ?? call.metadata('authorization'))?.replace(/^Bearer /, '');
 }
 

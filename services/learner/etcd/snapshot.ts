@@ -1,10 +1,8 @@
 /** etcd's Snapshot: the store at one revision, in the format of shared/kv/snapshot.ts. */
 import { createHash } from 'node:crypto';
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { after } from '../../../shared/base/bytes.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import type { Head } from '../../../shared/kv/head.ts';
 import { leaseOf } from '../../../shared/kv/leases.ts';
@@ -22,6 +20,7 @@ import { writeTo } from '../grpc/streaming.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';
+import type { Call, Stream } from '../../../shared/wire/calls.ts';
 
 /** Bytes of keys and values that are read at a time, and of one message. */
 const PART_BYTES = 1024 * 1024;
@@ -29,11 +28,7 @@ const PART_BYTES = 1024 * 1024;
 const KEY_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
-export async function sendSnapshot(
-  store: ServedStore,
-  stream: ServerWritableStream<unknown, SnapshotResponse>,
-  call: CallContext,
-): Promise<void> {
+export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotResponse>, call: Call): Promise<void> {
   // Before it takes a place.
   await store.look(call, true, (rows) => isPrivileged(store, rows, call));
   const { source } = call;
@@ -47,11 +42,7 @@ export async function sendSnapshot(
   }
 }
 
-async function sendParts(
-  store: ServedStore,
-  stream: ServerWritableStream<unknown, SnapshotResponse>,
-  call: CallContext,
-): Promise<void> {
+async function sendParts(store: ServedStore, stream: Stream<SnapshotResponse>, call: Call): Promise<void> {
   const sum = createHash('sha256');
   let size = 0;
   let header: SnapshotResponse['header'];
@@ -61,7 +52,7 @@ async function sendParts(
       const message = { header, remainingBytes: BigInt(left), blob: bytes.subarray(at, at + PART_BYTES), version: '' };
       header = undefined;
       if (at + PART_BYTES >= bytes.length) return writeTo(stream, message);
-      stream.write(message);
+      stream.send(message);
     }
     return Promise.resolve(true);
   };

@@ -2,14 +2,12 @@
  * etcd's Watch service. Answers of one stream leave in one order: a watch is announced before its events, and a progress answer stands behind
  * all events that it covers.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Watcher } from './watches.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { PREVIOUS_BYTES_MAX } from '../../../shared/kv/deletions.ts';
@@ -29,10 +27,10 @@ import {
 import type { WatchCreateRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 /** An answer may be encoded already, because it is large, or many callers get the same one. */
 type Answer = WatchResponse | Buffer;
-type Stream = ServerDuplexStream<WatchRequest, Answer>;
 
 const { watch } = served(WatchService);
 const METHODS = { watch: orEncoded(watch) };
@@ -78,11 +76,20 @@ interface Standing {
 export function watchService(store: ServedStore): ServedService {
   const latest = new LatestAnswer();
   return service(METHODS, {
-    watch: async (stream, call) => {
-      store.led.add(stream, call);
+    watch: (stream) => {
+      store.led.add(stream);
+      const watches = new WatchStream(store, stream, latest);
       // Nothing may be shown that is older than what this learner showed before. The token is the same for all watches of the stream.
-      await store.ready(call);
-      if (!stream.cancelled && !stream.destroyed) new WatchStream(store, stream, call, latest).start();
+      stream.pause();
+      store
+        .ready(stream)
+        .then(() => {
+          if (stream.isCancelled) return;
+          watches.start();
+          stream.resume();
+        })
+        .catch((error: unknown) => stream.fail(error));
+      return { onMessage: (request) => watches.handle(request), onEnd: () => undefined };
     },
   });
 }
@@ -112,8 +119,7 @@ class LatestAnswer {
 
 class WatchStream {
   readonly #store: ServedStore;
-  readonly #stream: Stream;
-  readonly #call: StreamContext;
+  readonly #stream: Stream<Answer>;
   readonly #source: string;
   readonly #latest: LatestAnswer;
   readonly #open = new Map<string, Open>();
@@ -129,40 +135,31 @@ class WatchStream {
   #isTelling = false;
   #isFull = false;
 
-  constructor(store: ServedStore, stream: Stream, call: StreamContext, latest: LatestAnswer) {
+  constructor(store: ServedStore, stream: Stream<Answer>, latest: LatestAnswer) {
     this.#latest = latest;
     this.#store = store;
     this.#stream = stream;
-    this.#call = call;
-    this.#source = call.source;
+    this.#source = stream.source;
   }
 
   start(): void {
     const stream = this.#stream;
     const { node, settings } = this.#store;
     const timer = setInterval(() => {
-      if (!this.#isTelling) this.#tellProgress().catch(this.#fail).finally(this.#call.hold());
+      if (!this.#isTelling) this.#tellProgress().catch(this.#fail);
     }, settings.progressMs);
     const unlisten = node.watches.listen(() => {
       this.#standing = undefined;
       this.#answerProgress();
     });
-    const unguard = this.#store.guard(this.#call, (mayRead) => {
+    const unguard = this.#store.guard(this.#stream, (mayRead) => {
       this.#deny([...this.#open.values()].filter(({ watcher }) => !mayRead(watcher.bounds)));
     });
-    stream.on('data', (request: WatchRequest | SynodError) => {
-      try {
-        if (request instanceof SynodError) throw request;
-        this.#handle(request);
-      } catch (error) {
-        this.#call.fail(error);
-      }
-    });
-    stream.on('drain', () => {
+    stream.onDrain = () => {
       this.#isFull = false;
       for (const { watcher } of this.#open.values()) node.watches.resume(watcher);
-    });
-    stream.once('close', () => {
+    };
+    stream.onCancelled(() => {
       clearInterval(timer);
       unlisten();
       unguard();
@@ -174,7 +171,7 @@ class WatchStream {
     });
   }
 
-  #handle({ requestUnion }: WatchRequest): void {
+  handle({ requestUnion }: WatchRequest): void {
     switch (requestUnion?.$case) {
       case 'createRequest':
         return this.#create(requestUnion.value);
@@ -217,7 +214,7 @@ class WatchStream {
     if (startRevision < 0n) return new Refusal('mvcc: required revision has been compacted').message;
     try {
       node.view((rows) => {
-        this.#store.permitsOf(rows, this.#call).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
+        this.#store.permitsOf(rows, this.#stream).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
       });
     } catch (error) {
       if (error instanceof Refusal) return cancelReasonOf(error);
@@ -268,7 +265,7 @@ class WatchStream {
         if (open !== undefined) this.#compacted(open, revision);
       },
       stopped: (error) => {
-        this.#call.fail(error ?? new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner'));
+        this.#stream.fail(error ?? new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner'));
       },
     };
   }
@@ -312,7 +309,7 @@ class WatchStream {
       return;
     }
     for (const { watcher } of denied) this.#store.node.watches.delete(watcher);
-    this.#call.fail(refusal);
+    this.#stream.fail(refusal);
   }
 
   #cancel(id: bigint, cancelReason = ''): void {
@@ -328,7 +325,7 @@ class WatchStream {
   }
 
   readonly #fail = (error: unknown): void => {
-    this.#call.fail(error);
+    this.#stream.fail(error);
   };
 
   /** A request has a few bytes, and thousands may come in one turn. */
@@ -344,8 +341,7 @@ class WatchStream {
         this.#standing = undefined;
         this.#answerProgress();
       })
-      .catch(this.#fail)
-      .finally(this.#call.hold());
+      .catch(this.#fail);
   }
 
   /** A watch that comes or goes must not hold back the answer to an earlier request. Thousands may do so in one turn, so they share one look. */
@@ -405,7 +401,7 @@ class WatchStream {
   }
 
   #write(answer: Answer): void {
-    if (!this.#stream.write(answer)) this.#isFull = true;
+    if (!this.#stream.send(answer)) this.#isFull = true;
   }
 
   #answer(response: Partial<WatchResponse>, revision?: number): WatchResponse {

@@ -1,5 +1,5 @@
 /** Copies of logs between learners, as gRPC streams. */
-import type { ServerWritableStream, ServiceError } from '@grpc/grpc-js';
+import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Copy, CopyPart, CopyQuestion } from '../copy-parts.ts';
 import { STALL_MS } from '../copying.ts';
@@ -14,6 +14,7 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { answerDecoder, same } from '../../../shared/wire/raw.ts';
 import { writeTo } from './streaming.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 /** A stream reads 16 messages ahead. They wait as bytes, because decoded rows can take a hundred times as much memory. */
 const UNDECODED = { ...LearnerServiceService.catchUp, responseSerialize: same, responseDeserialize: same };
@@ -80,7 +81,7 @@ const LOOK_MS = 1_000;
 export async function serveCopy(
   { copies, applier }: Pick<LearnerNode, 'copies' | 'applier'>,
   request: CatchUpRequest,
-  stream: ServerWritableStream<unknown, CatchUpResponse>,
+  stream: Stream<CatchUpResponse>,
   clock: Clock = realClock,
 ): Promise<void> {
   for await (const part of copies.partsInTurn(request, applier)) {

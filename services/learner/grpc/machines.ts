@@ -2,7 +2,6 @@
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Slices } from '../../../shared/process/shared-work.ts';
 import { requireOperator } from '../../../shared/wire/rights.ts';
 import type { Log } from '../../../shared/base/log.ts';
@@ -28,6 +27,7 @@ import type {
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ATTEMPT_MS, whileCallerWaits } from './patience.ts';
 import type { Peers } from './peers.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Of a result or an answer of a state machine. It must fit into one message, with its envelope. */
 export const RESULT_BYTES_MAX = LIMITS.messageBytesMax - 1024;
@@ -65,7 +65,7 @@ export class Machines {
   }
 
   /** Proposes a command, and answers when it is applied here. */
-  async execute(request: ExecuteRequest, call: CallContext): Promise<ExecuteResponse> {
+  async execute(request: ExecuteRequest, call: Call): Promise<ExecuteResponse> {
     const { timeoutMs } = call;
     const { logs, stopped } = this.#node;
     const machine = this.#machine(request.machine);

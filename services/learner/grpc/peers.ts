@@ -1,7 +1,6 @@
 /**
  * The streams between this learner and all others, in both directions. `services/learner/comparison.ts` decides what they exchange.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Comparisons } from '../comparison.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
@@ -11,8 +10,7 @@ import { PeerTime } from '../peer-time.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
-import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
+import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
 import { FOR_VALUES } from '../../../shared/rpc/options.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
@@ -23,6 +21,7 @@ import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/s
 import { PARTS_MAX } from '../../../shared/wire/parts.ts';
 import { oldestVersion } from './versions.ts';
 import type { KeptVersions } from './versions.ts';
+import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
 export interface PeerLink {
   readonly id: number;
@@ -211,7 +210,7 @@ export class Peers {
   }
 
   /** The answering side of another learner's stream. */
-  serve(stream: ServerDuplexStream<Buffer, Buffer>, call: StreamContext): void {
+  serve(stream: Stream<Buffer>): Listener<Buffer> {
     const { log } = this.#host;
     const { requestDeserialize: decode, responseSerialize: encode } = LearnerServiceService.compare;
     const writer = new StreamWriter<Comparisons, Buffer>(stream, {
@@ -224,21 +223,17 @@ export class Peers {
       },
     });
     let from: PeerLink | undefined;
-    let isEnded = false;
     const fail = (error: unknown): void => {
-      isEnded = true;
-      from?.inbound.delete(fail);
-      writer.close();
-      call.fail(error);
+      stream.fail(error);
     };
     const onFrame = (frame: Buffer): void => {
       let first: CompareRequest | undefined;
       if (from === undefined) {
         // R14: until it is known whose time a frame takes, it must be cheap.
         first = parse('CompareRequest', decode, frame, PARTS_MAX.request);
-        const link = this.#introduced(first, call);
+        const link = this.#introduced(first, stream);
         from = admit(link, fail);
-        stream.write(
+        stream.send(
           encode({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] }),
         );
       }
@@ -247,23 +242,14 @@ export class Peers {
         writer.write(this.#node.comparison.answer(first ?? parse('CompareRequest', decode, frame), hasTime));
       });
     };
-    stream.on('data', (frame: Buffer) => {
-      try {
-        if (!isEnded) onFrame(frame);
-      } catch (error) {
-        fail(error);
-      }
-    });
-    stream.on('end', () => {
-      writer.end();
-    });
-    stream.once('close', () => {
+    stream.onCancelled(() => {
       writer.close();
       from?.inbound.delete(fail);
     });
+    return { onMessage: onFrame, onEnd: () => writer.end() };
   }
 
-  #introduced(request: CompareRequest, call: StreamContext): PeerLink {
+  #introduced(request: CompareRequest, call: Call): PeerLink {
     const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.#host.header, ['learner'], call);
     const link = this.links.find(({ id }) => id === hello.id);
     if (link === undefined && !this.#directory.isFixed)

@@ -5,7 +5,6 @@
  * waits.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import type { LearnerNode } from '../node.ts';
 import { Slices } from '../../../shared/process/shared-work.ts';
 import { readRange } from '../../../shared/wire/codec/client.ts';
@@ -18,6 +17,7 @@ import type {
   ReadResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Limits of one answer. */
 const ENTRIES_MAX = 1_000;
@@ -34,10 +34,7 @@ export class Reads {
     this.#node = node;
   }
 
-  async read(
-    request: ReadRequest,
-    { source, timeoutMs }: Pick<CallContext, 'source' | 'timeoutMs'>,
-  ): Promise<ReadResponse> {
+  async read(request: ReadRequest, { source, timeoutMs }: Pick<Call, 'source' | 'timeoutMs'>): Promise<ReadResponse> {
     const log = logName(request.log);
     const { from, to } = readRange(request.from, request.to);
     const { barrier } = this.#node;

@@ -1,6 +1,5 @@
 /** The gRPC service of a learner: who may call which method, and which part answers it. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { reachNewcomer } from '../../../shared/host/newcomer.ts';
@@ -26,6 +25,7 @@ import type { Reads } from './reads.ts';
 import type { SessionTables } from './session-tables.ts';
 import type { StatusPages } from './status.ts';
 import type { Subscriptions } from './subscriptions.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 const DEFINITION = {
   ...served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) }),
@@ -54,12 +54,12 @@ export interface ServiceParts {
 export function learnerService(parts: ServiceParts): ServedService {
   const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forgetting, status, metrics } = parts;
   const { requireConfirmed } = parts;
-  const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: CallContext): T => {
+  const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: Call): T => {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
   };
   const present = oncePerTurn(async () => ({ ...status.status(), activity: await metrics.activity() }));
-  const proposer = (request: SessionsRequest, call: CallContext): SessionsRequest => {
+  const proposer = (request: SessionsRequest, call: Call): SessionsRequest => {
     checkHeader(readHeader(request.header), expected, ['proposer'], call);
     return request;
   };
@@ -79,11 +79,11 @@ export function learnerService(parts: ServiceParts): ServedService {
         whileCallerWaits(call, (ms) => reads.end(checked, ms)),
       );
     },
-    subscribe: (request, stream, call) => {
+    subscribe: (request, call) => {
       guardStore(request.log, call);
       const checked = client(request, call);
       requireConfirmed();
-      return subscriptions.serve(checked, stream, call.source, call.metadata('hasleader') === 'true');
+      return subscriptions.serve(checked, call, call.source, call.metadata('hasleader') === 'true');
     },
     execute: (request, call) => machines.execute(client(request, call), call),
     ask: (request, call) => {
@@ -97,20 +97,18 @@ export function learnerService(parts: ServiceParts): ServedService {
     },
     forgetLearner: (request, call) => forgetting.forget(client(request, call)),
     reach: (request, call) => reachNewcomer(client(request, call).acceptor, parts.listed, parts.ports, call.timeoutMs),
-    sessions: (request, stream, call) =>
-      counted(metrics, 'sessions', sessionTables.send(proposer(request, call), stream, call.timeoutMs)),
-    compare: (stream, call) => {
-      peers.serve(stream, call);
-    },
-    catchUp: (request, stream, call) => {
+    sessions: (request, call) =>
+      counted(metrics, 'sessions', sessionTables.send(proposer(request, call), call, call.timeoutMs)),
+    compare: (stream) => peers.serve(stream),
+    catchUp: (request, call) => {
       checkHeader(readHeader(request.header), expected, ['learner'], call);
-      return serveCopy(copies, request, stream);
+      return serveCopy(copies, request, call);
     },
   });
 }
 
 /** The log of a store holds what its users may not all see. */
-function guardStore(log: string, call: CallContext): void {
+function guardStore(log: string, call: Call): void {
   if (isStoreLog(log)) requireOperator(call, 'the commands of a store');
 }
 

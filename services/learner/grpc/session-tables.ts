@@ -1,6 +1,5 @@
 /** Sends the session table of a log to its new leader, which answers retries from it (R12). */
 import { createHash } from 'node:crypto';
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Turns } from '../../../shared/base/shares.ts';
 import type { LearnerNode } from '../node.ts';
@@ -9,6 +8,7 @@ import { Slices } from '../../../shared/process/shared-work.ts';
 import { logName, NOTHING, whole } from '../../../shared/wire/codec/fields.ts';
 import type { SessionsRequest, SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { writeTo } from './streaming.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 /**
@@ -47,11 +47,7 @@ export class SessionTables {
   }
 
   /** Sends the table once all slots below `atLeast` are applied. */
-  async send(
-    request: SessionsRequest,
-    stream: ServerWritableStream<unknown, SessionsResponse>,
-    timeoutMs: number,
-  ): Promise<void> {
+  async send(request: SessionsRequest, stream: Stream<SessionsResponse>, timeoutMs: number): Promise<void> {
     const log = logName(request.log);
     const atLeast = whole(request.atLeast, 'at_least');
     const { applier, barrier, stopped } = this.#node;
@@ -62,7 +58,7 @@ export class SessionTables {
     if (this.#node.store.hasSmallSessions(log)) await this.#load(log, stream);
     await this.#inTurn(log, async () => {
       stopped.require(log);
-      const table = stream.cancelled ? undefined : await this.#export(log, atLeast);
+      const table = stream.isCancelled ? undefined : await this.#export(log, atLeast);
       stopped.require(log);
       if (table !== undefined && !(await within(realClock, this.#sendMsMax, this.#sendTable(log, table, stream))))
         throw new SynodError('DEADLINE_EXCEEDED', `the table of sessions was not read within ${this.#sendMsMax} ms`);
@@ -71,9 +67,9 @@ export class SessionTables {
   }
 
   /** A log with large values is slow to load although its table is small. That must not keep a place from other small tables. */
-  async #load(log: string, stream: { readonly cancelled: boolean }): Promise<void> {
+  async #load(log: string, stream: { readonly isCancelled: boolean }): Promise<void> {
     const steps = this.#node.store.load(log);
-    while (!stream.cancelled && (await this.#slices.get(log, () => steps.next())).done !== true);
+    while (!stream.isCancelled && (await this.#slices.get(log, () => steps.next())).done !== true);
   }
 
   #inTurn(log: string, work: () => Promise<void>): Promise<void> {
@@ -101,11 +97,7 @@ export class SessionTables {
     }
   }
 
-  async #sendTable(
-    log: string,
-    { next, bytes }: Table,
-    stream: ServerWritableStream<unknown, SessionsResponse>,
-  ): Promise<void> {
+  async #sendTable(log: string, { next, bytes }: Table, stream: Stream<SessionsResponse>): Promise<void> {
     const hash = createHash('sha256');
     for (let at = 0; at === 0 || at < bytes.length; at += CHUNK_BYTES) {
       const isLast = at + CHUNK_BYTES >= bytes.length;

@@ -1,7 +1,7 @@
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { PATIENCE_MS } from '../../../shared/rpc/server/backlog.ts';
 import { GaveWay } from '../../../shared/rpc/server/limits.ts';
 import type { Refusal } from '../../../shared/rpc/server/limits.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 /** A message of `writeTo` that its caller has not taken yet. */
 export interface Untaken {
@@ -18,11 +18,12 @@ export function untakenOf(stream: object): Untaken | undefined {
 }
 
 /**
- * Writes one message. Resolves with true when the transport has accepted it, and with false if the caller is gone. At most one message
+ * Writes one message. Resolves with true when the stream has room for more, and with false if the caller is gone. At most one message
  * per stream waits in memory, however slow its reader is (R14). Rejects only by `Untaken.giveUp`.
  */
-export function writeTo<T>(stream: ServerWritableStream<unknown, T>, message: T): Promise<boolean> {
-  if (stream.cancelled || stream.destroyed) return Promise.resolve(false);
+export function writeTo<T>(stream: Stream<T>, message: T): Promise<boolean> {
+  if (stream.send(message)) return Promise.resolve(true);
+  if (stream.isCancelled) return Promise.resolve(false);
   const since = performance.now();
   let resolve: (isSent: boolean) => void;
   const sent = new Promise<boolean>((given, reject) => {
@@ -37,17 +38,14 @@ export function writeTo<T>(stream: ServerWritableStream<unknown, T>, message: T)
     });
   });
   const settle = (isSent: boolean): void => {
-    stream.off('cancelled', gone).off('close', gone);
+    stream.offCancelled(gone);
     untaken.delete(stream);
     resolve(isSent);
   };
   const gone = (): void => {
     settle(false);
   };
-  stream.once('cancelled', gone).once('close', gone);
-  // No closure may name `message`: it would keep the message, and all rows that it has views of, beside its encoded bytes.
-  stream.write(message, (error?: Error | null) => {
-    settle(error === undefined || error === null);
-  });
+  stream.onCancelled(gone);
+  stream.onDrain = () => settle(true);
   return sent;
 }

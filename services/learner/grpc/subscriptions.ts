@@ -3,7 +3,6 @@
  * pace. At most one message for each subscriber waits in memory, and all of them have a common limit (R14). A message without entries says how
  * far the log has advanced, so that a subscriber can resume from there. If the log is stopped, the subscriber gets all entries below that slot, and then the reason.
  */
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
@@ -15,6 +14,7 @@ import type { SubscribeRequest, SubscribeResponse } from '../../../shared/wire/g
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
 import { lackingError } from './reads.ts';
 import { untakenOf, writeTo } from './streaming.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 const PAGE = { slots: 1_000, bytes: 256 * 1024 };
 /** Bytes of entries on their way to all subscribers. One caller gets half of them: it may not read. */
@@ -142,7 +142,7 @@ export class Subscriptions {
 
   async serve(
     request: SubscribeRequest,
-    stream: ServerWritableStream<unknown, SubscribeResponse>,
+    stream: Stream<SubscribeResponse>,
     caller: string,
     wantsQuorum = false,
   ): Promise<void> {
@@ -168,9 +168,9 @@ export class Subscriptions {
     this.#callers.set(stream, caller);
     const { store, waiting, stopped } = this.#node;
     const unlisten = waiting.listen(log, onWake);
-    stream.once('cancelled', onWake).once('close', onWake).once('finish', onWake);
+    stream.onCancelled(onWake);
     try {
-      for (let next = 0; isOpen(stream);) {
+      for (let next = 0; !stream.isCancelled;) {
         // A log may arrive here as a copy that lacks its first entries while the subscriber waits.
         if (next === 0) next = firstSlot(store, log, from);
         const end = Math.min(store.progress(log)?.next ?? 0, stopped.of(log)?.slot ?? Infinity);
@@ -200,7 +200,7 @@ export class Subscriptions {
     from: number,
     read: () => StoredEntry[],
     all: boolean,
-    stream: ServerWritableStream<unknown, SubscribeResponse>,
+    stream: Stream<SubscribeResponse>,
     caller: string,
   ): Promise<number> {
     const readInTurn = (): Promise<StoredEntry[]> =>
@@ -249,12 +249,8 @@ export class Subscriptions {
   }
 
   /** The same, once there is room. Undefined if the subscriber goes before. */
-  #waitForRoom(
-    caller: string,
-    bytes: number,
-    stream: ServerWritableStream<unknown, unknown>,
-  ): Promise<Shares | undefined> {
-    if (!isOpen(stream)) return Promise.resolve(undefined);
+  #waitForRoom(caller: string, bytes: number, stream: Stream<unknown>): Promise<Shares | undefined> {
+    if (stream.isCancelled) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const gone = (): void => {
         held.go(undefined);
@@ -264,20 +260,16 @@ export class Subscriptions {
         bytes,
         go: (room) => {
           this.#held.delete(held);
-          stream.off('cancelled', gone).off('close', gone).off('finish', gone);
+          stream.offCancelled(gone);
           resolve(room);
         },
       };
       this.#held.add(held);
-      stream.once('cancelled', gone).once('close', gone).once('finish', gone);
+      stream.onCancelled(gone);
     });
   }
 }
 
 function bytesOf(page: readonly StoredEntry[]): number {
   return page.reduce((sum, entry) => sum + entry.bytes.length, 0);
-}
-
-function isOpen(stream: ServerWritableStream<unknown, unknown>): boolean {
-  return !stream.cancelled && !stream.destroyed && !stream.writableEnded;
 }

@@ -2,12 +2,10 @@
  * Streams between proposers. Each proposer calls every other one and sends what it has to say on two connections: heartbeats and its
  * list of led logs on one, proposals and their answers on the other. So large proposals never delay a heartbeat.
  */
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Forward, PeerMessage } from '../../../shared/paxos/peers.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberStream } from '../../../shared/host/member.ts';
 import { checkHeader } from '../../../shared/wire/codec/header.ts';
@@ -17,6 +15,7 @@ import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import type { LinkPorts } from './acceptors.ts';
+import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
 type PeerStream = MemberStream<PeerMessage, Buffer, Buffer, ReturnType<typeof decodePeerFrame>>;
 
@@ -41,7 +40,7 @@ export class PeerLinks {
   readonly #expected: Expected;
   readonly #peers = new Map<number, Peer>();
   /** The streams that each peer has open here. */
-  readonly #inbound = new Map<number, Set<StreamContext>>();
+  readonly #inbound = new Map<number, Set<Stream<Buffer>>>();
   /** The newest start of each peer that opened a stream here, and the time of its last message. */
   readonly #starts = new Map<number, { readonly incarnation: string; heardAt: number }>();
 
@@ -99,37 +98,34 @@ export class PeerLinks {
   }
 
   /** Serves either stream of a peer. Apart from the welcome, only the peer sends messages on it. */
-  serve(stream: ServerDuplexStream<Buffer, Buffer>, context: StreamContext): void {
+  serve(stream: Stream<Buffer>): Listener<Buffer> {
     let from: number | undefined;
     let sender: Header | undefined;
     let isGone = false;
     const welcome = encodePeerHello(this.#ports.header);
     const gone = (): void => {
-      if (from !== undefined) this.#inbound.get(from)?.delete(context);
+      if (from !== undefined) this.#inbound.get(from)?.delete(stream);
       isGone = true;
     };
-    stream.on('data', (frame: Buffer) => {
+    const onMessage = (frame: Buffer): void => {
       if (isGone) return;
       try {
         const { hello, messages } = decodePeerFrame(frame);
         if (from === undefined) {
-          from = this.#greet(hello, context);
-          this.#inbound.set(from, (this.#inbound.get(from) ?? new Set<StreamContext>()).add(context));
-          stream.write(welcome);
+          from = this.#greet(hello, stream);
+          this.#inbound.set(from, (this.#inbound.get(from) ?? new Set<Stream<Buffer>>()).add(stream));
+          stream.send(welcome);
         }
         sender ??= hello;
         this.#heard(from, sender?.incarnation);
         for (const message of messages) this.#receive(from, message);
       } catch (error) {
         gone();
-        context.fail(error);
+        stream.fail(error);
       }
-    });
-    stream.on('end', () => {
-      gone();
-      stream.end();
-    });
-    stream.once('close', gone).once('cancelled', gone).once('error', gone);
+    };
+    stream.onCancelled(gone);
+    return { onMessage, onEnd: () => stream.end() };
   }
 
   /** The other proposers, which should find this start. */
@@ -147,7 +143,7 @@ export class PeerLinks {
     for (const peer of this.#peers.values()) close(peer);
   }
 
-  #greet(hello: ReturnType<typeof decodePeerFrame>['hello'], call: StreamContext): number {
+  #greet(hello: ReturnType<typeof decodePeerFrame>['hello'], call: Call): number {
     if (hello === undefined)
       throw new SynodError('INVALID_ARGUMENT', 'the first frame of a stream between proposers needs a hello');
     const { id, incarnation = '' } = checkHeader(hello, this.#expected, ['proposer'], call);

@@ -3,20 +3,15 @@
  * Reading goes on whatever becomes of the writing (R14): what does not fit is refused, and a reader who takes nothing is cut off.
  */
 import { randomBytes } from 'node:crypto';
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import { Backlog } from '../../../shared/rpc/server/backlog.ts';
-import type { WaitingStream } from '../../../shared/rpc/server/backlog.ts';
 import { CLIENT_KEY_BYTES, clientIdOf } from '../../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { sameBallot } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Answer, Chosen, Refused } from '../../../shared/paxos/peers.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
-import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
-import type { WritableFrames } from '../../../shared/rpc/stream-writer.ts';
+import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
 import { readProposals, readProposeStreamHello } from '../../../shared/wire/codec/client.ts';
 import type { ProposalsDemand, StreamHello } from '../../../shared/wire/codec/client.ts';
 import { writeBallot } from '../../../shared/wire/codec/fields.ts';
@@ -36,14 +31,15 @@ import { codeNumber } from '../../../shared/wire/status.ts';
 import type { Caller } from '../intake.ts';
 import { audit, checkProposing, leaderElsewhere } from './propose.ts';
 import type { ClientPorts } from './propose.ts';
+import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
 export interface StreamPorts extends ClientPorts {
   /** Opens a session, as the unary call does. */
-  readonly open: (log: string, client: string, origin: StreamContext, timeoutMs: number) => Promise<Chosen>;
+  readonly open: (log: string, client: string, origin: Call, timeoutMs: number) => Promise<Chosen>;
   readonly queueBytesMax: number;
 }
 
-export type ProposeWire = ServerDuplexStream<ProposeStreamRequest, ProposeStreamResponse>;
+export type ProposeWire = Stream<ProposeStreamResponse>;
 
 /** Limits on a stream's proposals that wait for an answer, and on their bytes (R14). A correct client stays within the session window. */
 const UNANSWERED_MAX = 4 * LIMITS.sessionWindow;
@@ -55,23 +51,21 @@ const PROGRESS_BYTES_MAX = 1024 * 1024;
 /** The same limit for the progress messages of one turn. */
 const PROGRESS_MAX = 10_000;
 const PROGRESS_BYTES = 64;
-/** All streams together may hold this many full queues. Answers wait there on the heap, in about twice the bytes that they count. */
-const FULL_QUEUES_MAX = 2;
 
 export class ProposeStreams {
   readonly #ports: StreamPorts;
   /** Streams with answers that are not written yet. */
   readonly #dirty = new Set<OpenStream>();
-  readonly #backlog = new Backlog();
 
   constructor(ports: StreamPorts) {
     this.#ports = ports;
   }
 
-  open(stream: ProposeWire, context: StreamContext): void {
-    const open = new OpenStream(this.#ports, stream, context, this.#backlog, () => {
+  open(stream: ProposeWire): Listener<ProposeStreamRequest> {
+    const open = new OpenStream(this.#ports, stream, () => {
       this.#dirty.add(open);
     });
+    return open;
   }
 
   /** Writes the answers of this turn. */
@@ -97,7 +91,6 @@ type State =
 class OpenStream {
   readonly #ports: StreamPorts;
   readonly #stream: ProposeWire;
-  readonly #context: StreamContext;
   readonly #writer: StreamWriter<ProposeStreamResponse, ProposeStreamResponse>;
   readonly #onDirty: () => void;
   #state: State = { kind: 'new' };
@@ -112,12 +105,11 @@ class OpenStream {
   #log = '';
   #ended = false;
 
-  constructor(ports: StreamPorts, stream: ProposeWire, context: StreamContext, backlog: Backlog, onDirty: () => void) {
+  constructor(ports: StreamPorts, stream: ProposeWire, onDirty: () => void) {
     this.#ports = ports;
     this.#stream = stream;
-    this.#context = context;
     this.#onDirty = onDirty;
-    this.#writer = new StreamWriter<ProposeStreamResponse, ProposeStreamResponse>(this.#countedIn(backlog), {
+    this.#writer = new StreamWriter<ProposeStreamResponse, ProposeStreamResponse>(stream, {
       frame: joinResponses,
       bytesOf: responseBytes,
       queueBytesMax: ports.queueBytesMax,
@@ -126,48 +118,19 @@ class OpenStream {
         this.#fail(new SynodError('RESOURCE_EXHAUSTED', message, 'unknown'));
       },
     });
-    stream.on('data', (message: ProposeStreamRequest | SynodError) => {
-      try {
-        this.#onMessage(message);
-      } catch (error) {
-        this.#fail(error);
-      }
-    });
-    const gone = (): void => {
+    stream.onCancelled(() => {
       this.#close();
-    };
-    stream.on('end', () => {
-      this.#ended = true;
-      this.#maybeEnd();
+      this.#writer.close();
     });
-    stream.once('close', gone).once('cancelled', gone).once('error', gone);
   }
 
-  /** The stream for the writer, whose queue then counts together with those of all other clients (R14). */
-  #countedIn(backlog: Backlog): WritableFrames<ProposeStreamResponse> {
-    const bytesMax = FULL_QUEUES_MAX * this.#ports.queueBytesMax;
-    const waiting: WaitingStream = {
-      holder: { name: this.#context.source, address: '' },
-      shed: () => {
-        const message = `more than ${bytesMax} bytes of answers wait for all clients together (${String(FULL_QUEUES_MAX)} times stream.queue.bytes); read faster`;
-        this.#cutOff(new SynodError('RESOURCE_EXHAUSTED', message, 'unknown'));
-      },
-    };
-    return {
-      write: (frame, callback) => this.#stream.write(frame, callback),
-      end: () => {
-        this.#stream.end();
-      },
-      countQueued: (bytes) => {
-        backlog.adjust(waiting, bytes, performance.now());
-        if (bytes > 0) backlog.relieve(waiting, bytesMax, performance.now());
-      },
-    };
+  onEnd(): void {
+    this.#ended = true;
+    this.#maybeEnd();
   }
 
-  #onMessage(message: ProposeStreamRequest | SynodError): void {
+  onMessage(message: ProposeStreamRequest): void {
     if (this.#state.kind === 'closed') return;
-    if (message instanceof SynodError) throw message;
     if (message.proposals.length > LISTS_MAX)
       throw new SynodError(
         'INVALID_ARGUMENT',
@@ -184,7 +147,7 @@ class OpenStream {
     if (message.hello === undefined)
       throw new SynodError('INVALID_ARGUMENT', 'the first message of a stream of proposals needs a hello');
     const hello = readProposeStreamHello(message.hello);
-    checkProposing(hello.header, this.#ports.expected, this.#context);
+    checkProposing(hello.header, this.#ports.expected, this.#stream);
     this.#log = hello.log;
     // A copy, as of all that waits for the session: a view would keep its whole message, which no limit counts.
     const key = hello.client === undefined ? randomBytes(CLIENT_KEY_BYTES) : copyOf(message.hello.client);
@@ -197,19 +160,16 @@ class OpenStream {
     }
     this.#state = { kind: 'opening', hello, held: [] };
     const opening = async (): Promise<number> => {
-      if (session === undefined) return (await this.#ports.open(log, client, this.#context, timeoutMs)).slot;
+      if (session === undefined) return (await this.#ports.open(log, client, this.#stream, timeoutMs)).slot;
       // Proposals in a session that was made up would make the log, too.
-      await newLogs?.admit(log, this.#context, timeoutMs, true);
+      await newLogs?.admit(log, this.#stream, timeoutMs, true);
       return session;
     };
-    const release = this.#context.hold();
     opening().then(
       (number) => {
-        release();
         this.#onOpened(log, client, key, number);
       },
       (error: unknown) => {
-        release();
         this.#fail(error);
       },
     );
@@ -273,13 +233,13 @@ class OpenStream {
         'RESOURCE_EXHAUSTED',
         `${this.#unanswered} proposals of this stream wait for their answers, and its limits are ${UNANSWERED_MAX} proposals and 16 MiB; wait for answers`,
       );
-    this.#ports.roomFor(this.#log).take(this.#context.source, count, bytes, retry);
+    this.#ports.roomFor(this.#log).take(this.#stream.source, count, bytes, retry);
   }
 
   #giveBack(count: number, bytes: number): void {
     this.#unanswered -= count;
     this.#unansweredBytes -= bytes;
-    this.#ports.roomFor(this.#log).giveBack(this.#context.source, count, bytes);
+    this.#ports.roomFor(this.#log).giveBack(this.#stream.source, count, bytes);
   }
 
   /** Proposes what was taken. */
@@ -293,13 +253,11 @@ class OpenStream {
     const { payloads, firstSequence, acknowledged, retry, progress } = demand;
     let left = payloads.length;
     let firstToken = 0;
-    const origin = this.#context;
-    const release = origin.hold();
+    const origin = this.#stream;
     // One caller for the whole message, because tokens count up like sequence numbers.
     const caller: Caller = {
       onAnswer: (token, answer) => {
         this.#giveBack(1, --left === 0 ? bytes : 0);
-        if (left === 0) release();
         this.#onAnswer(firstSequence + token - firstToken, answer);
       },
       onProgress: (token, told) => {
@@ -371,7 +329,7 @@ class OpenStream {
   #cutOff(error: unknown): void {
     this.#close();
     this.#writer.close();
-    this.#context.fail(error);
+    this.#stream.fail(error);
   }
 
   /** Proposals in flight continue, except those that still wait behind large values. This stream no longer reports them, but the client can retry them under the same ids. */
@@ -381,7 +339,6 @@ class OpenStream {
     for (const proposals of held) this.#giveBack(proposals.payloads.length, bytesIn(proposals));
     this.#answers = [];
     this.#progress = [];
-    if (this.#stream.destroyed) this.#writer.close();
   }
 }
 

@@ -1,6 +1,5 @@
 /** The calls of clients that are no streams of proposals: one proposal, a session, a move of leadership. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -9,7 +8,6 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG, sessionOpening } from '../../../shared/machine/machines.ts';
 import type { Answer, Chosen } from '../../../shared/paxos/peers.ts';
 import { newId } from '../../../shared/process/clock.ts';
-import type { CallContext, StreamContext } from '../../../shared/rpc/context.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { readMovableLog, readOpenSessionRequest, readProposeRequest } from '../../../shared/wire/codec/client.ts';
 import type { ProposeDemand } from '../../../shared/wire/codec/client.ts';
@@ -34,6 +32,7 @@ import type { Origin } from '../busy-logs.ts';
 import type { Intake, OnProgress, ProposalRoom } from '../intake.ts';
 import type { OwnAnswer, OwnSessions } from '../own-sessions.ts';
 import type { NewLogs } from './new-logs.ts';
+import type { Call, Stream } from '../../../shared/wire/calls.ts';
 
 /** What unary calls and streams of clients have in common. */
 export interface ClientPorts {
@@ -72,23 +71,23 @@ const MEDIUM = { bytes: 4 * 1024, answers: 256 };
 const MARGIN_MS = 50;
 
 /** How long a proposal may take: a little less than the caller waits. */
-export function timeoutOf(call: CallContext): number {
+export function timeoutOf(call: Call): number {
   const { timeoutMs } = call;
   return Math.max(1, timeoutMs - Math.min(MARGIN_MS, timeoutMs / 4));
 }
 
 /** For methods that only clients may call. A client need not name itself. */
-export function checkClient(header: Header, expected: Expected, call: Pick<CallContext, 'caller'>): void {
+export function checkClient(header: Header, expected: Expected, call: Pick<Call, 'caller'>): void {
   checkHeader(header, expected, ['client'], call);
 }
 
 /** For proposals. The codec has checked that a learner proposes to state machines only. */
-export function checkProposing(header: Header, expected: Expected, call: Pick<CallContext, 'caller'>): void {
+export function checkProposing(header: Header, expected: Expected, call: Pick<Call, 'caller'>): void {
   checkHeader(header, expected, ['client', 'learner'], call);
 }
 
 /** Learners propose these commands for operators. A proposer cannot tell whether an operator asked, so it records which learner did. */
-export function audit(ports: ClientPorts, log: string, call: Pick<CallContext, 'caller' | 'peer'>): void {
+export function audit(ports: ClientPorts, log: string, call: Pick<Call, 'caller' | 'peer'>): void {
   if (log !== RETENTION_LOG && log !== STORES_LOG) return;
   const fields = { audit: true, log, by: call.caller?.name, peer: call.peer };
   ports.log.info(fields, 'a learner proposes a command of operators');
@@ -103,29 +102,27 @@ export class Propose {
     this.#ports = ports;
   }
 
-  propose(request: ProposeRequest, call: CallContext): Promise<ProposeResponse> {
+  propose(request: ProposeRequest, call: Call): Promise<ProposeResponse> {
     return this.#propose(request, call, timeoutOf(call));
   }
 
   /** The same, with progress until the answer. One proposal causes few progress messages, so they need no limit. */
   async proposeWithProgress(
     request: ProposeWithProgressRequest,
-    stream: ServerWritableStream<unknown, ProposeWithProgressResponse>,
-    call: StreamContext,
+    stream: Stream<ProposeWithProgressResponse>,
   ): Promise<void> {
     const { acceptorAt, timeoutMs } = this.#ports;
-    const ms = Number.isFinite(call.timeoutMs) ? timeoutOf(call) : timeoutMs;
-    const answer = await this.#propose(need(request.propose, 'propose'), call, ms, (progress) => {
-      if (!stream.destroyed) stream.write({ progress: [writeProgress(progress, acceptorAt)], answer: undefined });
+    const ms = Number.isFinite(stream.timeoutMs) ? timeoutOf(stream) : timeoutMs;
+    const answer = await this.#propose(need(request.propose, 'propose'), stream, ms, (progress) => {
+      stream.send({ progress: [writeProgress(progress, acceptorAt)], answer: undefined });
     });
-    if (stream.destroyed) return;
-    stream.write({ progress: [], answer });
+    stream.send({ progress: [], answer });
     stream.end();
   }
 
   async #propose(
     request: ProposeRequest,
-    call: CallContext,
+    call: Call,
     allowedMs: number,
     onProgress?: OnProgress,
   ): Promise<ProposeResponse> {
@@ -150,7 +147,7 @@ export class Propose {
     }
   }
 
-  async openSession(request: OpenSessionRequest, call: CallContext): Promise<OpenSessionResponse> {
+  async openSession(request: OpenSessionRequest, call: Call): Promise<OpenSessionResponse> {
     const { header, log, client, protocol } = readOpenSessionRequest(request);
     checkProposing(header, this.#ports.expected, call);
     const chosen = await this.open(log, client, call, timeoutOf(call), protocol);
@@ -180,7 +177,7 @@ export class Propose {
     }
   }
 
-  async moveLeader(request: MoveLeaderRequest, call: CallContext): Promise<MoveLeaderResponse> {
+  async moveLeader(request: MoveLeaderRequest, call: Call): Promise<MoveLeaderResponse> {
     const { expected, intake, leaderOf } = this.#ports;
     checkClient(readClientHeader(request.header), expected, call);
     const log = readMovableLog(request.log);

@@ -1,8 +1,7 @@
 /** The methods of ProposerService and PeerService over a proposer's node. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { service } from '../../../shared/rpc/methods.ts';
-import type { BidiHandler, ServedService, UnaryHandler } from '../../../shared/rpc/methods.ts';
+import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Host } from '../../../shared/host/host.ts';
 import { reachNewcomer } from '../../../shared/host/newcomer.ts';
 import { oncePerTurn, SortedNames } from '../../../shared/process/shared-work.ts';
@@ -23,6 +22,7 @@ import { checkClient } from './propose.ts';
 import type { Propose } from './propose.ts';
 import { logsResponse, statusResponse } from './status.ts';
 import type { StatusParts } from './status.ts';
+import type { BidiHandler, Call, UnaryHandler } from '../../../shared/wire/calls.ts';
 
 const CLIENT_DEFINITION = {
   ...ProposerServiceService,
@@ -60,12 +60,10 @@ function proposerService({ host, node, propose, streams, status, listed }: Servi
   }));
   return service(served(CLIENT_DEFINITION), {
     propose: decoded((request, call) => propose.propose(request, call)),
-    proposeWithProgress: (request, stream, call) => propose.proposeWithProgress(request, stream, call),
+    proposeWithProgress: (request, stream) => propose.proposeWithProgress(request, stream),
     openSession: decoded((request, call) => propose.openSession(request, call)),
     moveLeader: decoded((request, call) => propose.moveLeader(request, call)),
-    proposeStream: (stream, call) => {
-      streams.open(stream, call);
-    },
+    proposeStream: (stream) => streams.open(stream),
     status: decoded((request, call) => {
       checkHeader(readClientHeader(request.header), header, ANY_ROLE, call);
       return present();
@@ -87,9 +85,7 @@ function proposerService({ host, node, propose, streams, status, listed }: Servi
 }
 
 function peerService({ host, node, peers }: ServiceParts): ServedService {
-  const serve: BidiHandler<Buffer, Buffer> = (stream, call) => {
-    peers.serve(stream, call);
-  };
+  const serve: BidiHandler<Buffer, Buffer> = (stream) => peers.serve(stream);
   return service(PEER_DEFINITION, {
     heartbeats: serve,
     forwarding: serve,
@@ -97,7 +93,7 @@ function peerService({ host, node, peers }: ServiceParts): ServedService {
   });
 }
 
-function finish(node: ProposerNode, self: Expected, request: FinishRequest, call: CallContext): FinishResponse {
+function finish(node: ProposerNode, self: Expected, request: FinishRequest, call: Call): FinishResponse {
   checkHeader(readHeader(request.header), self, ['learner', 'proposer'], call);
   const message = readFinish(request.finish);
   node.post(message);

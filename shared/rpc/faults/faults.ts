@@ -16,7 +16,7 @@ import type { Header as WireHeader } from '../../wire/gen/synod/v1/common.ts';
 import { FaultServiceService } from '../../wire/gen/synod/v1/fault_service.ts';
 import { served } from '../../wire/raw.ts';
 import { realClock, realRandom } from '../../process/clock.ts';
-import type { CallContext } from '../context.ts';
+import type { Call } from '../../wire/calls.ts';
 import { service } from '../methods.ts';
 import type { ServedService } from '../methods.ts';
 import type { Metrics } from '../../process/telemetry/metrics.ts';
@@ -105,7 +105,7 @@ export class Faults {
 
   /** FaultService: served by every role, and refused where faults are off. */
   get service(): ServedService {
-    const open = (request: { readonly header: WireHeader | undefined }, call: CallContext): void => {
+    const open = (request: { readonly header: WireHeader | undefined }, call: Call): void => {
       const { self, on } = this.#options;
       checkHeader(readClientHeader(request.header), self, ANY_ROLE, call);
       if (!on) throw faultsAreOff(self.role, self.id);

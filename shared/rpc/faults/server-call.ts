@@ -88,6 +88,10 @@ class ServerCall implements ServedCall, CallListener {
     return this.#call.deadline;
   }
 
+  set deadline(at: number) {
+    this.#call.deadline = at;
+  }
+
   // ── what comes ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
   onMessage(message: Buffer): void {
@@ -167,6 +171,11 @@ class ServerCall implements ServedCall, CallListener {
     const fate = this.#send({ isMessage: true, bytes: message.length, deliver, lose: sent });
     // What is held is on its way: the next one need not wait for it.
     if (fate === 'held' && this.#judged?.out.hasRoom === true) sent();
+  }
+
+  /** Chance takes no piece out of a message. After a partition has taken one, no other follows, because it is never reported as sent. */
+  writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
+    this.#send({ isMessage: false, bytes: piece.length, deliver: () => this.#call.writePiece(piece, length, onSent) });
   }
 
   end(status?: CallStatus): void {

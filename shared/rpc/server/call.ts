@@ -2,7 +2,7 @@
 import type { Holder } from './giving-way.ts';
 import type { RequestHeaders } from './headers.ts';
 import type { MessageReader } from './message-reader.ts';
-import { framed, PREFIX_BYTES } from './output.ts';
+import { framed, PREFIX_BYTES, prefixOf } from './output.ts';
 import { OK, STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 
@@ -22,8 +22,8 @@ export interface ServedCall {
   readonly identity: unknown;
   /** Whose share of the room its waiting messages take. */
   readonly holder: Holder;
-  /** When the call must have ended, in milliseconds of `performance.now()`. */
-  readonly deadline: number;
+  /** When the call must have ended, in milliseconds of `performance.now()`. A handler may bring it forward. */
+  deadline: number;
   /**
    * Called once, if nobody waits for the answer any more: the caller is gone or gave up, or the deadline is over. The handler still ends the
    * call when its work has ended; until then the call keeps its place.
@@ -37,6 +37,8 @@ export interface ServedCall {
   respond(message: Buffer, status?: CallStatus): void;
   /** Sends a message. `onSent`: it has left, as far as the caller takes it; not called for a call that was cancelled. */
   write(message: Buffer, onSent?: () => void): void;
+  /** Sends the next piece of the only message of the answer, which has `length` bytes in all. */
+  writePiece(piece: Uint8Array, length: number, onSent: () => void): void;
   /** Ends the call once everything before is sent. */
   end(status?: CallStatus): void;
   /** Ends the call now. Messages that were not sent are dropped. */
@@ -87,7 +89,7 @@ export class Call implements ServedCall {
   readonly stream: number;
   readonly headers: RequestHeaders;
   readonly route: Route;
-  readonly deadline: number;
+  deadline: number;
   /** When it came. */
   readonly began: number;
   readonly reader: MessageReader;
@@ -126,6 +128,7 @@ export class Call implements ServedCall {
   #answerBytes = 0;
   /** The whole of that answer: it keeps all its memory until its last byte has left. */
   #keptBytes = 0;
+  #hasPieces = false;
   #status: CallStatus | undefined;
   #state: 'open' | 'cancelled' | 'done' = 'open';
 
@@ -219,6 +222,14 @@ export class Call implements ServedCall {
   write(message: Buffer, onSent?: () => void): void {
     if (this.#state !== 'open' || this.#status !== undefined) return;
     this.#enqueue(framed(message), onSent);
+    this.#carrier.send(this);
+  }
+
+  writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
+    if (!this.isOpen) return;
+    if (!this.#hasPieces) this.#enqueue(prefixOf(length), undefined);
+    this.#hasPieces = true;
+    this.#enqueue(Buffer.from(piece.buffer, piece.byteOffset, piece.length), onSent);
     this.#carrier.send(this);
   }
 

@@ -405,7 +405,11 @@ export class Connection implements Carrier {
       const isWhole = call.isHandled || call.isComplete;
       if (!isLate && (isWhole || now - call.began <= this.#hub.limits.requestMsMax)) continue;
       if (!isLate) this.#hub.refused('request.time');
-      const message = isLate ? 'the deadline is over' : 'the request did not come to its end in time';
+      const over =
+        call.headers.timeoutMs === Infinity
+          ? 'no answer within call.deadline; a deadline of the caller replaces this one'
+          : 'the deadline is over';
+      const message = isLate ? over : 'the request did not come to its end in time';
       const fields = call.isHandled ? [] : this.#hub.refusalFields;
       this.#sendEnd(call, { code: STATUS.deadlineExceeded, message, fields });
       this.#requests.cancel(call);

@@ -122,6 +122,12 @@ export class RequestHeaders {
     return this.#fields === 0;
   }
 
+  /** The first value of a field of `metadata`. */
+  get(name: string): string | undefined {
+    for (const field of this.metadata) if (field.name === name) return field.value;
+    return undefined;
+  }
+
   add(field: Field): void {
     this.#bytes += field.bytes + FIELD_BYTES * (field.values - 1);
     this.#fields += field.values;

@@ -163,3 +163,9 @@ export function framed(message: Buffer): Buffer {
   message.copy(out, PREFIX_BYTES);
   return out;
 }
+
+export function prefixOf(length: number): Buffer {
+  const prefix = Buffer.alloc(PREFIX_BYTES);
+  prefix.writeUInt32BE(length, 1);
+  return prefix;
+}

@@ -187,7 +187,7 @@ export class TlsMembership implements Membership {
   }
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller | undefined {
-    const path = call.getPath();
+    const path = call.path;
     if (isOpen(path)) return undefined;
     const known = call.identity as Known;
     if ('caller' in known) return requireRight(known.caller, path, rights);

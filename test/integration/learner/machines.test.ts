@@ -11,11 +11,9 @@ import { LearnerServiceService as service } from '../../../shared/wire/gen/synod
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
 import { Machines } from '../../../services/learner/grpc/machines.ts';
 import { loadMachines } from '../../../services/learner/grpc/own-machines.ts';
-import type { SynodClient } from '../../../shared/client/client.ts';
 import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { endedKey } from '../../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { LearnerStore } from '../../../shared/replica/store.ts';
 import { logsThat } from '../../support/learner-ports.ts';
@@ -25,6 +23,7 @@ import { refusal, refusalSaying } from '../../support/refusal.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
 import { SECRET_HOLDER } from '../../../shared/wire/codec/header.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 let cluster: TestCluster;
 let learner: RunningLearner;
@@ -256,7 +255,7 @@ test('limits for logs that do not exist are refused where there are as many as a
   );
   const keep = (log: string): Promise<unknown> => {
     const command = Buffer.from(JSON.stringify({ keep: log, slots: 1 }));
-    const call = { timeoutMs: 1_000, peer: '', caller: SECRET_HOLDER } as unknown as CallContext;
+    const call = { timeoutMs: 1_000, peer: '', caller: SECRET_HOLDER } as unknown as Call;
     return refusal(() => machines.execute({ header: undefined, machine: 'retention', command }, call));
   };
   expect(await keep('nowhere')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
@@ -283,7 +282,7 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
     peer: '',
     caller: SECRET_HOLDER,
     onCancelled: () => undefined,
-  } as unknown as CallContext;
+  } as unknown as Call;
   await machines.execute({ header: undefined, machine: 'retention', command: Buffer.from('{"end":"e"}') }, call);
   expect(waitsMs).toEqual([30_000, 30_000]);
 });

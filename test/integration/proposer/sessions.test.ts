@@ -3,11 +3,9 @@
  * a session that expired is replaced by another one.
  * Method: the sessions over an intake whose machine is this test.
  */
-import { EventEmitter } from 'node:events';
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
-import type { ProposeWire, StreamPorts } from '../../../services/proposer/grpc/propose-stream.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
+import type { StreamPorts } from '../../../services/proposer/grpc/propose-stream.ts';
 import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { RESERVED_CLIENT_PREFIX } from '../../../shared/base/limits.ts';
@@ -17,6 +15,7 @@ import type { OwnAnswer } from '../../../services/proposer/own-sessions.ts';
 import { decodeEntry } from '../../../shared/machine/entry.ts';
 import type { Command } from '../../../shared/machine/entry.ts';
 import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
+import { MemoryStream } from '../../support/calls.ts';
 
 interface Sent {
   readonly token: number;
@@ -198,11 +197,7 @@ describe('the room for what clients propose', () => {
   });
 
   test('is taken by what waits for the session of a stream, until the stream ends', async () => {
-    const refused: ProposeStreamResponse['refused'] = [];
-    const wire = Object.assign(new EventEmitter(), {
-      destroyed: false,
-      write: (message: ProposeStreamResponse) => refused.push(...message.refused),
-    });
+    const wire = new MemoryStream<ProposeStreamResponse, unknown>({ source: 'a' });
     const ports = {
       roomFor: () => room,
       expected: {},
@@ -210,9 +205,8 @@ describe('the room for what clients propose', () => {
       queueBytesMax: 1_000,
       timeoutMs: 1,
     };
-    const context = { source: 'a', fail: () => undefined, hold: () => () => undefined, caller: undefined };
     const streams = new ProposeStreams(ports as unknown as StreamPorts);
-    streams.open(wire as unknown as ProposeWire, context as unknown as StreamContext);
+    wire.open(() => streams.open(wire));
     const none = new Uint8Array(0);
     const hello = { header: undefined, log: 's', protocol: 2, client: none, session: undefined };
     const proposals = {
@@ -222,12 +216,14 @@ describe('the room for what clients propose', () => {
       retry: false,
       progress: false,
     };
-    wire.emit('data', { hello, proposals: [proposals] });
+    wire.write({ hello, proposals: [proposals] });
     expect(isFree('a', 1, 201)).toBe(false);
-    wire.emit('data', { hello: undefined, proposals: [proposals] });
+    wire.write({ hello: undefined, proposals: [proposals] });
     await settled();
-    expect(refused).toMatchObject([{ firstSequence: 1, count: 1, code: 8, outcome: Outcome.OUTCOME_NONE }]);
-    wire.emit('close');
+    expect(wire.received.flatMap(({ refused }) => refused)).toMatchObject([
+      { firstSequence: 1, count: 1, code: 8, outcome: Outcome.OUTCOME_NONE },
+    ]);
+    wire.cancel();
     expect(isFree('a', 5, 500)).toBe(true);
   });
 });

@@ -58,15 +58,16 @@ beforeEach(async () => {
     heartbeats: (stream) => {
       const heard: Buffer[] = [];
       streams.push(heard);
-      stream.on('data', (frame: Buffer) => {
+      stream.onCancelled(() => ended++);
+      const onMessage = (frame: Buffer): void => {
         heard.push(frame);
-        stream.write(frame);
-      });
-      stream.on('end', () => stream.end());
-      stream.once('close', () => ended++).once('error', () => undefined);
+        stream.send(frame);
+      };
+      return { onMessage, onEnd: () => stream.end() };
     },
     forwarding: (stream) => {
       stream.end();
+      return { onMessage: () => undefined, onEnd: () => undefined };
     },
     finish: () => {
       asked++;

@@ -2,7 +2,7 @@
  * Goal: what the roles rely on in the gRPC layer, shown with real connections on loopback.
  * Method: one small service with JSON messages; every wait is for a condition.
  */
-import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, describe, expect, test } from '@jest/globals';
 import { connect as connectHttp } from 'node:http2';
 import { connect as connectSocket, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
@@ -10,27 +10,21 @@ import { compressionAlgorithms, status } from '@grpc/grpc-js';
 import type { Client, ServiceError } from '@grpc/grpc-js';
 import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { Shares } from '../../../shared/base/shares.ts';
-import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
-import { Room } from '../../../shared/rpc/server/relief.ts';
 import { connect } from '../../../shared/rpc/connection.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import type { Handlers, Method } from '../../../shared/rpc/methods.ts';
 import { PersistentStream } from '../../../shared/rpc/persistent-stream.ts';
-import { Places } from '../../../shared/rpc/places.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 import type { RunningServer, ServeOptions } from '../../../shared/rpc/serve.ts';
-import { Slices } from '../../../shared/process/shared-work.ts';
 import { errorOf } from '../../../shared/wire/status.ts';
-import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
 import type { ReceivedStatus } from '../../../shared/wire/status.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
+import { Pieces } from '../../../shared/wire/calls.ts';
 
 interface Say {
   readonly say: string;
@@ -60,18 +54,19 @@ function keepBusy<T>(result: T): T {
   return result;
 }
 
+function raise(error: Error): never {
+  throw error;
+}
+
 const fromStatus = (received: ReceivedStatus): SynodError => errorOf(received).error;
 
 const echo: Handlers<typeof Echo> = {
   say: (request) => request,
   count: (request, stream) => {
-    for (let i = 0; i < Number(request.say); i++) stream.write({ say: String(i) });
+    for (let i = 0; i < Number(request.say); i++) stream.send({ say: String(i) });
     stream.end();
   },
-  talk: (stream) => {
-    stream.on('data', (message: Say) => stream.write(message));
-    stream.on('end', () => stream.end());
-  },
+  talk: (stream) => ({ onMessage: (message) => void stream.send(message), onEnd: () => stream.end() }),
 };
 
 const cleanups: (() => void | Promise<void>)[] = [];
@@ -185,112 +180,14 @@ describe('unary calls', () => {
       client.makeUnaryRequest(Echo.say.path, json.requestSerialize, json.responseDeserialize, { say: '' }, resolve);
     });
     expect(error?.code).toBe(status.DEADLINE_EXCEEDED);
-    expect(error?.details).toContain('no answer within 30 ms');
+    expect(error?.details).toContain('no answer within call.deadline');
     expect(heard).toEqual([false, true]);
-  });
-
-  test('ports that share their room have one limit for requests in progress, and each has a reserve', async () => {
-    const room = new Room();
-    const waiting: (() => void)[] = [];
-    const say = (request: Say): Promise<Say> => new Promise((resolve) => waiting.push(() => resolve(request)));
-    const [first, second] = [await start({ say }, { room }), await start({}, { room })];
-    expect(room.reservedBytes).toBe(16 * 1024 * 1024);
-    Object.defineProperty(room, 'reservedBytes', { value: 150_000 });
-    for (const caller of ['one', 'two']) room.requests.take(caller, room.requests.max / 2);
-    const send = (port: RunningServer): Promise<Say> => to(port).unary(Echo.say, { say: 'x'.repeat(100_000) }, call);
-    for (const round of [1, 2]) {
-      const held = send(first);
-      await until(() => waiting.length === round);
-      await expect(send(first)).rejects.toThrow('requests in progress hold');
-      await send(second);
-      waiting.at(-1)!();
-      await held;
-    }
-  });
-
-  test('once ports that share their room have the streams of a full one, each gets an equal part', async () => {
-    const room = new Room();
-    const options = { room, streamsMax: 4 };
-    const count = (): void => undefined;
-    const [full, other] = [await start({ count }, options), await start({ count }, options)];
-    const errors: unknown[] = [];
-    for (const [opened, port] of [full, full, full, full, other, other, other].entries()) {
-      to(port)
-        .serverStream(Echo.count, { say: '' })
-        .resume()
-        .on('error', (error) => errors.push(error));
-      await until(() => room.streams.taken + errors.length > opened);
-    }
-    expect([full.streams, other.streams]).toEqual([4, 2]);
-    expect(String(errors[0])).toContain('all stores together have 6 streams');
-    await Promise.all([full.close(0), other.close(0)]);
-    await until(() => room.streams.taken === 0);
-  });
-
-  test('one caller gets half of the calls of all ports that share their room, and a few more at each', () => {
-    const room = new Room();
-    room.servers.add([]).add([]);
-    const [full, other] = [new Places('calls', 4, room), new Places('calls', 4, room)];
-    for (const places of [full, full, other]) places.take('greedy');
-    expect(() => other.take('greedy')).toThrow('3 calls of this caller are in progress at all stores together');
-    other.take('modest');
-    for (const places of [full, full]) places.giveBack('greedy');
-    other.take('greedy');
-  });
-
-  test.each([
-    ['calls', { callsMax: 4 }],
-    ['connections', { limits: { 'connections.max': 4 } }],
-  ] as const)(
-    'once ports that share their room have the %s of a full one, each gets an equal part',
-    async (what, limit) => {
-      const room = new Room();
-      const waiting: (() => void)[] = [];
-      const say = (request: Say): Promise<Say> => new Promise((resolve) => waiting.push(() => resolve(request)));
-      const ports = [await start({ say }, { room, ...limit }), await start({ say }, { room, ...limit })];
-      let refused = 0;
-      const takenAt = async (port: RunningServer, count: number): Promise<number> => {
-        for (let i = 0; i < count; i++) {
-          const before = waiting.length + refused;
-          to(port)
-            .unary(Echo.say, { say: '' }, call)
-            .catch(() => refused++);
-          await until(() => waiting.length + refused > before);
-        }
-        return port.calls;
-      };
-      expect([await takenAt(ports[0]!, 4), await takenAt(ports[1]!, 3)]).toEqual([4, 2]);
-      for (const answer of waiting) answer();
-      await Promise.all(ports.map((port) => port.close(0)));
-      await until(() => (what === 'calls' ? room.calls.taken : room.places.size) === 0);
-    },
-  );
-
-  test('the messages that a client writes in one turn go out in few frames', async () => {
-    const stream = to(await start()).bidi(Echo.talk);
-    const frames: string[] = [];
-    stream.on('data', ({ say }: Say) => frames.push(say)).on('error', noop);
-    const writer = new StreamWriter<string, Say>(stream, {
-      frame: (messages) => ({ say: messages.join('') }),
-      bytesOf: () => 1,
-      queueBytesMax: Infinity,
-      onOverflow: noop,
-    });
-    writer.write('x');
-    await until(() => frames.length === 1);
-    for (let i = 1; i < 100; i++) {
-      writer.write('x');
-      // As between two timers.
-      await new Promise((resolve) => process.nextTick(resolve));
-    }
-    await until(() => frames.join('').length === 100);
-    expect(frames.length).toBeLessThan(10);
   });
 
   test('a stream that the server ends is cancelled for the work that outlasts it', async () => {
     const heard: boolean[] = [];
     const server = await start({
-      count: (_request, _stream, context) => {
+      count: (_request, context) => {
         heard.push(context.isCancelled);
         context.onCancelled(() => heard.push(context.isCancelled));
         context.fail(new SynodError('UNAVAILABLE', 'too old'));
@@ -305,34 +202,6 @@ describe('unary calls', () => {
     });
     await new Promise((resolve) => stream.on('error', resolve).resume());
     expect(heard).toEqual([false, true]);
-  });
-
-  test('calls beyond calls.max are refused with none, one caller has half of them, and the places come back when the work ends', async () => {
-    const waiting: ((answer: Say) => void)[] = [];
-    const server = await start(
-      { say: (request) => (request.say === 'wait' ? new Promise<Say>((resolve) => waiting.push(resolve)) : request) },
-      { callsMax: 2 },
-    );
-    const [connection, other] = [to(server), to(server)];
-    const refused = (message: string): object => ({
-      code: 'RESOURCE_EXHAUSTED',
-      outcome: 'none',
-      message: expect.stringContaining(message) as unknown,
-    });
-    const held = [connection.unary(Echo.say, { say: 'wait' }, call)];
-    await until(() => waiting.length === 1);
-    await expect(connection.unary(Echo.say, { say: 'second' }, call)).rejects.toMatchObject(
-      refused('1 calls of this caller are in progress here and calls.max is 2, of which one caller gets half'),
-    );
-    held.push(other.unary(Echo.say, { say: 'wait' }, call));
-    await until(() => waiting.length === 2);
-    await expect(to(server).unary(Echo.say, { say: 'third' }, call)).rejects.toMatchObject(
-      refused('2 calls are in progress here and calls.max is 2;'),
-    );
-    for (const release of waiting) release({ say: 'done' });
-    await Promise.all(held);
-    expect(server.calls).toBe(0);
-    await expect(connection.unary(Echo.say, { say: 'third' }, call)).resolves.toEqual({ say: 'third' });
   });
 
   test('that take long are handled in many turns of the event loop, however many come at once', async () => {
@@ -350,30 +219,6 @@ describe('unary calls', () => {
     await Promise.all(Array.from({ length: 8 }, () => connection.unary(Echo.say, { say: '' }, call)));
     clearImmediate(next);
     expect(turns.size).toBeGreaterThanOrEqual(7);
-  });
-
-  test('a member finds a place also where clients have taken all of them', async () => {
-    const server = await start({ say: () => new Promise<Say>(noop) }, { callsMax: 0, isMember: () => true });
-    const abort = new AbortController();
-    const given = to(server).unary(Echo.say, { say: '' }, { ...call, signal: abort.signal });
-    await until(() => server.calls === 1);
-    abort.abort();
-    await expect(given).rejects.toMatchObject({ code: 'CANCELLED' });
-    const other = await start({}, { callsMax: 0, isMember: () => false });
-    await expect(to(other).unary(Echo.say, { say: '' }, call)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
-  });
-
-  test('a call that its caller gave up still takes its place until its work ends', async () => {
-    let release: (answer: Say) => void = noop;
-    const server = await start({ say: () => new Promise<Say>((resolve) => (release = resolve)) }, { callsMax: 1 });
-    const abort = new AbortController();
-    const given = to(server).unary(Echo.say, { say: '' }, { ...call, signal: abort.signal });
-    await until(() => server.calls === 1);
-    abort.abort();
-    await expect(given).rejects.toMatchObject({ code: 'CANCELLED' });
-    await expect(to(server).unary(Echo.say, { say: '' }, call)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
-    release({ say: '' });
-    await until(() => server.calls === 0);
   });
 
   test('a compressed request is refused, and an uncompressed one is not', async () => {
@@ -402,6 +247,44 @@ describe('unary calls', () => {
     const connection = to(await start());
     const answer = await connection.unary(raw(Echo.say), Buffer.from('{"say":"raw"}'), call);
     expect(answer.toString()).toBe('{"say":"raw"}');
+  });
+});
+
+describe('an answer in pieces', () => {
+  const PIECE = Buffer.alloc(256 * 1024, 'x');
+
+  /** Has `count` pieces, and claims to have `claimed`. */
+  async function pieces(count: number, claimed = count) {
+    const seen = { made: 0, isClosed: false };
+    async function* make(): AsyncIterable<Uint8Array> {
+      try {
+        for (; seen.made < count; seen.made++) yield await Promise.resolve(PIECE);
+      } finally {
+        seen.isClosed = true;
+      }
+    }
+    return { seen, server: await start({ say: () => new Pieces(claimed * PIECE.length, make()) }) };
+  }
+
+  test.each([0, 1, 9])('arrives as one message: %i pieces', async (count) => {
+    const answer = await to((await pieces(count)).server).unary(raw(Echo.say), Buffer.from('{}'), call);
+    expect(answer.equals(Buffer.alloc(count * PIECE.length, 'x'))).toBe(true);
+  });
+
+  test.each([1, 3])('is an error if it has 2 pieces and claims %i', async (claimed) => {
+    const answer = to((await pieces(2, claimed)).server).unary(raw(Echo.say), Buffer.from('{}'), call);
+    await expect(answer).rejects.toMatchObject({ code: 'INTERNAL' });
+  });
+
+  test('is produced as the client takes it, and no further once the client has gone', async () => {
+    const { seen, server } = await pieces(8_000);
+    const session = connectHttp(`http://${server.address}`).on('error', noop);
+    const headers = { ':method': 'POST', ':path': Echo.say.path, 'content-type': 'application/grpc' };
+    const request = session.request(headers).on('error', noop).end('\0\0\0\0\x02{}');
+    await new Promise((resolve) => request.once('response', resolve));
+    session.destroy();
+    await until(() => seen.isClosed && server.calls === 0);
+    expect(seen.made).toBeLessThan(3);
   });
 });
 
@@ -445,7 +328,7 @@ describe('a server', () => {
 
   test('ends within its grace although a stream stays open, and lets a call in progress finish', async () => {
     let release: (answer: Say) => void = noop;
-    const server = await start({ say: () => new Promise<Say>((resolve) => (release = resolve)), talk: noop });
+    const server = await start({ say: () => new Promise<Say>((resolve) => (release = resolve)) });
     const connection = to(server);
     const talk = connection.bidi(Echo.talk);
     const ended = new Promise<ServiceError>((resolve) => talk.on('error', resolve));
@@ -486,7 +369,7 @@ describe('a server', () => {
 describe('streams', () => {
   test('a stream that reaches the age of its connection ends with a status, after which the caller goes on where it ended', async () => {
     const server = await start(
-      { count: (_request, stream) => void stream.write({ say: 'heard' }) },
+      { count: (_request, stream) => void stream.send({ say: 'heard' }) },
       { facing: 'clients', connectionAgeMsMax: 300 },
     );
     const connection = to(server);
@@ -509,10 +392,12 @@ describe('streams', () => {
   });
 
   test('a stream handler that rejects ends the stream with its status', async () => {
-    const server = await start({ talk: () => Promise.reject(new SynodError('INVALID_ARGUMENT', 'no hello')) });
+    const server = await start({
+      talk: () => ({ onMessage: () => Promise.reject(new SynodError('INVALID_ARGUMENT', 'no hello')), onEnd: noop }),
+    });
     const connection = to(server);
     const stream = connection.bidi(Echo.talk);
-    stream.resume();
+    stream.resume().write({ say: '' });
     const error = await new Promise<ServiceError>((resolve) => stream.on('error', resolve));
     expect(connection.errorOf(error)).toMatchObject({ code: 'INVALID_ARGUMENT', message: 'no hello' });
     await until(() => server.streams === 0);
@@ -527,96 +412,6 @@ describe('streams', () => {
     stream.cancel();
     await until(() => server.streams === 0);
   });
-});
-
-test('callers whose work waits have their turns one after the other', async () => {
-  const slices = new Slices();
-  const done: string[] = [];
-  const add = (name: string): Promise<number> => slices.get(name.slice(0, 1), () => keepBusy(done.push(name)));
-  const all = Promise.all(['a1', 'a2', 'a3', 'b1'].map(add));
-  expect(done).toEqual(['a1']);
-  await all;
-  expect(done).toEqual(['a1', 'a2', 'b1', 'a3']);
-});
-
-test.each([
-  ['many stores share a turn, and each still gets a whole slice', () => new Slices(Slices), 5],
-  ['control: each alone takes its slice in the same turn', () => new Slices(), 20],
-])('%s', async (_, newSlices, expected) => {
-  let [now, turn, isOver] = [0, 0, false];
-  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
-  const count = (): void => {
-    turn++;
-    if (!isOver) setImmediate(count);
-  };
-  setImmediate(count);
-  const storesIn: Set<number>[] = [];
-  const work = (store: number) => (): void => {
-    now += 5;
-    (storesIn[turn] ??= new Set()).add(store);
-  };
-  const all = Array.from({ length: 20 }, newSlices).flatMap((slices, store) =>
-    [1, 2].map(() => slices.get('', work(store))),
-  );
-  await Promise.all(all);
-  isOver = true;
-  clock.mockRestore();
-  expect(storesIn.map(({ size }) => size)).toEqual(Array(20 / expected).fill(expected));
-});
-
-test('a store that has had its turn beside busy ones goes on with its next steps in that turn', async () => {
-  let now = 0;
-  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
-  const learner = {};
-  const busy = Array.from({ length: 20 }, () => new Slices(learner)).flatMap((slices) =>
-    Array.from({ length: 10 }, () => slices.get('', () => (now += 10))),
-  );
-  const quiet = new Slices(learner);
-  const times = new Set<number>();
-  for (let step = 0; step < 10; step++) times.add(await quiet.get('', () => now));
-  await Promise.all(busy);
-  clock.mockRestore();
-  // The second is when the others of that turn are done.
-  expect(times.size).toBe(2);
-});
-
-test('the calls of a member that come together leave turns to everything else', async () => {
-  const ofMembers: Method<Say, Say> = { ...Echo.say, path: ConfigurationServiceService.exchange.path };
-  let [inTurn, most] = [0, 0];
-  const say = (request: Say): Say => {
-    most = Math.max(most, ++inTurn);
-    setImmediate(() => (inTurn = 0));
-    return keepBusy(request);
-  };
-  const connection = to(await start({}, { services: [{ definition: { say: ofMembers }, handlers: { say } }] }));
-  await Promise.all(Array.from({ length: 20 }, () => connection.unary(ofMembers, { say: 'x' }, { timeoutMs: 60_000 })));
-  expect(most).toBeLessThanOrEqual(2);
-});
-
-test('clients cannot use up the streams that members need', async () => {
-  const ofMembers: Method<Say, Say> = { ...Echo.talk, path: PeerServiceService.heartbeats.path };
-  const server = await start(
-    {},
-    {
-      streamsMax: 1,
-      services: [service(Echo, echo), { definition: { talk: ofMembers }, handlers: { talk: echo.talk } }],
-    },
-  );
-  const connection = to(server);
-  const open = (method: Method<Say, Say>): Promise<string> => {
-    const stream = connection.bidi(method);
-    return new Promise((resolve) => {
-      stream.on('error', (error: ServiceError) => {
-        resolve(connection.errorOf(error).code);
-      });
-      stream.on('data', () => {
-        resolve('taken');
-      });
-      stream.write({ say: 'x' });
-    });
-  };
-  expect([await open(ofMembers), await open(Echo.talk)]).toEqual(['taken', 'taken']);
-  expect([await open(ofMembers), await open(Echo.talk)]).toEqual(['taken', 'RESOURCE_EXHAUSTED']);
 });
 
 test.each([
@@ -748,7 +543,9 @@ describe('a persistent stream', () => {
       talk: (stream) => {
         talking++;
         // This peer never reads, so writing to it is blocked soon; it talks all the same.
-        stream.write({ say: 'still talking' });
+        stream.pause();
+        stream.send({ say: 'still talking' });
+        return { onMessage: noop, onEnd: noop };
       },
     });
     let overflows = 0;
@@ -764,102 +561,19 @@ describe('a persistent stream', () => {
   });
 });
 
-test('the requests of calls in progress share a limited memory, and small ones always find room', async () => {
-  const server = await start({ count: noop }, { requestMemory: new Shares(200_000) });
-  const connection = to(server);
-  const large = { say: 'x'.repeat(99_980) };
-  const client = grpcClient(server.address);
-  const hold = (): ReturnType<Client['makeServerStreamRequest']> =>
-    client
-      .makeServerStreamRequest(Echo.count.path, json.requestSerialize, json.responseDeserialize, large)
-      .on('error', noop);
-  const say = (request: Say): Promise<number> =>
-    new Promise((resolve) => {
-      client.makeUnaryRequest(Echo.say.path, json.requestSerialize, json.responseDeserialize, request, (error) => {
-        resolve(error?.code ?? status.OK);
-      });
-    });
-  cleanups.push(() => {
-    client.close();
-  });
-  const held = hold();
-  await until(() => server.streams === 1);
-  expect([await say(large), await say({ say: 'small' })]).toEqual([status.RESOURCE_EXHAUSTED, status.OK]);
-  expect(await connection.unary(Echo.say, large, call)).toEqual(large);
-  held.cancel();
-  await until(() => server.streams === 0);
-  expect([await say(large), await say(large)]).toEqual([status.OK, status.OK]);
-});
-
 test('the request of a call that is refused is not decoded', async () => {
   let decoded = 0;
   const definition = { say: { ...Echo.say, requestDeserialize: () => decoded++ } };
-  const server = await start({}, { callsMax: 0, services: [{ definition, handlers: echo }] });
-  await expect(to(server).unary(Echo.say, { say: '' }, call)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+  const server = await start(
+    {},
+    { admit: () => raise(new SynodError('PERMISSION_DENIED', 'no')), services: [{ definition, handlers: echo }] },
+  );
+  await expect(to(server).unary(Echo.say, { say: '' }, call)).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
   expect(decoded).toBe(0);
-});
-
-test('the messages of one packet have their turns with everything else, in their order and before the end', async () => {
-  const seen: string[] = [];
-  const talk: Handlers<typeof Echo>['talk'] = (stream) => {
-    stream.on('data', ({ say }: Say) => {
-      seen.push(keepBusy(say));
-      setImmediate(() => seen.push('others'));
-    });
-    stream.on('end', () => seen.push('end'));
-  };
-  const session = connectHttp(`http://${(await start({ talk })).address}`).on('error', noop);
-  cleanups.push(() => {
-    session.destroy();
-  });
-  const messages = ['1', '2', '3', '4'].map((say) => `\0\0\0\0\x0b${JSON.stringify({ say })}`);
-  const headers = { ':method': 'POST', ':path': Echo.talk.path, 'content-type': 'application/grpc' };
-  session.request(headers).on('error', noop).end(messages.join(''));
-  await until(() => seen.length === 9);
-  expect(seen.filter((each) => each !== 'others')).toEqual(['1', '2', '3', '4', 'end']);
-  expect(seen.indexOf('others')).toBeLessThan(seen.indexOf('4'));
-});
-
-test('the message of a stream does not wait for all calls of its own caller', async () => {
-  const seen: string[] = [];
-  const talk: Handlers<typeof Echo>['talk'] = (stream) => {
-    stream.on('data', () => seen.push('message'));
-  };
-  const say = (request: Say): Say => {
-    seen.push('call');
-    return keepBusy(request);
-  };
-  const session = connectHttp(`http://${(await start({ say, talk })).address}`).on('error', noop);
-  cleanups.push(() => {
-    session.destroy();
-  });
-  for (const path of [...Array<string>(20).fill(Echo.say.path), Echo.talk.path]) {
-    const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'grpc-timeout': '1H' };
-    session.request(headers).on('error', noop).end('\0\0\0\0\x02{}');
-  }
-  await until(() => seen.length === 21);
-  expect(seen.at(-1)).toBe('call');
-});
-
-test('only so many watch the health of a server', async () => {
-  const client = grpcClient((await start()).address);
-  cleanups.push(() => {
-    client.close();
-  });
-  const same = (bytes: Buffer): Buffer => bytes;
-  const watch = (): Promise<unknown> =>
-    new Promise((resolve) => {
-      client
-        .makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, Buffer.alloc(0))
-        .on('data', resolve)
-        .on('error', resolve);
-    });
-  await Promise.all(Array.from({ length: 1_000 }, watch));
-  expect(await watch()).toMatchObject({ code: status.RESOURCE_EXHAUSTED });
 });
 
 test('a long request for health is not decoded', async () => {
   const check = raw({ path: '/grpc.health.v1.Health/Check', requestStream: false, responseStream: false });
-  const emptyNames = Buffer.alloc(1_000, Uint8Array.of(10, 0));
-  await expect(to(await start()).unary(check, emptyNames, call)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  const emptyNames = Buffer.alloc(2_000, Uint8Array.of(10, 0));
+  await expect(to(await start()).unary(check, emptyNames, call)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 });

@@ -2,7 +2,6 @@
  * Goal: little lies between the choice of a configuration and the next write (R17). Method: the syncs, reads and messages of each part are
  * counted, on disks and clocks in memory.
  */
-import { EventEmitter } from 'node:events';
 import { describe, expect, test } from '@jest/globals';
 import { receiveFrames } from '../../../services/acceptor/grpc/frames.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
@@ -216,8 +215,7 @@ describe('a hello that comes before the acceptor speaks', () => {
     let now = 0;
     let result = 'nothing';
     const clock = { now: () => now, after: (ms: number, run: () => void) => timers.push({ at: now + ms, run }) };
-    const stream = new EventEmitter();
-    receiveFrames(stream as unknown as Parameters<typeof receiveFrames>[0], clock as unknown as Clock, {
+    const receive = receiveFrames(clock as unknown as Clock, {
       isClosed: () => false,
       mayWait: () => mayWait,
       onFrame: () => {
@@ -226,7 +224,7 @@ describe('a hello that comes before the acceptor speaks', () => {
       },
       onError: () => (result = 'refused'),
     });
-    stream.emit('data', Buffer.alloc(0));
+    receive(Buffer.alloc(0));
     for (const { at, run } of timers) {
       now = at;
       run();

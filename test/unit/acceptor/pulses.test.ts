@@ -14,6 +14,7 @@ import {
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { MemoryStream } from '../../support/calls.ts';
 
 test('one encoding of a pulse serves all four kinds of frames', () => {
   for (const frame of [SessionRequest, SessionResponse, FollowRequest, FollowResponse])
@@ -24,13 +25,11 @@ describe('an echo', () => {
   function rig({ isRead }: { readonly isRead: boolean }) {
     const clock = new ManualClock();
     const sent: (number | undefined)[] = [];
-    const unread: (() => void)[] = [];
-    const write = (frame: Buffer, done: () => void): void => {
-      sent.push(SessionResponse.decode(frame).pulse);
-      if (isRead) done();
-      else unread.push(done);
-    };
-    return { clock, sent, unread, echo: new Echo({ write }, clock) };
+    const stream = new MemoryStream<Buffer>({
+      isReading: isRead,
+      onReceived: (frame) => sent.push(SessionResponse.decode(frame).pulse),
+    });
+    return { clock, sent, stream, echo: new Echo(stream, clock) };
   }
 
   test('sends nothing to a peer that sent no pulse', () => {
@@ -54,12 +53,13 @@ describe('an echo', () => {
   });
 
   test('keeps one frame at most for a peer that does not read', () => {
-    const { clock, sent, unread, echo } = rig({ isRead: false });
+    const { clock, sent, stream, echo } = rig({ isRead: false });
     for (const pulse of [7, 8]) echo.answer(pulse);
     clock.advance(60_000);
-    expect([sent, clock.waiting]).toEqual([[7], 1]);
-    unread[0]!();
+    expect([stream.unsent.length, clock.waiting]).toEqual([1, 1]);
+    stream.read();
     echo.answer(9);
+    stream.read();
     expect(sent).toEqual([7, 9]);
   });
 });

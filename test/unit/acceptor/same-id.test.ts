@@ -3,24 +3,22 @@
  * Also: large answers that wait do not end a session.
  * Method: the real two ends of a session over gRPC, with a clock that is moved by hand; no machine runs behind them.
  */
-import { Server, ServerCredentials } from '@grpc/grpc-js';
-import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import { busy, Sessions } from '../../../services/acceptor/grpc/sessions.ts';
 import type { StreamPorts } from '../../../services/acceptor/grpc/sessions.ts';
 import { AcceptorLinks } from '../../../services/proposer/grpc/acceptors.ts';
 import type { LinkPorts } from '../../../services/proposer/grpc/acceptors.ts';
-import type { StreamContext } from '../../../shared/rpc/context.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
-import { statusOf } from '../../../shared/wire/status.ts';
 import { cleanUp, cleanups, openSession, proposer, start, to } from '../../integration/acceptor/support.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { accept, classic } from '../paxos/support.ts';
 import { SECRET } from '../../support/secret.ts';
+import type { Listener, Stream } from '../../../shared/wire/calls.ts';
+import { serve } from '../../../shared/rpc/serve.ts';
 
 afterEach(cleanUp);
 
@@ -30,18 +28,18 @@ async function acceptor(queueBytesMax = 1_000) {
   const ports = { expected: proposer(), core: () => core, queueBytesMax, log: silentLog, clock };
   const sessions = new Sessions(ports as unknown as StreamPorts);
   const seen = { frames: 0 };
-  const server = new Server();
-  const session = (stream: ServerDuplexStream<Buffer, Buffer>): void => {
-    const fail = (error: unknown): boolean => stream.emit('error', statusOf(error));
-    sessions.open(stream, { peer: 'there', fail } as unknown as StreamContext);
-    stream.on('data', () => seen.frames++);
+  const session = (stream: Stream<Buffer>): Listener<Buffer> => {
+    const listener = sessions.open(stream);
+    const onMessage = (frame: Buffer): void | Promise<void> => {
+      seen.frames++;
+      return listener.onMessage(frame);
+    };
+    return { ...listener, onMessage };
   };
-  server.addService({ session: raw(AcceptorServiceService.session) }, { session });
-  const port = await new Promise<number>((resolve) => {
-    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, bound) => resolve(bound));
-  });
-  cleanups.push(() => server.forceShutdown());
-  const address = `127.0.0.1:${port}`;
+  const services = [{ definition: { session: raw(AcceptorServiceService.session) }, handlers: { session } }];
+  const server = await serve({ address: '127.0.0.1:0', facing: 'roles', services, log: silentLog });
+  cleanups.push(() => server.close(0));
+  const { address } = server;
   /** A start of proposer 1, once it was welcomed or refused. */
   const hello = async (digit: string) => {
     const opened = openSession(to({ address }), proposer({ incarnation: digit.repeat(16) }));

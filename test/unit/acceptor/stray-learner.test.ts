@@ -2,7 +2,6 @@
  * Goal: with learners from DNS, one that was started by mistake is not recorded, so it is no holder and no restart waits for it.
  * Method: the acceptor's streams of learners, with a list, a stream and a core that the test plays.
  */
-import { EventEmitter } from 'node:events';
 import { expect, test } from '@jest/globals';
 import { Followers } from '../../../services/acceptor/grpc/followers.ts';
 import { ListedLearners } from '../../../services/acceptor/grpc/listed-learners.ts';
@@ -13,13 +12,14 @@ import { configurationId } from '../../../shared/host/configuration.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { encodeFollowHello } from '../../../shared/wire/codec/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { MemoryStream } from '../../support/calls.ts';
 
 const DISK = '09'.repeat(16);
 const expected = { cluster: 'c', configuration: configurationId('c', [1], 'majority') };
 
 /** Learner 9 says hello to an acceptor to which DNS lists some learners, and which has recorded some. */
 function greet(listed: readonly number[], recorded: readonly number[]) {
-  const [posted, greetings, errors]: [AcceptorEvent[], Greeting[], unknown[]] = [[], [], []];
+  const [posted, greetings]: [AcceptorEvent[], Greeting[]] = [[], []];
   const core = {
     welcome: () => ({ acceptor: 1, disk: '01'.repeat(16), start: 1, draw: 1, position: 0 }),
     membership: { admitLearner: (greeting: Greeting) => greetings.push(greeting) },
@@ -33,14 +33,10 @@ function greet(listed: readonly number[], recorded: readonly number[]) {
     ports as unknown as StreamPorts,
     new ListedLearners(directory as unknown as Directory),
   );
-  const stream = Object.assign(new EventEmitter(), { write: () => true });
-  followers.open(stream as never, { fail: (error: unknown) => errors.push(error) } as never);
+  const stream = new MemoryStream<Buffer, Buffer>().open((opened) => followers.open(opened));
   const header = { ...expected, role: 'learner', id: 9, incarnation: undefined } as const;
-  stream.emit(
-    'data',
-    encodeFollowHello({ header, learnerDisk: DISK, values: true, remembered: undefined, acceptor: 1 }),
-  );
-  return { posted, greetings, errors };
+  stream.write(encodeFollowHello({ header, learnerDisk: DISK, values: true, remembered: undefined, acceptor: 1 }));
+  return { posted, greetings, errors: stream.ending === 'failed' ? [stream.error] : [] };
 }
 
 test('a learner that DNS does not name is told so and is not recorded, but what it remembers counts (R5)', () => {

@@ -7,7 +7,6 @@ import { authService } from '../../../services/learner/etcd/auth.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { makeToken } from '../../../services/learner/etcd/tokens.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Permits, readRights, userOf } from '../../../shared/kv/rights.ts';
 import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -15,6 +14,7 @@ import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/stor
 import { ManualClock } from '../../support/manual-clock.ts';
 import { StoreLog } from '../../support/store-log.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 type Change = NonNullable<Request['request']>;
 
@@ -58,7 +58,7 @@ async function overtaken(request: Change, changes: readonly Change[], by = 'toke
     source: 'ann',
     caller: { name: 'client ann' },
     metadata: () => (by === 'token' ? token : undefined),
-  } as unknown as CallContext;
+  } as unknown as Call;
   return new ServedStore(node, { member: 1n, cluster: 1n }, SETTINGS).change(call, request);
 }
 

@@ -15,7 +15,6 @@ import { Waiting } from '../../../services/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
@@ -23,6 +22,7 @@ import { logsThat } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
 import { votes } from '../paxos/support.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 const logs = logsThat(() => Promise.reject(new Error('it is proposed')));
 
@@ -557,7 +557,7 @@ test.each([
     const node = { applier, store, logs, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const machines = new Machines(MACHINES, node, others, silentLog);
-    const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
+    const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
     const execute = (machine: string, command: object): Promise<unknown> =>
       machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
     const fill = (log: string): void => {
@@ -587,7 +587,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
   const node = { applier, store, logs, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(new Map(MACHINES).set('own', counters()), node, others, silentLog);
-  const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
+  const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
   const execute = (machine: string, command: object): Promise<unknown> =>
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
   await expect(execute('own', { add: 'x' })).rejects.toThrow('it is proposed');
@@ -617,7 +617,7 @@ test.each([
     } as unknown as LearnerNode;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
-    const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
+    const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
     await expect(new Machines(MACHINES, node, others, silentLog).execute(request, call)).rejects.toThrow(outcome);
   },
 );
@@ -633,7 +633,7 @@ test('a store whose log does not go on can be deleted, and its revisions are not
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node, others, silentLog);
   const request = { header: undefined, machine: 'stores', command: Buffer.from('{"delete":"a"}') };
-  const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext;
+  const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
   await expect(machines.execute(request, call)).rejects.toThrow(/"revision":\d{13}/);
 });
 
@@ -651,7 +651,7 @@ test('a result or an answer that fits into no message is an error that names its
   const machines = new Machines(MACHINES, node, others, silentLog);
   const request = { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') };
   const execute = () =>
-    machines.execute(request, { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as CallContext);
+    machines.execute(request, { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call);
   const ask = () => machines.ask({ ...request, question: request.command, linearizable: false }, 1_000);
   expect(ExecuteResponse.encode(await execute()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
   expect(AskResponse.encode(await ask()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
@@ -822,7 +822,7 @@ test.each([
   };
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(MACHINES, node as never, others, silentLog);
-  const call = { timeoutMs: 1_000, peer: '', source: '', caller: { role: 'operator' } } as unknown as CallContext;
+  const call = { timeoutMs: 1_000, peer: '', source: '', caller: { role: 'operator' } } as unknown as Call;
   const request = { header: undefined, machine, command: Buffer.from(text) };
   const firstTurn = new Promise((resolve) => setImmediate(() => resolve(reads)));
   await Promise.allSettled(Array.from({ length: 5 }, () => machines.execute(request, call)));

@@ -3,10 +3,8 @@
  * take little memory. Method: streams by hand.
  */
 import { createHash } from 'node:crypto';
-import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, jest, test } from '@jest/globals';
-import type { ServerWritableStream } from '@grpc/grpc-js';
 import { Reads } from '../../../services/learner/grpc/reads.ts';
 import { SessionTables } from '../../../services/learner/grpc/session-tables.ts';
 import { Subscriptions } from '../../../services/learner/grpc/subscriptions.ts';
@@ -15,21 +13,15 @@ import type { LearnerNode } from '../../../services/learner/node.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { SessionsResponse, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { until } from '../../support/until.ts';
+import { MemoryStream } from '../../support/calls.ts';
 
 const loadAtOnce = () => [].values();
 const REQUEST = { header: undefined, log: 'x', atLeast: 0 };
 
 /** The stream of a caller that reads what is written to it, or nothing. */
 function caller(reads: boolean) {
-  const written: SessionsResponse[] = [];
-  const stream = Object.assign(new EventEmitter(), {
-    write: (part: SessionsResponse, done: () => void) => {
-      written.push(part);
-      if (reads) done();
-    },
-    end: () => undefined,
-  });
-  return { written, stream: stream as unknown as ServerWritableStream<unknown, SessionsResponse> };
+  const stream = new MemoryStream<SessionsResponse | SubscribeResponse>({ isReading: reads });
+  return { written: (reads ? stream.received : stream.unsent) as SessionsResponse[], stream };
 }
 
 test('a table that is not read gives its place back, and the next caller gets its own', async () => {
@@ -75,7 +67,7 @@ async function servedAmong(logs: readonly string[]): Promise<number[]> {
   await new Promise(setImmediate);
   const served = callers.flatMap(({ written }, at) => (written.length > 0 ? at : []));
   clock.mockRestore();
-  for (const { stream } of callers) Object.assign(stream, { cancelled: true }).emit('cancelled');
+  for (const { stream } of callers) stream.cancel();
   await Promise.all(sent);
   return served;
 }
@@ -155,7 +147,7 @@ function muteSubscribers(sendingBytesMax: number) {
   const subscriptions = new Subscriptions(node, 100, sendingBytesMax);
   const subscribe = (name: string) => {
     const { stream, written } = caller(false);
-    const wire = stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
+    const wire = stream;
     const errors: string[] = [];
     subscriptions
       .serve({ header: undefined, log: 'x', from: 0, all: true }, wire, name)
@@ -218,8 +210,7 @@ test('a caller that reads none of its subscriptions has half of the room for wha
   const [first, second, other] = ['a', 'a', 'b'].map(muteSubscribers(200));
   await until(() => other?.written.length === 1);
   expect([first?.written.length, second?.written.length]).toEqual([1, 0]);
-  Object.assign(first?.stream ?? {}, { destroyed: true });
-  first?.stream.emit('close');
+  first?.stream.cancel();
   await until(() => second?.written.length === 1);
 });
 
@@ -236,7 +227,7 @@ test('a subscriber is sent to another learner if this one goes on lacking droppe
   const subscriptions = new Subscriptions(node, 10);
   const ended: string[] = [];
   for (const log of Object.keys(gaps)) {
-    const wire = caller(false).stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
+    const wire = caller(false).stream;
     subscriptions.serve({ header: undefined, log, from: 0, all: true }, wire, 'a').catch((error: unknown) => {
       ended.push((error as Error).message);
     });
@@ -288,13 +279,13 @@ test('a subscriber whose entries were trimmed while it waited for room gives tha
   const subscriptions = new Subscriptions(node, 10, 200);
   const subscribe = (log: string) => {
     const { stream, written } = caller(false);
-    const wire = stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
+    const wire = stream;
     return { stream, written, served: subscriptions.serve({ header: undefined, log, from: 0, all: true }, wire, 'a') };
   };
   const [first, waiting, other] = [subscribe('trimmed'), subscribe('trimmed'), subscribe('other')];
   await until(() => reads === 3 && first.written.length === 1);
   isTrimmed = true;
-  Object.assign(first.stream, { destroyed: true }).emit('close');
+  first.stream.cancel();
   await expect(waiting.served).rejects.toThrow('trimmed');
   await until(() => other.written.length === 1);
 });

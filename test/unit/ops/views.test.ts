@@ -3,13 +3,10 @@
  * a closure keeps whatever its neighbours use.
  * Method: large buffers are given away, and the garbage collector says which of them are still in use.
  */
-import { EventEmitter } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
-import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { followLeases } from '../../../services/console/server/store/leases.ts';
 import { electionService } from '../../../services/learner/etcd/election.ts';
-import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { lockService } from '../../../services/learner/etcd/lock.ts';
 import { streamRange } from '../../../services/learner/etcd/range-stream.ts';
 import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
@@ -17,14 +14,11 @@ import { watchService } from '../../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../../services/learner/grpc/subscriptions.ts';
 import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
 import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Agreement } from '../../../services/learner/agreement.ts';
-import type { Caller } from '../../../services/proposer/intake.ts';
 import { payloadOf } from '../../../shared/trace/proposal-match.ts';
-import { StreamContext } from '../../../shared/rpc/context.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { range } from '../../../shared/kv/range.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
@@ -39,6 +33,7 @@ import { collectGarbage } from '../../support/garbage.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
 import { until } from '../../support/until.ts';
 import { AcceptorRig, accept, classic, prepare } from '../paxos/support.ts';
+import { MemoryStream } from '../../support/calls.ts';
 
 const LARGE = 16 * 1024;
 const CLIENT = '1'.repeat(32);
@@ -73,32 +68,13 @@ function raise(error: unknown): never {
 }
 
 /** Its caller takes nothing. */
-class Stream extends EventEmitter {
-  readonly metadata = new Metadata();
-  /** Work that keeps the place of the stream. */
-  holds = 0;
-  readonly hold = (): (() => void) => {
-    this.holds++;
-    return () => this.holds--;
-  };
-  readonly call = new StreamContext(this as never, Infinity, undefined, raise, this.hold);
-  /** What is to be called when each message has left. */
-  readonly written: unknown[] = [];
-  cancelled = false;
+class Stream extends MemoryStream<unknown, unknown> {
+  written = 0;
 
-  getPeer(): string {
-    return 'somebody';
-  }
-
-  write(_message: unknown, onSent: unknown): boolean {
-    this.written.push(onSent);
-    return true;
-  }
-
-  leave(): void {
-    this.cancelled = true;
-    this.emit('cancelled');
-    this.emit('close');
+  /** As the server, it keeps no message, but only its bytes. */
+  override send(): boolean {
+    this.written++;
+    return false;
   }
 }
 
@@ -107,9 +83,9 @@ test('a streamed range does not keep the keys of a part that waits for its reade
   const read = (): Promise<unknown> =>
     Promise.resolve({ kvs: [{ key: inLarge(utf8('a')), value: utf8('') }], more: true });
   const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z') });
-  const ended = streamRange({ read } as never, request, stream as never, stream.call);
-  expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
-  stream.leave();
+  const ended = streamRange({ read } as never, request, stream as never, stream);
+  expect([await stillKept(), stream.written]).toEqual([0, 1]);
+  stream.cancel();
   await ended;
 });
 
@@ -166,10 +142,10 @@ test('a stream of proposals keeps none of its messages while its session opens',
     },
     queueBytesMax: LARGE,
   };
-  new ProposeStreams(ports as never).open(stream as never, stream.call);
+  stream.open(() => new ProposeStreams(ports as never).open(stream));
   const send = (message: Partial<ProposeStreamRequest>): void => {
     const bytes = ProposeStreamRequest.encode({ hello: undefined, proposals: [], ...message }).finish();
-    stream.emit('data', ProposeStreamRequest.decode(inLarge(bytes)));
+    stream.write(ProposeStreamRequest.decode(inLarge(bytes)));
   };
   send({ hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a', client: new Uint8Array(32).fill(7) } });
   send({ proposals: [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }] });
@@ -177,83 +153,6 @@ test('a stream of proposals keeps none of its messages while its session opens',
   opened({ slot: 0 });
   await turn();
   expect(payloads).toEqual(['one', 'two']);
-});
-
-test('a stream of proposals keeps its place while its session opens, and until its last proposal is answered', async () => {
-  const stream = new Stream();
-  const callers: Caller[] = [];
-  const ports = {
-    expected: { cluster: 'test', configuration: '' },
-    open: () => Promise.resolve({ slot: 0 }),
-    roomFor: () => ({ take: () => undefined, giveBack: () => undefined }),
-    leaderOf: () => undefined,
-    intake: { submit: (_: unknown, caller: Caller) => callers.push(caller) },
-    queueBytesMax: LARGE,
-  };
-  new ProposeStreams(ports as never).open(stream as never, stream.call);
-  const proposals = [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }];
-  stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals });
-  const holds = [stream.holds];
-  await turn();
-  stream.leave();
-  for (const [at, caller] of callers.entries()) {
-    holds.push(stream.holds);
-    caller.onAnswer(at + 1, { kind: 'chosen' } as never);
-  }
-  expect([...holds, stream.holds]).toEqual([1, 1, 1, 0]);
-});
-
-test('a stream of renewals keeps its place until its renewal has ended', async () => {
-  const stream = Object.assign(new Stream(), { pause: () => undefined, isPaused: () => false });
-  const store = {
-    led: { add: () => undefined },
-    renewals: new Shares(10),
-    node: { ready: () => Promise.resolve() },
-    header: () => undefined,
-    renewing: () => Promise.resolve({}),
-  };
-  const { handlers } = leaseService(store as never);
-  (handlers as { leaseKeepAlive: (stream: Stream, call: StreamContext) => void }).leaseKeepAlive(stream, stream.call);
-  stream.emit('data', { ID: 1n });
-  stream.leave();
-  const before = stream.holds;
-  await turn();
-  expect([before, stream.holds]).toEqual([1, 0]);
-});
-
-test('streams of proposals that take no answers share one limit, and one that has left does not count', async () => {
-  const ports = {
-    expected: { cluster: 'test', configuration: '' },
-    open: () => Promise.resolve({ slot: 0 }),
-    roomFor: () => ({
-      take: () => {
-        throw new SynodError('RESOURCE_EXHAUSTED', 'x'.repeat(900));
-      },
-    }),
-    leaderOf: () => undefined,
-    queueBytesMax: 1_200_000,
-  };
-  const streams = new ProposeStreams(ports as never);
-  const errors: string[] = [];
-  const proposals = Array(110).fill({ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('a')] });
-  const stall = async (): Promise<Stream> => {
-    const stream = new Stream();
-    streams.open(
-      stream as never,
-      new StreamContext(stream as never, Infinity, undefined, (error) => errors.push(String(error)), stream.hold),
-    );
-    // The first answers fill the window, and the others wait.
-    stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals: [] });
-    for (let i = 0; i < 5; i++) stream.emit('data', { proposals });
-    await turn();
-    for (let i = 0; i < 5; i++) stream.emit('data', { proposals });
-    return stream;
-  };
-  Object.assign(await stall(), { destroyed: true }).leave();
-  for (let i = 0; i < 4; i++) await stall();
-  expect(errors).toEqual([]);
-  await stall();
-  expect(errors).toEqual([expect.stringContaining('wait for all clients together')]);
 });
 
 test('a snapshot reads only a few thousand keys at a time, however short they are', async () => {
@@ -270,11 +169,8 @@ test('a snapshot reads only a few thousand keys at a time, however short they ar
       return atOnce(work(store.rows, store.head, { manage: () => undefined }));
     },
   };
-  const write = (_message: unknown, onSent: () => void): void => {
-    onSent();
-  };
-  const stream = Object.assign(new Stream(), { write, end: () => undefined });
-  await sendSnapshot(served as never, stream as never, stream.call);
+  const stream = new MemoryStream();
+  await sendSnapshot(served as never, stream as never, stream);
   // The beginning, and two parts.
   expect(reads).toBe(3);
 });
@@ -314,9 +210,9 @@ test('a subscriber that takes nothing does not keep the records of its entries',
   const stream = new Stream();
   const request = { log: 'a', from: 1, all: true };
   const served = new Subscriptions(node as never, 10).serve(request as never, stream as never, 'somebody');
-  await until(() => stream.written.length > 0);
+  await until(() => stream.written > 0);
   expect(await stillKept()).toBe(0);
-  stream.leave();
+  stream.cancel();
   await served;
 });
 
@@ -350,20 +246,21 @@ describe('in a store', () => {
     }
   });
   afterEach(async () => {
-    stream.leave();
+    stream.cancel();
     await turn();
     await store.stop();
   });
 
   const call = ({ handlers }: ServedService, method: string, ...values: unknown[]): Promise<unknown> =>
-    (handlers[method] as (...all: unknown[]) => Promise<unknown>)(...values, stream.call).catch(() => undefined);
+    (handlers[method] as (...all: unknown[]) => Promise<unknown>)(...values, stream).catch(() => undefined);
 
   test('a watch does not keep the request that made it', async () => {
-    await call(watchService(store.served), 'watch', stream);
+    stream.open(watchService(store.served).handlers['watch'] as never);
+    await until(() => !stream.isPaused);
     const create = (): void => {
       const requestUnion = { $case: 'createRequest', value: { key: utf8('a'), rangeEnd: utf8('b') } } as const;
       const bytes = WatchRequest.encode(WatchRequest.fromPartial({ requestUnion })).finish();
-      stream.emit('data', WatchRequest.decode(inLarge(bytes)));
+      stream.write(WatchRequest.decode(inLarge(bytes)));
     };
     create();
     expect([await stillKept(), store.node.watches.length]).toEqual([0, 1]);
@@ -380,13 +277,13 @@ describe('in a store', () => {
     await until(() => store.node.watches.length === 1);
     await store.node.submit({ request: { $case: 'leaseRevoke', value: { ID: 1n } } });
     expect(await locked).toBeDefined();
-    expect(stream.listenerCount('cancelled')).toBe(0);
+    expect(stream.listeners).toBe(0);
   });
 
   test('an observer does not keep what the leader said', async () => {
-    void call(electionService(store.served), 'observe', { name: utf8('line') }, stream);
+    void call(electionService(store.served), 'observe', { name: utf8('line') });
     await until(() => store.node.watches.length === 1);
-    expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
+    expect([await stillKept(), stream.written]).toEqual([0, 1]);
   });
 });
 

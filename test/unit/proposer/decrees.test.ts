@@ -9,9 +9,9 @@ import type { NewLogsPorts } from '../../../services/proposer/grpc/new-logs.ts';
 import { Propose } from '../../../services/proposer/grpc/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/grpc/propose.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { CallContext } from '../../../shared/rpc/context.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
 
 /** The most answers that a thousand calls get in one turn of the event loop. All get one in the end. */
 async function answeredAtOnce(bytes: number): Promise<number> {
@@ -30,7 +30,7 @@ async function answeredAtOnce(bytes: number): Promise<number> {
   };
   let answered = 0;
   const calls = Array.from({ length: 1_000 }, async () => {
-    await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as unknown as CallContext);
+    await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as unknown as Call);
     answered++;
   });
   const ended = Promise.all(calls).then(() => true);

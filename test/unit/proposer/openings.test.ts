@@ -1,5 +1,4 @@
 /** Goal: opening a session counts for its caller, like any proposal (R14). Method: the handlers, before a machine that the test plays. */
-import { EventEmitter } from 'node:events';
 import { describe, expect, jest, test } from '@jest/globals';
 import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
 import { Propose } from '../../../services/proposer/grpc/propose.ts';
@@ -15,6 +14,7 @@ import type { Answer } from '../../../shared/paxos/peers.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { MemoryStream } from '../../support/calls.ts';
 
 const CLIENT = 'ab'.repeat(16);
 const CHOSEN: Answer = { kind: 'chosen', slot: 0, ballot: undefined, entry: undefined, leader: 1 };
@@ -157,16 +157,16 @@ test.each([
     log: { info: (line: object) => lines.push(line) },
     queueBytesMax: 1e6,
   };
-  const call = { ...from('learner'), peer: 'there', timeoutMs: 1_000, hold: () => () => undefined };
+  const call = new MemoryStream<unknown, unknown>({ source: 'learner', peer: 'there', timeoutMs: 1_000 });
   const payload = Uint8Array.of(1);
   const request = { ...ProposeRequest.decode(new Uint8Array(0)), header, log, payload };
-  void new Propose(ports as never).propose(request, call as never);
-  const stream = Object.assign(new EventEmitter(), { write: () => true });
-  new ProposeStreams(ports as never).open(stream as never, call as never);
-  stream.emit('data', {
-    hello: { header, log, protocol: 0, client: new Uint8Array(32), session: 0 },
-    proposals: [{ firstSequence: 1, acknowledged: 0, payloads: [payload] }],
-  });
+  void new Propose(ports as never).propose(request, call);
+  call
+    .open((stream) => new ProposeStreams(ports as never).open(stream))
+    .write({
+      hello: { header, log, protocol: 0, client: new Uint8Array(32), session: 0 },
+      proposals: [{ firstSequence: 1, acknowledged: 0, payloads: [payload] }],
+    });
   expect(lines).toMatchObject(Array.from({ length: count }, () => ({ audit: true, log, peer: 'there' })));
 });
 

@@ -5,12 +5,10 @@
  */
 import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
-import type { sendUnaryData, ServerDuplexStream, ServerUnaryCall } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
 import { FrameReader } from '../../../../shared/rpc/server/frame-reader.ts';
 import { CODE, ConnectionError, FLAG, FRAME, PREFACE } from '../../../../shared/rpc/server/frames.ts';
-import { Services } from '../../../../shared/rpc/server/grpc-js.ts';
 import type { RequestHeaders } from '../../../../shared/rpc/server/headers.ts';
 import { HeaderDecoder } from '../../../../shared/rpc/server/hpack.ts';
 import { framed } from '../../../../shared/rpc/server/output.ts';
@@ -24,6 +22,10 @@ import type { Pair, ReadFrame } from './reference.ts';
 import { ECHO, ECHOES } from './routes.ts';
 import { Conversation, cut, damaged, named, randomBytes, RandomEncoder, randomRequest } from './traffic.ts';
 import type { Answer } from './traffic.ts';
+import { Guard, throwLater } from '../../../../shared/rpc/guard.ts';
+import type { BidiHandler } from '../../../../shared/wire/calls.ts';
+import { statusOf } from '../../../../shared/wire/status.ts';
+import { silentLog } from '../../../support/silent-log.ts';
 
 const FROM = Number(process.env['SYNOD_FUZZ_FROM'] ?? 1);
 const SEEDS = Number(process.env['SYNOD_FUZZ_SEEDS'] ?? 100);
@@ -122,9 +124,9 @@ test('a name that came with a wrong value may come again with a right one', () =
 const UNARY = ['/t/Echo', '/t/Later'];
 const STREAMS = ['/t/Stream', '/t/Chat'];
 
-/** Methods that answer each message with the same one: at once or later, with and without the calls of grpc-js. */
+/** Methods that answer each message with the same one: at once or later, with and without the guard. */
 function echoes(): Map<string, Route> {
-  const services = new Services();
+  const guard = new Guard({ log: silentLog, toStatus: statusOf, deadlineMs: 60_000, onInvariant: throwLater });
   const same = (bytes: Buffer): Buffer => bytes;
   const codec = {
     requestSerialize: same,
@@ -132,24 +134,18 @@ function echoes(): Map<string, Route> {
     responseSerialize: same,
     responseDeserialize: same,
   };
-  services.addService(
-    {
-      Later: { path: '/t/Later', requestStream: false, responseStream: false, ...codec },
-      Chat: { path: '/t/Chat', requestStream: true, responseStream: true, ...codec },
-    },
-    {
-      Later: ({ request: message }: ServerUnaryCall<Buffer, Buffer>, answer: sendUnaryData<Buffer>) => {
-        queueMicrotask(() => {
-          answer(null, message);
-        });
-      },
-      Chat: (each: ServerDuplexStream<Buffer, Buffer>) => {
-        each.on('data', (message: Buffer) => each.write(message));
-        each.on('end', () => each.end());
-      },
-    },
-  );
-  return new Map([...services.routes, ['/t/Echo', ECHO], ['/t/Stream', ECHOES]]);
+  const later = { path: '/t/Later', requestStream: false, responseStream: false, ...codec };
+  const chat = { path: '/t/Chat', requestStream: true, responseStream: true, ...codec };
+  const chatting: BidiHandler<Buffer, Buffer> = (each) => ({
+    onMessage: (message) => void each.send(message),
+    onEnd: () => each.end(),
+  });
+  return new Map([
+    [later.path, guard.route(later, (message: Buffer) => Promise.resolve(message))],
+    [chat.path, guard.route(chat, chatting)],
+    ['/t/Echo', ECHO],
+    ['/t/Stream', ECHOES],
+  ]);
 }
 
 /** What came for each call, and for the connection (0). */

@@ -1,6 +1,6 @@
 /** Goal: a certificate proves exactly the member or the person that its SPIFFE id names. Method: names as Node writes them. */
 import { describe, expect, test } from '@jest/globals';
-import { sourceOf } from '../../../../shared/rpc/context.ts';
+import { sourceOf } from '../../../../shared/rpc/guard.ts';
 import { Identities, SPIFFE_IDS, isIdForm } from '../../../../shared/rpc/tls/identity.ts';
 import { ANONYMOUS } from '../../../../shared/wire/codec/header.ts';
 
@@ -52,7 +52,7 @@ test.each([
 });
 
 test('callers without a certificate are told apart by their connections, and others by their certificates', () => {
-  const call = { identity: {}, getPeer: () => '127.0.0.1:5' };
+  const call = { identity: {}, peer: '127.0.0.1:5' };
   expect(sourceOf(call, ANONYMOUS)).toBe('127.0.0.1:5');
   expect(sourceOf(call, { ...ANONYMOUS, name: 'client ann' })).toBe('client ann');
 });

@@ -1,24 +1,27 @@
 /** Goal: a writer's queue is bounded, batches form by themselves, and order is kept (R14). Method: a stream that the test drives. */
 import { describe, expect, test } from '@jest/globals';
 import { Backoff } from '../../../shared/base/backoff.ts';
-import { StreamWriter } from '../../../shared/rpc/stream-writer.ts';
-import type { StreamWriterOptions } from '../../../shared/rpc/stream-writer.ts';
+import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
+import type { StreamWriterOptions } from '../../../shared/wire/stream-writer.ts';
 
+/** Full with four bytes. */
 class FakeStream {
   readonly frames: string[] = [];
-  readonly #callbacks: (() => void)[] = [];
+  onDrain: (() => void) | undefined;
+  unsentBytes = 0;
   ended = false;
-  write(frame: string, callback: () => void): boolean {
+  send(frame: string): boolean {
     this.frames.push(frame);
-    this.#callbacks.push(callback);
-    return true;
+    return (this.unsentBytes += frame.length) < 4;
   }
   end(): void {
     this.ended = true;
   }
-  /** The transport takes the oldest frame that it has not taken. */
+  /** The other side takes all that was sent. */
   take(): void {
-    this.#callbacks.shift()?.();
+    const wasFull = this.unsentBytes >= 4;
+    this.unsentBytes = 0;
+    if (wasFull) this.onDrain?.();
   }
 }
 
@@ -29,7 +32,6 @@ function writer(options: Partial<StreamWriterOptions<string, string>> = {}) {
     frame: (messages) => messages.join(''),
     bytesOf: (message) => message.length,
     queueBytesMax: 10,
-    windowBytes: 4,
     onOverflow: (queued) => overflows.push(queued),
     ...options,
   });
@@ -47,20 +49,6 @@ describe('a stream writer', () => {
     w.write('d');
     await turn();
     expect(stream.frames).toEqual(['abc', 'd']);
-  });
-
-  test.each([
-    ['gathers the messages of many callbacks while frames wait for the transport', false, 5],
-    ['sends each at once while the transport keeps up', true, 100],
-  ])('%s', async (_, keepsUp, frames) => {
-    const { stream, writer: w } = writer({ queueBytesMax: 1_000, windowBytes: 1_000 });
-    for (let i = 0; i < 100; i++) {
-      w.write('a');
-      await turn();
-      if (keepsUp) stream.take();
-    }
-    stream.take();
-    expect([stream.frames.length, stream.frames.join('').length]).toEqual([frames, 100]);
   });
 
   test('gathers while the transport is busy, and goes on when it is not', async () => {
@@ -102,14 +90,16 @@ describe('a stream writer', () => {
   });
 
   test('keeps frames within their size, but never splits a message', async () => {
-    const { stream, writer: w } = writer({ frameBytesMax: 3, windowBytes: 100, queueBytesMax: 100 });
+    const { stream, writer: w } = writer({ frameBytesMax: 3, queueBytesMax: 100 });
     for (const message of ['ab', 'c', 'd', 'efghi', 'j']) w.write(message);
     await turn();
+    stream.take();
+    stream.take();
     expect(stream.frames).toEqual(['abc', 'd', 'efghi', 'j']);
   });
 
   test('keeps the order over thousands of messages', async () => {
-    const { stream, writer: w } = writer({ windowBytes: 50, queueBytesMax: 1e9, frameBytesMax: 20 });
+    const { stream, writer: w } = writer({ queueBytesMax: 1e9, frameBytesMax: 20 });
     let sent = '';
     for (let i = 0; i < 10_000; i++) {
       w.write(`${i},`);
@@ -117,6 +107,7 @@ describe('a stream writer', () => {
       if (i % 7 === 0) stream.take();
       if (i % 11 === 0) await turn();
     }
+    await turn();
     while (w.queuedBytes > 0) stream.take();
     expect(stream.frames.join('')).toBe(sent);
   });

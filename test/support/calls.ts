@@ -1,0 +1,170 @@
+/** Calls and streams in memory, for unit tests and the simulator: the test plays the client. */
+import type { BidiHandler, Call, Listener, Stream } from '../../shared/wire/calls.ts';
+import type { Caller } from '../../shared/wire/codec/header.ts';
+
+export interface CallFacts {
+  readonly caller?: Caller;
+  readonly hasCertificate?: boolean;
+  readonly peer?: string;
+  readonly source?: string;
+  readonly timeoutMs?: number;
+  readonly metadata?: Readonly<Record<string, string>>;
+}
+
+export class MemoryCall implements Call {
+  readonly caller: Caller | undefined;
+  readonly hasCertificate: boolean;
+  readonly peer: string;
+  readonly source: string;
+  timeoutMs: number;
+  isCancelled = false;
+  readonly #metadata: CallFacts['metadata'];
+  readonly #onCancelled = new Set<() => void>();
+  #onStopping: (() => void) | undefined;
+
+  constructor(facts: CallFacts = {}) {
+    this.caller = facts.caller;
+    this.hasCertificate = facts.hasCertificate ?? false;
+    this.peer = facts.peer ?? 'client:1';
+    this.source = facts.source ?? this.peer;
+    this.timeoutMs = facts.timeoutMs ?? Infinity;
+    this.#metadata = facts.metadata;
+  }
+
+  /** Callbacks of `onCancelled` that it keeps. */
+  get listeners(): number {
+    return this.#onCancelled.size;
+  }
+
+  metadata(name: string): string | undefined {
+    return this.#metadata?.[name];
+  }
+
+  onCancelled(callback: () => void): void {
+    if (this.isCancelled) callback();
+    else this.#onCancelled.add(callback);
+  }
+
+  offCancelled(callback: () => void): void {
+    this.#onCancelled.delete(callback);
+  }
+
+  onStopping(callback: () => void): void {
+    this.#onStopping = callback;
+  }
+
+  /** The client gives up. */
+  cancel(): void {
+    if (this.isCancelled) return;
+    this.isCancelled = true;
+    for (const callback of this.#onCancelled) callback();
+  }
+
+  /** The server is to stop. */
+  stop(): void {
+    this.#onStopping?.();
+  }
+}
+
+export interface StreamFacts<Res> extends CallFacts {
+  /** False: the client takes messages only in `read`, and the stream is full with one. Default true. */
+  readonly isReading?: boolean;
+  /** Gets what the client takes, instead of `received`. */
+  readonly onReceived?: (message: Res) => void;
+}
+
+export class MemoryStream<Res, Req = never> extends MemoryCall implements Stream<Res> {
+  onDrain: (() => void) | undefined;
+  isReading: boolean;
+  isPaused = false;
+  /** What the client has taken, and what it has not. */
+  readonly received: Res[] = [];
+  readonly unsent: Res[] = [];
+  /** How the handler has ended the stream. */
+  ending: 'ended' | 'failed' | undefined;
+  error: unknown;
+  readonly #receive: (message: Res) => void;
+  readonly #unheard: (() => void | Promise<void>)[] = [];
+  #listener: Listener<Req> | undefined;
+
+  constructor(facts: StreamFacts<Res> = {}) {
+    super(facts);
+    this.isReading = facts.isReading ?? true;
+    this.#receive = facts.onReceived ?? ((message) => this.received.push(message));
+  }
+
+  /** A message that is no bytes counts as one byte. */
+  get unsentBytes(): number {
+    return this.unsent.reduce((sum, each) => sum + (each instanceof Uint8Array ? each.length : 1), 0);
+  }
+
+  send(message: Res): boolean {
+    if (this.isCancelled || this.ending !== undefined) return false;
+    if (this.isReading && this.unsent.length === 0) this.#receive(message);
+    else this.unsent.push(message);
+    return this.unsent.length === 0;
+  }
+
+  end(): void {
+    if (this.isCancelled) return;
+    this.ending = 'ended';
+    if (this.unsent.length === 0) this.cancel();
+  }
+
+  readonly fail = (error: unknown): void => {
+    if (this.isCancelled) return;
+    this.ending = 'failed';
+    this.error = error;
+    this.unsent.length = 0;
+    this.cancel();
+  };
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    this.#deliver();
+  }
+
+  // What the client does.
+
+  open(handler: BidiHandler<Req, Res>): this {
+    this.#attempt(() => void (this.#listener = handler(this)));
+    return this;
+  }
+
+  write(message: Req): void {
+    this.#unheard.push(() => this.#listener?.onMessage(message));
+    this.#deliver();
+  }
+
+  /** It sends no more. */
+  close(): void {
+    this.#unheard.push(() => this.#listener?.onEnd());
+    this.#deliver();
+  }
+
+  /** Takes all that waits. */
+  read(): void {
+    if (this.unsent.length === 0) return;
+    for (const message of this.unsent.splice(0)) this.#receive(message);
+    if (this.ending === 'ended') this.cancel();
+    else this.#attempt(() => this.onDrain?.());
+  }
+
+  #deliver(): void {
+    while (!this.isPaused && this.#unheard.length > 0) this.#attempt(this.#unheard.shift());
+  }
+
+  #attempt(work: (() => void | Promise<void>) | undefined): void {
+    if (this.isCancelled) return;
+    try {
+      const result = work?.();
+      if (result instanceof Promise) result.catch(this.fail);
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+}
