@@ -8,18 +8,15 @@
  *
  * Every method refuses what it cannot mean, such as a slot below 0 or an option that it does not have, with a TypeError at once.
  */
-import { randomBytes } from 'node:crypto';
-import type { ServiceError } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
-import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
+import { SMALL_VALUE_BYTES } from '../base/limits.ts';
 import { newId, realClock, realRandom } from '../process/clock.ts';
-import { ID_BYTES, readBallot } from '../wire/codec/fields.ts';
+import { readBallot } from '../wire/codec/fields.ts';
 import { writeHeader } from '../wire/codec/header.ts';
 import type { Ballot as WireBallot, Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
-import { idOfClient } from './proposal-id.ts';
 import { asOperator } from './operator.ts';
 import { securedBy } from './tls.ts';
 import type {
@@ -50,22 +47,17 @@ import {
 } from './arguments.ts';
 import type { Kinds } from './arguments.ts';
 import { counterOf } from './counter.ts';
-import { readEntry } from './entries.ts';
-import { ClientError } from './errors.ts';
-import { BEHIND_OPENINGS, Line, Lines, OPENINGS_MAX } from './large-values.ts';
+import { readEntry, readTold } from './entries.ts';
+import { ClientError, onEnd } from './errors.ts';
 import { withFirstCluster } from './first-cluster.ts';
 import { Lookout } from './lookout.ts';
-import { Opening } from './opening.ts';
-import type { Patience } from './opening.ts';
 import { defaultPlaces, isAddress } from './places.ts';
 import type { Places } from './places.ts';
-import { readTold } from './progress.ts';
 import { ProposeStream } from './propose-stream.ts';
-import { asClientError, withRetries } from './retry.ts';
-import type { Attempt, GiveWay, RetryOptions } from './retry.ts';
+import { withRetries } from './retry.ts';
+import type { Attempt, Call } from './retry.ts';
 import { Routes } from './routes.ts';
-import type { Towards } from './routes.ts';
-import { Session, windowOf } from './session.ts';
+import { Session, newClientKey } from './session.ts';
 import { StoreClient } from './store/client.ts';
 import { StoredConsumer } from './store/consumer.ts';
 import { electionOf, leaseOf, lockOf } from './store/holding.ts';
@@ -105,7 +97,8 @@ import type {
   SubscribeOptions,
   ProgressOptions,
 } from './types.ts';
-import { waitWithin } from './waiters.ts';
+import { Deadline } from './waiting.ts';
+import { OPENING_BYTES, Window } from './window.ts';
 
 const CONNECT: Kinds<ClientOptions> = {
   proposers: ADDRESSES,
@@ -148,27 +141,6 @@ export function connect(options: ClientOptions = {}): SynodClient {
 }
 
 /**
- * A client for a member of the cluster, which may propose to the logs of state machines. `onProposal` hears the client id of a session
- * before everything that is proposed in it.
- */
-export function connectMember(options: ClientOptions, member: MemberIdentity): SynodClient {
-  return new SynodClient(options, member);
-}
-
-export interface MemberIdentity {
-  readonly header: Header;
-  /** How it connects to proposers. */
-  readonly towards: Towards;
-  readonly onProposal: (client: string) => void;
-}
-
-/** Options of one of several calls that share the caller's time limit. */
-interface PartOptions extends CallOptions {
-  readonly wholeMs?: number;
-  readonly giveWay?: GiveWay | undefined;
-}
-
-/**
  * A client of one cluster, made by `connect`. One is enough for a process. Its calls go on at other members when one fails. They reject with a
  * ClientError, whose `outcome` says whether the call may have taken effect, or with a TypeError for an argument that cannot be meant.
  */
@@ -177,7 +149,6 @@ export class SynodClient {
   readonly store: Store;
   readonly #stores: StoreClient;
   readonly #header: Header;
-  readonly #member: MemberIdentity | undefined;
   readonly #options: Required<Omit<ClientOptions, 'cluster' | 'user' | keyof Places>>;
   readonly #proposers: Routes;
   readonly #learners: Routes;
@@ -188,13 +159,12 @@ export class SynodClient {
    * noticed an expiry might return the expired session, or another proposal might have opened one already; sequence numbers that start
    * again in it would be taken for retries (R12).
    */
-  readonly #sessions = new Map<string, Opening>();
-  readonly #largeValues = new Lines();
-  readonly #openings = new Line(OPENINGS_MAX, BEHIND_OPENINGS);
+  readonly #sessions = new Map<string, Session>();
+  readonly #window = new Window();
   readonly #streams = new Set<ProposeStream>();
 
   /** @internal */
-  constructor(options: ClientOptions, member?: MemberIdentity) {
+  constructor(options: ClientOptions) {
     checkOptions('connect', options, CONNECT);
     this.#options = {
       timeoutMs: options.timeoutMs ?? 5_000,
@@ -203,17 +173,10 @@ export class SynodClient {
       failFast: options.failFast ?? false,
       waitingMax: options.waitingMax ?? 10_000,
     };
-    const { proposers, learners, stores, findStores, tls } = placesOf(options, member === undefined);
-    this.#member = member;
-    const { header, towards } = member ?? withFirstCluster(clientHeader(options.cluster));
+    const { proposers, learners, stores, findStores, tls } = placesOf(options);
+    const { header, towards } = withFirstCluster(clientHeader(options.cluster));
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
-      new Routes(
-        role,
-        addresses,
-        realRandom.next(),
-        realClock,
-        member?.towards ?? { ...towards, secured: securedBy(tls, role) },
-      );
+      new Routes(role, addresses, realRandom.next(), realClock, { ...towards, secured: securedBy(tls, role) });
     this.#header = header;
     this.#proposers = routes('proposer', proposers);
     this.#lookout = new Lookout(this.#proposers, this.#header);
@@ -244,33 +207,24 @@ export class SynodClient {
    */
   async propose(log: string, value: string | Uint8Array, options: ProposeOptions = {}): Promise<Proposed> {
     checkOptions('propose', options, PROPOSE);
-    if (this.#member === undefined) checkLog(log);
+    checkLog(log);
     const payload = bytesOfValue(value);
-    const began = performance.now();
-    const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
-    const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
-    const { timeoutName } = this.#options;
-    const patience = (): Patience => ({ timeoutMs: leftMs(), wholeMs: timeoutMs, timeoutName, signal: options.signal });
+    const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_MULTI;
+    const deadline = this.#deadline(options);
     for (let reopened = false; ; reopened = true) {
-      const opening = this.#sessions.get(log) ?? new Opening(this.#newClient());
-      this.#sessions.set(log, opening);
-      const session = opening.session ?? (await this.#open(log, opening, options.protocol, patience()));
-      const sequence = session.tryBegin() ?? (await beginWithin(session, patience()));
+      const session = this.#sessions.get(log) ?? new Session(newClientKey(), this.#options.waitingMax);
+      this.#sessions.set(log, session);
+      const id = session.id ?? (await session.opened(() => this.#open(log, session, protocol, deadline), deadline));
+      const sequence = session.tryBegin() ?? (await session.begin(deadline));
       try {
-        const { client, id, acknowledged } = session;
-        this.#member?.onProposal(client.toString('hex'));
-        const proposal = { payload, client, session: id, sequence, acknowledged, decree: false };
-        const answer = await this.#propose(
-          log,
-          { ...proposal, protocol: protocolOf(options.protocol) },
-          { ...options, timeoutMs: leftMs(), wholeMs: timeoutMs },
-        );
-        return proposed(answer, options);
+        const { client, acknowledged } = session;
+        const proposal = { log, payload, protocol, client, session: id, sequence, acknowledged, decree: false };
+        return proposed(await this.#propose(proposal, deadline, options), options);
       } catch (error) {
         if (!(error instanceof ClientError) || !SESSION_OVER.has(error.code)) throw error;
         // With outcome none, this proposal did not take effect in its session, so it may be sent in a new one, once. Other calls may have
         // noticed the same and opened one already.
-        if (this.#sessions.get(log) === opening) this.#sessions.delete(log);
+        if (this.#sessions.get(log) === session) this.#sessions.delete(log);
         if (error.outcome === 'unknown' || reopened) throw error;
       } finally {
         session.end(sequence);
@@ -296,8 +250,8 @@ export class SynodClient {
     // A separate id, so that the answer says whether *this* value was chosen, not another one of the same client.
     const client = Buffer.from(newId(), 'hex');
     const protocol = options.protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_BASIC;
-    const proposal = { payload, client, session: 0, sequence: 0, acknowledged: 0, decree: true };
-    const answer = await this.#propose(log, { ...proposal, protocol }, options);
+    const proposal = { log, payload, protocol, client, session: 0, sequence: 0, acknowledged: 0, decree: true };
+    const answer = await this.#propose(proposal, this.#deadline(options), options);
     return { ...proposed(answer, options), value: answer.payload, own: answer.own };
   }
 
@@ -313,7 +267,7 @@ export class SynodClient {
    */
   proposeStream(log: string, options: ProposeStreamOptions = {}): ProposeStream {
     checkOptions('proposeStream', options, STREAM);
-    if (this.#member === undefined) checkLog(log);
+    checkLog(log);
     const { signal } = options;
     const stream = new ProposeStream({
       ...options,
@@ -324,12 +278,6 @@ export class SynodClient {
       attemptMs: this.#options.attemptMs,
       timeoutName: this.#options.timeoutName,
       failFast: this.#options.failFast,
-      largeValues: this.#member === undefined ? this.#largeValues : undefined,
-      newClient: () => {
-        const sent = this.#newClient();
-        return { sent, id: idOfClient(sent) };
-      },
-      onProposals: (client) => this.#member?.onProposal(client),
       onClosed: () => {
         this.#streams.delete(stream);
         signal?.removeEventListener('abort', close);
@@ -358,7 +306,7 @@ export class SynodClient {
     checkOptions('read', options, READ);
     checkRead(log);
     const { from = 0, to, limit = 0, linearizable = true, all = false } = options;
-    const answer = await this.#ask(log, options, (attempt) =>
+    const answer = await this.#toLearner(log, options, (attempt) =>
       attempt.connection.unary(
         LearnerServiceService.read,
         { header: this.#header, log, from, to, limit, linearizable, all },
@@ -382,11 +330,11 @@ export class SynodClient {
     checkOptions('execute', options, CALL);
     const request = { header: this.#header, machine, command: bytesOfValue(command) };
     const send = (): Promise<Executed> =>
-      this.#ask(
+      this.#toLearner(
         machine,
         options,
         (attempt) => attempt.connection.unary(LearnerServiceService.execute, request, callTuning(attempt, options)),
-        { isOnce: true, reads: false },
+        'once',
       );
     const isForOperators = machine === 'retention' || machine === 'stores';
     const { slot, result } = await (isForOperators ? asOperator(this.#learnerAddresses, send) : send());
@@ -406,7 +354,7 @@ export class SynodClient {
     checkOptions('ask', options, ASK);
     const { linearizable = true } = options;
     const request = { header: this.#header, machine, question: bytesOfValue(question), linearizable };
-    const { answer } = await this.#ask(machine, options, (attempt) =>
+    const { answer } = await this.#toLearner(machine, options, (attempt) =>
       attempt.connection.unary(LearnerServiceService.ask, request, callTuning(attempt, options)),
     );
     return answer;
@@ -455,7 +403,7 @@ export class SynodClient {
   async end(log: string, options: CallOptions = {}): Promise<{ readonly end: number; readonly applied: number }> {
     checkOptions('end', options, CALL);
     checkRead(log);
-    const answer = await this.#ask(log, options, (attempt) =>
+    const answer = await this.#toLearner(log, options, (attempt) =>
       attempt.connection.unary(LearnerServiceService.end, { header: this.#header, log }, callTuning(attempt, options)),
     );
     return { end: answer.end, applied: answer.applied };
@@ -619,54 +567,31 @@ export class SynodClient {
     await this.#stores.end();
   }
 
-  /** Members need no key, because clients cannot propose to their logs. So they also work with proposers that know no keys. */
-  #newClient(): Buffer {
-    return randomBytes(this.#member === undefined ? CLIENT_KEY_BYTES : ID_BYTES);
+  #deadline({ timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Deadline {
+    return new Deadline(timeoutMs, this.#options.timeoutName, signal);
   }
 
-  /** Waits until the session is open. */
-  #open(log: string, opening: Opening, protocol: ProposeOptions['protocol'], patience: Patience): Promise<Session> {
-    const { client } = opening;
-    const request = { header: this.#header, log, client, protocol: protocolOf(protocol) };
-    const once = (attempt: Attempt): Promise<OpenSessionResponse> => {
+  #open(log: string, session: Session, protocol: Protocol, deadline: Deadline): Promise<OpenSessionResponse> {
+    const request = { header: this.#header, log, client: session.client, protocol };
+    return this.#toProposer(log, OPENING_BYTES, deadline.withoutSignal(), (attempt) => {
       const { connection, timeoutMs } = attempt;
       const answer = connection.unary(ProposerServiceService.openSession, request, { timeoutMs });
       return this.#attended(attempt, request, answer).catch((error: unknown) => {
-        opening.trouble = error;
+        session.lastError = error;
         throw error;
       });
-    };
-    return opening.wait(async () => {
-      const answer = await this.#openings.inTurn(1, { ...patience, signal: undefined }, (timeoutMs) =>
-        this.#try(log, { timeoutMs, wholeMs: patience.wholeMs }, once),
-      );
-      return new Session(answer.session, client, windowOf(answer), this.#options.waitingMax);
-    }, patience);
+    });
   }
 
   /** Sends a proposal until it is answered. */
   #propose(
-    log: string,
-    proposal: Omit<ProposeRequest, 'header' | 'log' | 'retry'>,
-    options: PartOptions & ProgressOptions,
+    proposal: Omit<ProposeRequest, 'header' | 'retry'>,
+    deadline: Deadline,
+    options: ProgressOptions,
   ): Promise<ProposeResponse> {
-    const bytes = proposal.payload.length;
-    // A member proposes for many callers, who must not wait for each other here.
-    if (this.#largeValues.of(bytes) === undefined || this.#member !== undefined)
-      return this.#send(log, proposal, options);
-    const { timeoutMs, wholeMs = timeoutMs, timeoutName, signal } = this.#retryOptions(log, options);
-    return this.#largeValues.inTurn(log, bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs, giveWay) =>
-      this.#send(log, proposal, { ...options, timeoutMs: leftMs, wholeMs, giveWay }),
-    );
-  }
-
-  #send(
-    log: string,
-    proposal: Omit<ProposeRequest, 'header' | 'log' | 'retry'>,
-    options: PartOptions & ProgressOptions,
-  ): Promise<ProposeResponse> {
-    return this.#try(log, options, async (attempt) => {
-      const request = { ...proposal, header: this.#header, log, retry: attempt.retry };
+    const { log, payload } = proposal;
+    return this.#toProposer(log, payload.length, deadline, async (attempt) => {
+      const request = { ...proposal, header: this.#header, retry: attempt.retry };
       let isOver = false;
       // An attempt that is left goes on, and must not report progress after the answer.
       const sent = proposeOnce(attempt, request, options, () => isOver);
@@ -688,30 +613,33 @@ export class SynodClient {
     return this.#lookout.attend({ connection, log, client }, answer);
   }
 
-  #try<T>(log: string, options: PartOptions, once: (attempt: Attempt) => Promise<T>): Promise<T> {
-    return withRetries({ ...this.#retryOptions(log, options), routes: this.#proposers }, once);
+  #toProposer<T>(log: string, bytes: number, deadline: Deadline, once: (attempt: Attempt) => Promise<T>): Promise<T> {
+    const { attemptMs, failFast } = this.#options;
+    const admit: Call['admit'] =
+      bytes <= SMALL_VALUE_BYTES ? undefined : () => this.#window.take(log, bytes, deadline.limit(behindOthers));
+    const routes = this.#proposers;
+    return withRetries({ routes, log, deadline, attemptMs, failFast, effect: 'repeatable', admit }, once);
   }
 
-  #ask<T>(
+  #toLearner<T>(
     log: string,
     options: CallOptions,
     once: (attempt: Attempt) => Promise<T>,
-    how: Pick<RetryOptions, 'reads' | 'isOnce'> = { reads: true },
+    effect: Call['effect'] = 'none',
   ): Promise<T> {
-    return withRetries({ ...this.#retryOptions(log, options), routes: this.#learners, ...how }, once);
-  }
-
-  #retryOptions(log: string, options: PartOptions): Omit<RetryOptions, 'routes'> {
-    const { attemptMs, failFast, timeoutName } = this.#options;
-    const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
-    const { wholeMs, signal, giveWay } = options;
-    return { log, timeoutMs, wholeMs, timeoutName, attemptMs, failFast, signal, giveWay };
+    const { attemptMs, failFast } = this.#options;
+    const deadline = this.#deadline(options);
+    return withRetries({ routes: this.#learners, log, deadline, attemptMs, failFast, effect }, once);
   }
 }
 
+function behindOthers(time: string): string {
+  return `not sent within ${time}: it waited behind other large values or new sessions of this client; send fewer at once, or allow more time`;
+}
+
 /** The addresses of the options. Only a program that gives none at all gets those of the environment. */
-function placesOf({ proposers, learners, stores, tls }: ClientOptions, isProgram: boolean): Places {
-  if (isProgram && (proposers ?? learners ?? stores) === undefined) {
+function placesOf({ proposers, learners, stores, tls }: ClientOptions): Places {
+  if ((proposers ?? learners ?? stores) === undefined) {
     const found = defaultPlaces(process.env);
     return { ...found, tls: tls ?? found.tls };
   }
@@ -724,17 +652,6 @@ function placesOf({ proposers, learners, stores, tls }: ClientOptions, isProgram
 /** The header of a client's request. */
 export function clientHeader(cluster = ''): Header {
   return writeHeader({ cluster, configuration: '', role: 'client', id: 0, incarnation: undefined });
-}
-
-/** A sequence number of the session as soon as there is room. */
-async function beginWithin(session: Session, { timeoutMs: ms, timeoutName, signal }: Patience): Promise<number> {
-  const text = `no room in the session within ${Math.round(ms)} ms (${timeoutName}): too many proposals are on their way`;
-  const late = (): ClientError => new ClientError('DEADLINE_EXCEEDED', text, 'none');
-  try {
-    return await waitWithin({ ms, late, signal }, (over) => session.begin(over));
-  } catch (error) {
-    throw asClientError(error, '');
-  }
 }
 
 function callTuning(attempt: Attempt, options: CallOptions): { timeoutMs: number; signal?: AbortSignal } {
@@ -774,21 +691,12 @@ function proposeOnce(
       }
       if (answer !== undefined) resolve(answer);
     });
-    stream.on('error', (error: ServiceError) => {
-      reject(connection.errorOf(error));
-    });
-    stream.on('end', () => {
+    // If there was an answer, this has no effect.
+    onEnd(stream, connection, (error) => {
       signal?.removeEventListener('abort', cancel);
-      // If the status is an error, an `error` event follows in the same turn. If there was an answer, this has no effect.
-      setImmediate(() => {
-        reject(new ClientError('UNAVAILABLE', `${connection.address} ended the call without an answer`, 'unknown'));
-      });
+      reject(error);
     });
   });
-}
-
-function protocolOf(protocol: ProposeOptions['protocol']): Protocol {
-  return protocol === 'fast' ? Protocol.PROTOCOL_FAST : Protocol.PROTOCOL_MULTI;
 }
 
 const PATHS: readonly (Path | undefined)[] = [undefined, 'fast', 'recovered', 'classic'];

@@ -1,5 +1,9 @@
-/** Entries of learners, as programs see them. */
+/** Entries of learners and the progress of proposals, as programs see them. */
+import { SynodError } from '../base/errors.ts';
+import type { Progress as Told } from '../paxos/peers.ts';
 import { readBallot } from '../wire/codec/fields.ts';
+import { readProgress } from '../wire/codec/progress.ts';
+import type { Progress as WireProgress } from '../wire/gen/synod/v1/proposer.ts';
 import type { LearnedEntry } from '../wire/gen/synod/v1/learner.ts';
 import { textOf } from './store/requests.ts';
 import type { Entry, EntryEffect, EntryKind } from './types.ts';
@@ -27,4 +31,14 @@ export function readEntry(entry: LearnedEntry): Entry {
     session: entry.session,
     sequence: entry.sequence,
   });
+}
+
+/** Undefined for progress that this version does not know. It is only informative, so it can be skipped. */
+export function readTold(wire: WireProgress): Told | undefined {
+  try {
+    return readProgress(wire, (acceptor) => acceptor);
+  } catch (error) {
+    if (error instanceof SynodError) return undefined;
+    throw error;
+  }
 }

@@ -1,7 +1,7 @@
-/** Which errors are worth another attempt, and errors of streams. */
+/** The errors of the client. */
 import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
-import { hasReason, messageOf } from '../base/errors.ts';
-import type { Code, Outcome } from '../base/errors.ts';
+import { SynodError, messageOf } from '../base/errors.ts';
+import type { Outcome } from '../base/errors.ts';
 import { ClientError } from '../rpc/call-error.ts';
 import type { Connection } from '../rpc/connection.ts';
 
@@ -15,22 +15,9 @@ export class CompactedError extends ClientError {
   constructor(revision: number) {
     const message = `the revisions below ${revision} are compacted: what happened there cannot be read any more`;
     super('OUT_OF_RANGE', message, 'none');
+    this.reason = 'compacted';
     this.revision = revision;
   }
-}
-
-/** Codes after which another attempt, elsewhere or later, may succeed. Proxies cancel calls, too; callers know of their own cancellations. */
-const AGAIN: ReadonlySet<Code> = new Set<Code>([
-  'UNAVAILABLE',
-  'RESOURCE_EXHAUSTED',
-  'DEADLINE_EXCEEDED',
-  'ABORTED',
-  'INTERNAL',
-  'CANCELLED',
-]);
-
-export function worthRetrying(error: ClientError): boolean {
-  return AGAIN.has(error.code);
 }
 
 /** What answered does not have the method: the address is not that of the role. */
@@ -38,28 +25,22 @@ export function isOtherRole(error: ClientError): boolean {
   return error.code === 'UNIMPLEMENTED';
 }
 
-/** What answered is of another cluster than the request names. The text is that of `checkHeader`. */
+/** What answered is of another cluster than the request names. */
 export function isOtherCluster(error: ClientError): boolean {
   return error.code === 'FAILED_PRECONDITION' && error.reason === 'other-cluster';
 }
 
-/**
- * What answered is of another cluster, or has other settings. A learner's client also shows its configuration, and a secret or a
- * certificate, and can be refused for each. The texts are those of `checkHeader`, and of the check of the secret.
- */
-export function isStranger(error: ClientError): boolean {
-  if (error.code === 'PERMISSION_DENIED') return hasReason(error, 'other-secret', 'other-sender');
-  return error.code === 'FAILED_PRECONDITION' && hasReason(error, 'other-cluster', 'other-configuration');
+/** The same, or it does not know the secret that this client has for its address. */
+export function isForeign(error: ClientError): boolean {
+  return isOtherCluster(error) || (error.code === 'PERMISSION_DENIED' && error.reason === 'other-secret');
 }
 
-/** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */
-export function isStoppedThere(error: ClientError): boolean {
-  return error.reason === 'log-stopped';
-}
-
-/** The learner that answered lacks values of the log, which others may have. The text is that of `lackingError`. */
-export function isLackingThere(error: ClientError): boolean {
-  return error.reason === 'log-incomplete';
+/** Anything else than a SynodError is a bug, and is thrown. */
+export function asClientError(error: unknown, address: string): ClientError {
+  if (error instanceof ClientError) return error;
+  if (error instanceof SynodError)
+    return new ClientError(error.code, error.message, error.outcome, { address, cause: error });
+  throw error;
 }
 
 export function abortedError(outcome: Outcome): ClientError {
@@ -83,4 +64,22 @@ export async function* messagesOf<T>(
     const { address } = connection;
     throw new ClientError('UNAVAILABLE', `the stream of ${address} broke: ${messageOf(error)}`, 'none', { address });
   }
+}
+
+/** Reports the end of a stream as an error, even if its status is OK. Only the first report counts. */
+export function onEnd<T>(
+  stream: ClientReadableStream<T>,
+  connection: Connection,
+  report: (error: ClientError) => void,
+): void {
+  const { address } = connection;
+  stream.on('error', (error: ServiceError) => {
+    report(asClientError(connection.errorOf(error), address));
+  });
+  stream.on('end', () => {
+    // If the status is an error, an `error` event follows in the same turn.
+    setImmediate(() => {
+      report(new ClientError('UNAVAILABLE', `${address} ended the stream`, 'unknown', { address }));
+    });
+  });
 }

@@ -1,10 +1,9 @@
 /**
  * A client's connection to one address. The only address of a client may be that of a balancer, which chooses a learner for each
- * connection. So there can be a spare connection, for when the learner behind the first has vanished or cannot serve.
+ * connection. So there can be a standby connection, for when the learner behind the first has vanished or cannot serve.
  */
 import type { Connection } from '../rpc/connection.ts';
 import type { Clock } from '../base/clock.ts';
-import { isStoppedThere } from './errors.ts';
 import type { ClientError } from './errors.ts';
 
 /** Callers with short time limits must not make a connection for each call. Milliseconds. */
@@ -14,7 +13,7 @@ export class Link {
   readonly #open: () => Connection;
   readonly #clock: Pick<Clock, 'now'>;
   #used: Connection;
-  #spare: Connection | undefined;
+  #standby: Connection | undefined;
   #turnedAt = -Infinity;
 
   constructor(open: () => Connection, clock: Pick<Clock, 'now'>) {
@@ -29,46 +28,46 @@ export class Link {
   }
 
   /**
-   * Lets the balancer choose again if another learner may do better. Errors on the spare say nothing about the connection in use. Not for streams
+   * Lets the balancer choose again if another learner may do better. Errors on the standby say nothing about the connection in use. Not for streams
    * that break: a turn can break streams, so each turn would cause the next.
    */
   leaveAfter(error: ClientError, failed: Connection): void {
-    const isStopped = isStoppedThere(error);
+    const isStopped = error.reason === 'log-stopped';
     if (isStopped && failed === this.#used && failed.isUp && failed.unaryCalls === 0) failed.renew();
     else if (isStopped || error.silent || error.code === 'UNAVAILABLE') this.turnFrom(failed);
   }
 
   /**
-   * If new calls still use `failed`, moves them to another connection. `failed` stays open as the spare, because its learner may only be slow, and
-   * writes that wait there would end with outcome unknown. For the same reason the spare is not renewed while unary calls wait on it.
+   * If new calls still use `failed`, moves them to another connection. `failed` stays open as the standby, because its learner may only be slow, and
+   * writes that wait there would end with outcome unknown. For the same reason the standby is not renewed while unary calls wait on it.
    * Calls go back to it if the balancer refuses the new connection.
    */
   turnFrom(failed: Connection): void {
     if (failed !== this.#used || failed.isClosed) return;
-    const spare = this.#spare;
+    const standby = this.#standby;
     if (failed.isUp) {
       const now = this.#clock.now();
-      if ((spare?.unaryCalls ?? 0) > 0 || now - this.#turnedAt < TURN_EVERY_MS) return;
+      if ((standby?.unaryCalls ?? 0) > 0 || now - this.#turnedAt < TURN_EVERY_MS) return;
       this.#turnedAt = now;
       // Not closed: a caller may hold it between two calls. Its streams break by the next ping, and their readers resume.
-      spare?.renew();
-    } else if (!failed.hasFailed || spare?.isUp !== true) return;
-    this.#used = spare ?? this.#open();
-    this.#spare = failed;
+      standby?.renew();
+    } else if (!failed.hasFailed || standby?.isUp !== true) return;
+    this.#used = standby ?? this.#open();
+    this.#standby = failed;
   }
 
   get isClosed(): boolean {
-    return this.#used.isClosed && this.#spare?.isClosed !== false;
+    return this.#used.isClosed && this.#standby?.isClosed !== false;
   }
 
   /** Closes each connection once its unary calls have ended. */
   retire(): void {
     this.#used.retire();
-    this.#spare?.retire();
+    this.#standby?.retire();
   }
 
   close(): void {
     this.#used.close();
-    this.#spare?.close();
+    this.#standby?.close();
   }
 }

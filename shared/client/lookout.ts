@@ -2,6 +2,7 @@
  * Finds the leader of a log for a stream or a call whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
  * proposer is silent too. So they stay where they are until another proposer leads the log. Asking proposes nothing.
  */
+import { sleep } from '../base/retry.ts';
 import { realClock } from '../process/clock.ts';
 import type { Connection } from '../rpc/connection.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
@@ -9,11 +10,8 @@ import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import type { ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
-import { ClientError } from './errors.ts';
-import { Line } from './large-values.ts';
-import { sleep } from './retry.ts';
+import { ClientError, onEnd } from './errors.ts';
 import type { Routes } from './routes.ts';
-import { onEnd } from './stream-messages.ts';
 
 /** Interval at which streams and calls are checked for silence. Milliseconds. */
 export const WATCH_MS = 250;
@@ -53,7 +51,7 @@ export class Lookout {
   readonly #routes: Routes;
   readonly #header: Header;
   /** One question at a time for each proposer: if the cluster is overloaded, all streams of a client are silent. */
-  readonly #lines = new WeakMap<Connection, Line>();
+  readonly #questions = new WeakMap<Connection, Promise<unknown>>();
   readonly #watched = new Set<object | string>();
   /** Calls without an answer. They share one timer, which runs while there are any. */
   readonly #calls = new Set<Call>();
@@ -146,13 +144,11 @@ export class Lookout {
     // The list of proposers may change meanwhile, and may become empty.
     const isWanted = (): boolean =>
       silent.isSilent() && !routes.closed.aborted && routes.others(connection).includes(other);
-    const line = this.#lines.get(other) ?? new Line(1);
-    this.#lines.set(other, line);
     for (let asked = 0; ; asked++) {
-      const { turn, leave } = line.lineUp(1);
-      await turn;
-      const welcome = isWanted() ? await this.#welcomeOf(other, silent) : undefined;
-      leave();
+      const before = this.#questions.get(other) ?? Promise.resolve();
+      const question = before.then(() => (isWanted() ? this.#welcomeOf(other, silent) : undefined));
+      this.#questions.set(other, question);
+      const welcome = await question;
       if (!isWanted()) return;
       if (welcome !== undefined && this.#isNews(other, welcome, silent.leader, hasLed)) {
         routes.turnTo(other);

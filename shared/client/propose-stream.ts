@@ -8,11 +8,13 @@ import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { windowOf } from './session.ts';
-import { realClock, realRandom } from '../process/clock.ts';
-import { Backoff } from '../base/backoff.ts';
+import { isTransient } from '../base/retry.ts';
+import { clientIdOf } from '../machine/client-id.ts';
+import { realClock } from '../process/clock.ts';
 import type { Connection } from '../rpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
+import { Outcome as WireOutcome } from '../wire/gen/synod/v1/common.ts';
+import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import type {
   ProposalsChosen,
@@ -22,19 +24,20 @@ import type {
 } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import { codeOf } from '../wire/status.ts';
 import { bytesOfValue } from './arguments.ts';
-import { ClientError, closedError, worthRetrying } from './errors.ts';
+import { readTold } from './entries.ts';
+import { ClientError, asClientError, closedError, isForeign, isOtherCluster, onEnd } from './errors.ts';
+import { Failures, doubled } from './failures.ts';
 import { ASK_AFTER_MS, WATCH_MS } from './lookout.ts';
-import { Misses } from './misses.ts';
-import { readTold } from './progress.ts';
-import { asClientError } from './retry.ts';
+import type { Lookout } from './lookout.ts';
+import { callBackoff } from './retry.ts';
 import { CONNECT_MS, notReached } from './routes.ts';
-import { Refusals, lateError, partlyWritten } from './refusals.ts';
-import { errorOfRefused, onEnd, proposalsOf, range } from './stream-messages.ts';
-import type { StreamSetup } from './stream-setup.ts';
-import type { ProposalId, Proposed, StreamAnswer } from './types.ts';
+import type { Routes } from './routes.ts';
+import { newClientKey, windowOf } from './session.ts';
+import type { ProposalId, Proposed, ProposeStreamOptions, StreamAnswer } from './types.ts';
 import { Unanswered } from './unanswered.ts';
-import { Waiters } from './waiters.ts';
+import { Waiters } from './waiting.ts';
 
 type Wire = ClientDuplexStream<ProposeStreamRequest, ProposeStreamResponse>;
 
@@ -43,8 +46,18 @@ type State =
   | { readonly kind: 'opening' | 'up'; readonly connection: Connection; readonly stream: Wire }
   | { readonly kind: 'closed'; readonly error: ClientError };
 
-/** Limit for doubling the time that a stream may be silent. */
-const SILENCES_MAX = 3;
+/** What a stream gets from its client. @internal */
+export interface StreamSetup extends ProposeStreamOptions {
+  readonly routes: Routes;
+  readonly lookout: Lookout;
+  readonly header: Header;
+  readonly log: string;
+  readonly attemptMs: number;
+  /** The name of `timeoutMs` in errors. */
+  readonly timeoutName: string;
+  readonly failFast: boolean;
+  readonly onClosed: () => void;
+}
 
 /**
  * Many proposals to one log, made by `proposeStream`. They are sent in batches and go on at another proposer if one fails. Each takes effect
@@ -53,41 +66,35 @@ const SILENCES_MAX = 3;
 export class ProposeStream {
   readonly #setup: StreamSetup;
   readonly #inFlightMax: number;
-  readonly #backoff = new Backoff(10, 500, realRandom);
+  readonly #backoff = callBackoff();
   /** Proposals without an answer. */
-  readonly #open: Unanswered;
-  /** Sequence numbers to send again on the current stream. */
-  #again: number[] = [];
-  /** Callers that wait for room, and for all answers. */
-  readonly #room = new Waiters();
+  readonly #open = new Unanswered();
+  /** Callers that wait for the window, and for all answers. */
+  readonly #writers = new Waiters();
   readonly #idle = new Waiters();
   /** Each session has its own client id: a late leader may still know an expired session under an old one. */
-  #client: ReturnType<StreamSetup['newClient']>;
+  #client = newClient();
   #session: number | undefined;
   /**
    * Sequence numbers that did not take effect because their session is gone. They are sent in the next session once no others are left in
    * this one.
    */
-  readonly #homeless = new Set<number>();
+  readonly #expired = new Set<number>();
   /**
    * This is the second session, and nothing was chosen in it yet. A proposal that is refused now would be refused in a third one, too.
    */
   #isSecond = false;
-  /** Refusals of written values. No other call reports them to the writer. */
-  readonly #refused = new Refusals();
   #window: number = LIMITS.sessionWindow;
-  /** The greatest sequence number that was ever sent. */
-  #sent = 0;
   #flushing = false;
   #full = false;
-  readonly #misses: Misses;
+  readonly #failures: Failures;
   /** The stream was opened at another proposer because that one leads the log. */
   #hasMoved = false;
   /** The leader of the log when the last proposal of this stream was chosen. */
   #leader: number | undefined;
   #isLedElsewhere = false;
   /** Why the last try came to nothing; empty once the stream is connected, and once something is chosen. */
-  #trouble = '';
+  #lastFailure = '';
   /** The stream was connected once: the cluster exists, so it is worth waiting for. */
   #wasUp = false;
   /**
@@ -103,9 +110,7 @@ export class ProposeStream {
   /** @internal */
   constructor(setup: StreamSetup) {
     this.#setup = setup;
-    this.#misses = new Misses(setup.routes);
-    this.#open = new Unanswered(setup.largeValues, this.#schedule.bind(this));
-    this.#client = setup.newClient();
+    this.#failures = new Failures(() => setup.routes.size);
     this.#inFlightMax = Math.max(1, Math.min(setup.inFlightMax ?? LIMITS.sessionWindow, LIMITS.sessionWindow));
     this.#state = this.#connect();
     this.#watch = setInterval(() => {
@@ -151,8 +156,8 @@ export class ProposeStream {
    */
   async opened(): Promise<void> {
     while (this.#session === undefined) {
-      this.#hasRoom();
-      await this.#room.wait();
+      this.#isInWindow();
+      await this.#writers.wait();
     }
   }
 
@@ -174,12 +179,14 @@ export class ProposeStream {
     let written = 0;
     try {
       for (const value of values.map(bytesOfValue)) {
-        while (!this.#takes()) await this.#room.wait();
+        while (!this.#takes()) await this.#writers.wait();
         this.#enqueue(value);
         written++;
       }
     } catch (error) {
-      throw written > 0 && error instanceof ClientError ? partlyWritten(error, written, values.length) : error;
+      if (written === 0 || !(error instanceof ClientError)) throw error;
+      const message = `${error.message}; ${written} of the ${values.length} values were written before that, and may be chosen`;
+      throw error.with({ message, outcome: 'unknown' });
     }
   }
 
@@ -215,8 +222,8 @@ export class ProposeStream {
   async propose(value: string | Uint8Array, timeoutMs = Infinity): Promise<Proposed> {
     const bytes = bytesOfValue(value);
     const end = realClock.now() + timeoutMs;
-    while (!this.#hasRoom())
-      await this.#room.wait({ ms: end - realClock.now(), late: () => this.#late(timeoutMs, 'none') });
+    while (!this.#isInWindow())
+      await this.#writers.wait({ timeout: { ms: end - realClock.now(), error: () => this.#late(timeoutMs, 'none') } });
     return new Promise((resolve, reject) => {
       const sequence = this.#enqueue(bytes);
       const giveUp = (): void => {
@@ -228,12 +235,16 @@ export class ProposeStream {
   }
 
   #late(timeoutMs: number, outcome: Outcome, what = 'not chosen'): ClientError {
-    const limit = `${timeoutMs} ms (${this.#setup.timeoutName})`;
-    return lateError(`${what} within ${limit}`, this.#trouble === '' ? this.#open.whyWaiting : this.#trouble, outcome);
+    const last = this.#lastFailure === '' ? '' : `; last: ${this.#lastFailure}`;
+    return new ClientError(
+      'DEADLINE_EXCEEDED',
+      `${what} within ${timeoutMs} ms (${this.#setup.timeoutName})${last}`,
+      outcome,
+    );
   }
 
   #giveUp(sequence: number, timeoutMs: number): void {
-    if (sequence <= this.#sent) {
+    if (sequence <= this.#open.sent) {
       this.#open.leave(sequence)?.reject(this.#late(timeoutMs, 'unknown'));
       return;
     }
@@ -258,7 +269,7 @@ export class ProposeStream {
   async finish(): Promise<void> {
     if (this.#open.length > 0) await this.#idle.wait();
     this.close();
-    this.#refused.throw();
+    this.#open.throwIfRefused();
   }
 
   /**
@@ -281,14 +292,14 @@ export class ProposeStream {
     return Promise.resolve();
   }
 
-  #hasRoom(): boolean {
+  #isInWindow(): boolean {
     if (this.#state.kind === 'closed') throw this.#state.error;
     return this.#open.next - this.#open.floor <= Math.min(this.#window, this.#inFlightMax);
   }
 
   #takes(): boolean {
-    this.#refused.throw();
-    return this.#hasRoom();
+    this.#open.throwIfRefused();
+    return this.#isInWindow();
   }
 
   #enqueue(value: Uint8Array): number {
@@ -309,19 +320,12 @@ export class ProposeStream {
   }
 
   #flush(): void {
-    const watched = this.#setup.onProgress !== undefined;
+    const progress = this.#setup.onProgress !== undefined;
     while (this.#state.kind === 'up' && !this.#full) {
-      const retry = this.#again.length > 0;
       // An expired session accepts nothing new. Proposals that were sent earlier may still be answered there.
-      const end = this.#homeless.size > 0 ? 0 : Math.min(this.#open.next, this.#open.floor + this.#window + 1);
-      const numbers = retry ? this.#again : this.#open.ready(this.#sent + 1, end);
-      const taken = proposalsOf(numbers, (sequence) => this.#open.valueOf(sequence), this.#open.floor, retry, watched);
-      if (taken.count === 0) return;
-      if (retry) this.#again = this.#again.slice(taken.count);
-      else this.#sent += taken.count;
-      if (taken.proposals === undefined) continue;
-      this.#setup.onProposals(this.#client.id);
-      this.#full = !this.#state.stream.write({ hello: undefined, proposals: [taken.proposals] });
+      const proposals = this.#open.take(this.#expired.size > 0 ? 0 : this.#open.floor + this.#window + 1);
+      if (proposals === undefined) return;
+      this.#full = !this.#state.stream.write({ hello: undefined, proposals: [{ ...proposals, progress }] });
     }
   }
 
@@ -358,7 +362,7 @@ export class ProposeStream {
 
   #hello(): ProposeStreamHello {
     const { header, log } = this.#setup;
-    return { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client.sent, session: this.#session };
+    return { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client.key, session: this.#session };
   }
 
   #onMessage(connection: Connection, stream: Wire, message: ProposeStreamResponse): void {
@@ -374,7 +378,7 @@ export class ProposeStream {
     // After a failover there is often nowhere else to go, and a new stream would only send everything again.
     this.#isLedElsewhere &&= !this.#setup.routes.isLastUsable(connection);
     if (this.#isLedElsewhere && this.#state.kind === 'up') this.#reopen(stream);
-    this.#moveOn();
+    this.#renewSession();
     this.#wake();
     this.#schedule();
   }
@@ -383,8 +387,8 @@ export class ProposeStream {
     this.#session = welcome.session;
     this.#window = windowOf(welcome);
     this.#backoff.reset();
-    this.#misses.reset();
-    this.#trouble = '';
+    this.#failures.reset();
+    this.#lastFailure = '';
     this.#wasUp = true;
     this.#setup.routes.answered(connection);
     this.#setup.routes.leads(this.#setup.log, connection, welcome);
@@ -394,23 +398,17 @@ export class ProposeStream {
     if (isMoving) return this.#reopen(stream);
     this.#state = { kind: 'up', connection, stream };
     // Everything that was sent on an earlier stream and has no answer is sent again, marked as a retry (R12).
-    this.#again = this.#open.upTo(this.#sent, this.#homeless);
+    this.#open.resendAll(this.#expired);
   }
 
   /** Opens another session once nothing is left in the expired one. Sequence numbers continue. */
-  #moveOn(): void {
-    if (
-      this.#homeless.size === 0 ||
-      this.#state.kind !== 'up' ||
-      this.#open.upTo(this.#sent, this.#homeless).length > 0
-    )
-      return;
-    this.#homeless.clear();
-    this.#client = this.#setup.newClient();
+  #renewSession(): void {
+    if (this.#expired.size === 0 || this.#state.kind !== 'up' || this.#open.inFlight(this.#expired).length > 0) return;
+    this.#expired.clear();
+    this.#client = newClient();
     this.#session = undefined;
     this.#isSecond = true;
-    this.#sent = this.#open.floor;
-    this.#again = [];
+    this.#open.unsend();
     this.#reopen(this.#state.stream);
   }
 
@@ -425,7 +423,7 @@ export class ProposeStream {
   #onChosen({ firstSequence, count, firstSlot, ballot: wire, leader }: ProposalsChosen): void {
     const ballot = wire === undefined ? undefined : readBallot(wire, 'ballot');
     this.#isSecond = false;
-    this.#trouble = '';
+    this.#lastFailure = '';
     this.#isLedElsewhere ||= this.#leader !== undefined && leader !== undefined && leader !== this.#leader;
     this.#leader = leader;
     this.#open.eachRun(firstSequence, count, (from, length) => {
@@ -435,16 +433,21 @@ export class ProposeStream {
   }
 
   #onRefused(refused: ProposalsRefused): void {
-    const { firstSequence, count, message, leader } = refused;
-    const error = errorOfRefused(refused, this.#state.kind === 'up' ? this.#state.connection.address : '');
+    const { firstSequence, count, code, message, leader } = refused;
+    const outcome = refused.outcome === WireOutcome.OUTCOME_UNKNOWN ? 'unknown' : 'none';
+    const address = this.#state.kind === 'up' ? this.#state.connection.address : '';
+    const error = new ClientError(codeOf(code), message, outcome, {
+      address,
+      leader: leader === '' ? undefined : leader,
+    });
     // Only proposals that did not take effect in this session may be sent in another one.
     if (SESSION_OVER.has(error.code) && error.outcome === 'none' && !this.#isSecond) {
       this.#open.eachRun(firstSequence, count, (from, length) => {
-        for (const sequence of range(from, from + length)) this.#homeless.add(sequence);
+        for (let at = 0; at < length; at++) this.#expired.add(from + at);
       });
       return;
     }
-    if (!worthRetrying(error)) {
+    if (!isTransient(error)) {
       this.#open.eachRun(firstSequence, count, (from, length) => {
         this.#settle({ kind: 'refused', firstSequence: from, count: length, error });
       });
@@ -455,14 +458,11 @@ export class ProposeStream {
       this.#onBroken(error);
       return;
     }
-    this.#trouble = message;
+    this.#lastFailure = message;
     realClock.after(this.#backoff.next(), () => {
-      // A new session may have begun. What is above `sent` is sent in it anyway.
       this.#open.eachRun(firstSequence, count, (from, length) => {
-        for (const sequence of range(from, Math.min(from + length, this.#sent + 1))) this.#again.push(sequence);
+        for (let at = 0; at < length; at++) this.#open.resend(from + at);
       });
-      // A faulty proposer may refuse the same ones again and again.
-      if (this.#again.length > 2 * this.#open.length) this.#again = [...new Set(this.#again)];
       this.#schedule();
     });
   }
@@ -471,23 +471,24 @@ export class ProposeStream {
   #settle(answer: StreamAnswer): void {
     this.#progressAt = this.#heardAt;
     this.#silences = 0;
-    this.#open.settle(answer, this.#refused, this.#setup.log, (sequence) => this.idOf(sequence));
+    this.#open.settle(answer, this.#setup.log, (sequence) => this.idOf(sequence));
     this.#setup.onAnswer?.(answer);
   }
 
   #wake(): void {
-    this.#room.wake();
-    if (this.#open.length === 0) this.#idle.wake();
+    this.#writers.wakeAll();
+    if (this.#open.length === 0) this.#idle.wakeAll();
   }
 
   #onBroken(error: ClientError): void {
     if (this.#state.kind !== 'opening' && this.#state.kind !== 'up') return;
     this.#state.stream.cancel();
     const { routes, log, failFast } = this.#setup;
-    this.#misses.add(this.#state.connection, error);
-    this.#trouble = (this.#misses.onlyStrangers ?? error).message;
-    const isNobodyThere = failFast && !this.#wasUp && this.#misses.isNobodyThere(error);
-    if (!this.#misses.mayPass(error) || isNobodyThere) return this.#end(error);
+    this.#failures.add(error, this.#state);
+    if (isOtherCluster(error)) routes.strayed(this.#state.connection);
+    this.#lastFailure = (this.#failures.saidByAll(isForeign) ?? error).message;
+    const isNobodyThere = failFast && !this.#wasUp && this.#failures.isNobodyThere;
+    if (!this.#failures.mayPass(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);
     const cancel = realClock.after(error.leader === undefined ? this.#backoff.next() : 0, () => {
       // The list of proposers may be empty by now.
@@ -501,16 +502,13 @@ export class ProposeStream {
   #look(): void {
     if (this.#open.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
-    // The proposer owes no answer while all that is left waits here.
-    if (this.#state.kind === 'up' && this.#open.whyWaiting !== '' && this.#sent <= this.#open.floor)
-      this.#heardAt = now;
     const timeoutMs = this.#setup.timeoutMs ?? 30_000;
     if (now - this.#progressAt > timeoutMs) this.#end(this.#late(timeoutMs, 'none', 'no proposal was answered'));
     else if (this.#state.kind === 'up' || this.#state.kind === 'opening') {
       const { connection } = this.#state;
       const { address } = connection;
       const silentMs = now - this.#heardAt;
-      const attemptMs = this.#setup.attemptMs * 2 ** Math.min(this.#silences, SILENCES_MAX);
+      const attemptMs = doubled(this.#setup.attemptMs, this.#silences);
       if (silentMs > attemptMs) {
         this.#silences++;
         const text = `${address} answered nothing within ${attemptMs} ms`;
@@ -527,7 +525,7 @@ export class ProposeStream {
     void this.#setup.lookout.watch(state, {
       connection: state.connection,
       log: this.#setup.log,
-      client: this.#client.sent,
+      client: this.#client.key,
       leader: this.#leader,
       isSilent: () => this.#state === state && this.#heardAt === heardAt,
       onMoved: () => {
@@ -547,8 +545,8 @@ export class ProposeStream {
     else if (this.#open.length === 0) state.stream.end();
     else state.stream.cancel();
     for (const [first, end, outcome] of [
-      [this.#open.floor + 1, this.#sent + 1, 'unknown'],
-      [this.#sent + 1, this.#open.next, 'none'],
+      [this.#open.floor + 1, this.#open.sent + 1, 'unknown'],
+      [this.#open.sent + 1, this.#open.next, 'none'],
     ] as const) {
       const refusal = error.withOutcome(outcome);
       this.#open.eachRun(first, end - first, (from, count) => {
@@ -558,4 +556,9 @@ export class ProposeStream {
     this.#wake();
     this.#setup.onClosed();
   }
+}
+
+function newClient(): { readonly key: Buffer; readonly id: string } {
+  const key = newClientKey();
+  return { key, id: clientIdOf(key) };
 }

@@ -1,217 +1,144 @@
-/** One call with all its attempts: at different members, with growing random delays, until it succeeds or its time is up. */
-import type { Outcome } from '../base/errors.ts';
-import { SynodError } from '../base/errors.ts';
-import { realClock, realRandom } from '../process/clock.ts';
+/** One call to proposers or learners: `retry` of base, with the choice of the member for each attempt. */
 import { Backoff } from '../base/backoff.ts';
-import type { Connection } from '../rpc/connection.ts';
+import type { Permit } from '../base/budget.ts';
 import type { Clock, Random } from '../base/clock.ts';
-import { ClientError, abortedError, closedError, isOtherRole } from './errors.ts';
-import { Misses } from './misses.ts';
+import { retry } from '../base/retry.ts';
+import type { Failure, RetryOptions } from '../base/retry.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
+import { realClock, realRandom } from '../process/clock.ts';
+import type { Connection } from '../rpc/connection.ts';
+import { ClientError, abortedError, asClientError, closedError, isForeign, isOtherCluster } from './errors.ts';
+import { Failures } from './failures.ts';
 import { CONNECT_MS, reach } from './routes.ts';
 import type { Routes } from './routes.ts';
+import { OutOfTime } from './waiting.ts';
+import type { Deadline } from './waiting.ts';
 
-const WAIT_MS_MIN = 10;
-const WAIT_MS_MAX = 500;
 /** Attempts of a read behind a balancer, which may choose the same learner again. */
-const BALANCED_TRIES = 5;
-/** For `reserveAfter`: the most that a refusal is expected to take, and what is added to it. Milliseconds. */
-const REFUSAL_MS_MAX = 1_000;
-const MARGIN_MS = 200;
+const BALANCED_ATTEMPTS = 5;
+const WAIT_MS_MAX = DEFAULT_TIMING.roundMs;
+
+/** The waits between the attempts of a call. */
+export function callBackoff(random = realRandom): Backoff {
+  return new Backoff(DEFAULT_TIMING.backoffMsMin, WAIT_MS_MAX, random);
+}
 
 export interface Attempt {
   readonly connection: Connection;
-  /** Time limit for this attempt. Milliseconds. */
   readonly timeoutMs: number;
   /** An earlier attempt of this call may have taken effect, so this one must be marked as a retry (R12). */
   readonly retry: boolean;
 }
 
-/** Lets the calls go first that wait for this one's turn. False if its time ends, or it is aborted, before it has a turn again. */
-export type GiveWay = () => Promise<boolean>;
-
-export interface RetryOptions {
+export interface Call extends Pick<RetryOptions, 'effect'> {
   readonly routes: Routes;
   readonly log: string;
-  readonly timeoutMs: number;
-  /** The caller's time limit for everything it asked for; `timeoutMs` is what remains of it. For errors. Default: the same. */
-  readonly wholeMs?: number | undefined;
-  /** The caller's name for that setting, for errors. */
-  readonly timeoutName: string;
+  readonly deadline: Pick<Deadline, 'leftMs' | 'signal' | 'text'>;
   readonly attemptMs: number;
   readonly failFast: boolean;
-  /** Reads change nothing: their outcome is always none. */
-  readonly reads?: boolean;
-  /** The request must not be made twice: after an attempt that may have taken effect there is no other one. */
-  readonly isOnce?: boolean;
-  readonly signal?: AbortSignal | undefined;
-  readonly giveWay?: GiveWay | undefined;
+  /** Waits until an attempt may begin. Default: each may at once. */
+  readonly admit?: (() => Promise<Permit>) | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
-  /** Waits for a connection. Default: up to its usual limit. */
   readonly connect?: typeof reach;
 }
 
-/** The time of a call is up. With more time, it might have succeeded. */
-export class OutOfTime extends ClientError {}
-
 /** Runs `once` until it succeeds. Rejects with a ClientError whose outcome covers all attempts. */
-export async function withRetries<T>(options: RetryOptions, once: (attempt: Attempt) => Promise<T>): Promise<T> {
-  const { routes, log, signal, connect = reach, clock = realClock } = options;
-  const backoff = new Backoff(WAIT_MS_MIN, WAIT_MS_MAX, options.random ?? realRandom);
-  const end = clock.now() + options.timeoutMs;
-  let outcome: Outcome = 'none';
-  let unreachable = 0;
-  const misses = new Misses(routes);
-  /**
-   * The newest error with a useful reason. The last attempt is often cut short by the deadline and reports only that, while an earlier
-   * one had time to find the cause.
-   */
-  let reason: ClientError | undefined;
-  for (let tries = 1; ; tries++) {
-    throwIfGivenUp(options, outcome);
-    const connection = picked(options, misses, outcome, tries);
-    const givenMs = Math.min(
-      Math.max(1, end - clock.now()),
-      options.isOnce === true ? Infinity : misses.timeFor(options.attemptMs),
-    );
-    const began = clock.now();
-    let last: ClientError;
+export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T>): Promise<T> {
+  const { routes, log, effect, deadline, connect = reach, clock = realClock } = call;
+  const { signal, leftMs: timeoutMs } = deadline;
+  const end = clock.now() + timeoutMs;
+  const upTo = (ms: number): number => Math.min(ms, Math.max(1, end - clock.now()));
+  const failures = new Failures(() => routes.size);
+  let when: 'now' | 'later' | 'never';
+  const options: RetryOptions = {
+    clock,
+    effect,
+    signal,
+    timeoutMs,
+    backoff: callBackoff(call.random),
+    next: () => when,
+    // A stopped log may go on, so it gets nearly all of the time.
+    reserveMs: (attempts) =>
+      effect !== 'once' ? 0 : stoppedAtAll(failures) === undefined ? failures.reserveMs(attempts) : WAIT_MS_MAX,
+    errorOf: (failure) => errorOf(call, failures, failure),
+  };
+  return retry(options, async ({ number, outcome }) => {
+    when = 'never';
+    throwIfGivenUp(call);
+    const permit = call.admit === undefined ? undefined : await call.admit();
     try {
-      await connect(connection, Math.min(CONNECT_MS, Math.max(1, end - clock.now())), signal);
-      throwIfGivenUp(options, outcome);
-      // Time spent on connecting reduces the call's time, not that of the attempt.
-      const timeoutMs = Math.min(givenMs, Math.max(1, end - clock.now()));
-      const answer = await once({ connection, timeoutMs, retry: outcome === 'unknown' });
-      routes.answered(connection);
-      return answer;
-    } catch (error) {
-      last = asClientError(error, connection.address);
+      const connection =
+        (effect === 'none' && number > routes.size ? failures.insteadOfStopped : undefined) ?? routes.pick(log);
+      const givenMs = upTo(effect === 'once' ? Infinity : failures.attemptMs(call.attemptMs));
+      const began = clock.now();
+      try {
+        await connect(connection, upTo(CONNECT_MS), signal);
+        throwIfGivenUp(call);
+        // Time spent on connecting reduces the call's time, not that of the attempt.
+        const answer = await once({ connection, timeoutMs: upTo(givenMs), retry: outcome === 'unknown' });
+        routes.answered(connection);
+        return answer;
+      } catch (thrown) {
+        const error = asClientError(thrown, connection.address);
+        const tookMs = clock.now() - began;
+        // The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum.
+        const ranOut = error.code === 'DEADLINE_EXCEEDED' || tookMs >= givenMs / 2;
+        const isCutShort = ranOut && givenMs < Math.min(call.attemptMs, timeoutMs) / 2;
+        failures.add(error, { connection, tookMs, isCutShort });
+        if (isOtherCluster(error)) routes.strayed(connection);
+        when = nextAttempt(call, failures, error, number);
+        // Also if this call cannot be repeated: the next one should go elsewhere.
+        if (when !== 'never') routes.callFailed(log, connection, error);
+        throw error;
+      }
+    } finally {
+      permit?.release();
     }
-    unreachable = last.unreachable ? unreachable + 1 : 0;
-    const nobody = unreachable >= routes.size;
-    const saysWhy = isTelling(last, nobody) && !wasCutShort(last, options, givenMs, clock.now() - began);
-    if (saysWhy || (reason === undefined && !last.silent)) reason = last;
-    if (last.outcome === 'unknown' && options.reads !== true) outcome = 'unknown';
-    throwIfGivenUp(options, outcome);
-    // The sequence number belongs to another value, so this one never took effect, however often it was sent.
-    if (last.code === 'ALREADY_EXISTS') throw last;
-    misses.add(connection, last, clock.now() - began);
-    if (!othersMayAnswer(last, misses, options, tries) || (misses.isNobodyThere(last) && options.failFast))
-      throw last.withOutcome(outcome);
-    // Also if this call cannot be repeated: the next one should go elsewhere.
-    routes.callFailed(log, connection, last);
-    if (options.isOnce === true && outcome === 'unknown') throw last.withOutcome(outcome);
-    // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
-    const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
-    if (clock.now() + waitMs + reserveFor(options, misses, tries) >= end)
-      throw (
-        stoppedFor(options, misses) ??
-        misses.onlyStrangers?.withOutcome(outcome) ??
-        timeIsOver(options, tries, reason ?? last, outcome, nobody)
-      );
-    if (waitMs > 0 && !(await paused(options, waitMs, last)))
-      throw timeIsOver(options, tries, reason ?? last, outcome, nobody);
-  }
+  });
 }
 
-/**
- * Waits for the next attempt; false if the time ends first. A refusal for lack of room may concern only this log, so other calls get their
- * turn, but only after the delay: otherwise they would flood a proposer that is full.
- */
-async function paused(options: RetryOptions, ms: number, { code }: ClientError): Promise<boolean> {
-  const { clock = realClock, signal, giveWay } = options;
-  await sleep(clock, ms, signal);
-  if (code !== 'RESOURCE_EXHAUSTED' || giveWay === undefined) return true;
-  // The next attempt reports an abort before it sends anything.
-  return (await giveWay()) || signal?.aborted === true;
-}
-
-/**
- * For a write that must not be made twice: the milliseconds that must be left for another attempt, if the last refusal took `refusalMs`. A
- * deadline that came before one more refusal would make the outcome unknown. It is 0 until each member was tried, and a single member twice.
- */
-export function reserveAfter(refusalMs: number | undefined, tries: number, members: number): number {
-  if (refusalMs === undefined || tries < Math.max(2, members)) return 0;
-  return Math.min(refusalMs, REFUSAL_MS_MAX) + MARGIN_MS;
-}
-
-/** The reserve for this call: none if it may be repeated. A stopped log may go on, so it gets nearly all of its time. */
-function reserveFor({ isOnce, routes }: RetryOptions, misses: Misses, tries: number): number {
-  if (isOnce !== true) return 0;
-  return misses.stoppedEverywhere === undefined ? reserveAfter(misses.refusalMs, tries, routes.size) : WAIT_MS_MAX;
-}
-
-/** Whether an error may name the cause. A member that is down says less than another one that answers, unless `nobody` can be reached. */
-function isTelling(error: ClientError, nobody: boolean): boolean {
-  return !error.silent && !isOtherRole(error) && (nobody || !error.unreachable);
-}
-
-/** Whether an attempt failed for lack of time. The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum. */
-function wasCutShort({ code }: ClientError, options: RetryOptions, givenMs: number, usedMs: number): boolean {
-  const isShort = givenMs < Math.min(options.attemptMs, options.timeoutMs) / 2;
-  return isShort && (code === 'DEADLINE_EXCEEDED' || usedMs >= givenMs / 2);
-}
-
-/** The member to ask. The list of members may have become empty after an attempt that may have taken effect. */
-function picked({ routes, log, reads }: RetryOptions, misses: Misses, outcome: Outcome, tries: number): Connection {
-  const late = reads === true && tries > routes.size ? misses.insteadOfStopped : undefined;
-  try {
-    return late ?? routes.pick(log);
-  } catch (error) {
-    throw error instanceof ClientError ? error.withOutcome(outcome) : error;
-  }
-}
-
-function othersMayAnswer(error: ClientError, misses: Misses, { reads, routes }: RetryOptions, tries: number): boolean {
-  if (misses.mayPass(error)) return true;
-  if (reads !== true || error.code !== 'FAILED_PRECONDITION') return false;
+function nextAttempt(call: Call, failures: Failures, error: ClientError, attempts: number): 'now' | 'later' | 'never' {
+  const { routes, effect } = call;
+  if (call.deadline.signal?.aborted === true || routes.closed.aborted) return 'never';
+  if (call.failFast && failures.isNobodyThere) return 'never';
   // A log may be stopped at one learner and go on at the others.
-  return tries < (routes.mayBeBalanced(error) ? BALANCED_TRIES : routes.size) || misses.insteadOfStopped !== undefined;
+  const othersMayRead =
+    effect === 'none' &&
+    error.code === 'FAILED_PRECONDITION' &&
+    (attempts < (routes.mayBeBalanced(error) ? BALANCED_ATTEMPTS : routes.size) ||
+      failures.insteadOfStopped !== undefined);
+  if (!failures.mayPass(error) && !othersMayRead) return 'never';
+  // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
+  return attempts < routes.size || error.leader !== undefined ? 'now' : 'later';
 }
 
-export function asClientError(error: unknown, address: string): ClientError {
-  if (error instanceof ClientError) return error;
-  if (error instanceof SynodError)
-    return new ClientError(error.code, error.message, error.outcome, { address, cause: error });
-  throw error;
+function errorOf(call: Call, failures: Failures, { why, last: thrown, outcome, attempts }: Failure): ClientError {
+  if (why === 'aborted' || thrown === undefined) return abortedError(outcome);
+  if (call.routes.closed.aborted) return closedError(outcome);
+  const last = asClientError(thrown, '');
+  // The sequence number belongs to another value, so this one never took effect, however often it was sent.
+  if (last.code === 'ALREADY_EXISTS') return last;
+  // The time may also end in the wait for a permit.
+  const isLate = why === 'late' || (last instanceof OutOfTime && attempts > 1);
+  if (!isLate) return last.withOutcome(outcome);
+  // Each learner says UNAVAILABLE of a command, because another one may take it.
+  const stopped = call.effect === 'once' ? stoppedAtAll(failures) : undefined;
+  if (stopped !== undefined) return stopped.with({ code: 'FAILED_PRECONDITION', outcome: 'none' });
+  // The cluster may have been replaced.
+  const foreign = failures.saidByAll(isForeign);
+  if (foreign !== undefined) return foreign.withOutcome(outcome);
+  const { cause = last, areAllUnreachable: unreachable } = failures;
+  const message = `not done within ${call.deadline.text} and ${attempts} ${attempts === 1 ? 'try' : 'tries'}; last: ${cause.message}`;
+  const details = { address: cause.address, leader: cause.leader, unreachable, cause };
+  return new OutOfTime(unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED', message, outcome, details);
 }
 
-/** Waits. Once the signal is aborted, it resolves at once, without an error. */
-export function sleep(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      cancel();
-      signal?.removeEventListener('abort', done);
-      resolve();
-    };
-    const cancel = clock.after(signal?.aborted === true ? 0 : ms, done);
-    signal?.addEventListener('abort', done, { once: true });
-  });
+function stoppedAtAll(failures: Failures): ClientError | undefined {
+  return failures.saidByAll(({ reason }) => reason === 'log-stopped');
 }
 
-function throwIfGivenUp({ signal, routes }: RetryOptions, outcome: Outcome): void {
-  if (signal?.aborted === true) throw abortedError(outcome);
-  if (routes.closed.aborted) throw closedError(outcome);
-}
-
-/** Each learner says UNAVAILABLE of a command, because another one may take it. */
-function stoppedFor({ isOnce }: RetryOptions, { stoppedEverywhere: cause }: Misses): ClientError | undefined {
-  if (isOnce !== true || cause === undefined) return undefined;
-  return new ClientError('FAILED_PRECONDITION', cause.message, 'none', { address: cause.address, cause });
-}
-
-function timeIsOver(
-  { timeoutMs, wholeMs, timeoutName }: RetryOptions,
-  tries: number,
-  last: ClientError,
-  outcome: Outcome,
-  unreachable: boolean,
-): ClientError {
-  const after = `not done within ${Math.round(wholeMs ?? timeoutMs)} ms (${timeoutName}) and ${tries} ${tries === 1 ? 'try' : 'tries'}`;
-  return new OutOfTime(unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED', `${after}; last: ${last.message}`, outcome, {
-    address: last.address,
-    leader: last.leader,
-    unreachable,
-    cause: last,
-  });
+function throwIfGivenUp({ deadline, routes }: Call): void {
+  if (deadline.signal?.aborted === true) throw abortedError('none');
+  if (routes.closed.aborted) throw closedError('none');
 }

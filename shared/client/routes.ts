@@ -1,6 +1,6 @@
 /** Connections to the members of one role, and which one to ask next. */
 import { setMaxListeners } from 'node:events';
-import { SynodError } from '../base/errors.ts';
+import { SynodError, hasReason } from '../base/errors.ts';
 import { realClock } from '../process/clock.ts';
 import { parseHostPort } from '../process/config/values.ts';
 import { connect } from '../rpc/connection.ts';
@@ -8,9 +8,9 @@ import type { Connection, ConnectOptions } from '../rpc/connection.ts';
 import { FOR_VALUES } from '../rpc/options.ts';
 import type { ChannelTuning } from '../rpc/options.ts';
 import type { Clock } from '../base/clock.ts';
-import { ClientError, errorReader, isStranger, isOtherRole, isLackingThere, isStoppedThere } from './errors.ts';
+import { ClientError, errorReader, isForeign, isOtherRole } from './errors.ts';
 import { Link } from './link.ts';
-import { waitWithin } from './waiters.ts';
+import { within } from './waiting.ts';
 
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
 const HINTS_MAX = 1_000;
@@ -179,7 +179,7 @@ export class Routes {
   failed(log: string, connection: Connection, error: ClientError): void {
     const at = this.#routes.findIndex((each) => each.connection === connection);
     const route = this.#routes[at];
-    if (route !== undefined && (error.silent || isOtherRole(error) || isStranger(error) || !connection.isUp))
+    if (route !== undefined && (error.silent || isOtherRole(error) || isForeign(error) || !connection.isUp))
       route.doubtedAt = this.#clock.now();
     this.#hints.delete(log);
     const leader = this.#named(error.leader);
@@ -206,7 +206,7 @@ export class Routes {
 
   /** Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a learner for each. */
   mayBeBalanced(error: ClientError): boolean {
-    return this.#routes.length === 1 && (isStoppedThere(error) || isLackingThere(error));
+    return this.#routes.length === 1 && hasReason(error, 'log-stopped', 'log-incomplete');
   }
 
   /** Calls that fail on the old connection afterwards find no route of it, so they do not connect once more. */
@@ -261,8 +261,7 @@ export class Routes {
 export async function reach(connection: Connection, ms = CONNECT_MS, signal?: AbortSignal): Promise<void> {
   if (connection.isUp) return;
   const { address } = connection;
-  if (!(await waitWithin({ signal }, (over) => Promise.race([connection.connects(ms), over]))))
-    throw notReached(connection, ms);
+  if (!(await within({ signal }, () => connection.connects(ms)))) throw notReached(connection, ms);
   if (connection.isClosed)
     throw new ClientError('UNAVAILABLE', `the connection to ${address} was closed`, 'none', { address });
 }

@@ -2,21 +2,24 @@
 import type { ClientReadableStream } from '@grpc/grpc-js';
 import { realClock, realRandom } from '../process/clock.ts';
 import { Backoff } from '../base/backoff.ts';
+import { sleep } from '../base/retry.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import type { Connection } from '../rpc/connection.ts';
 import type { Clock, Random } from '../base/clock.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';
 import { readEntry } from './entries.ts';
-import { ClientError, closedError, isOtherCluster, isStoppedThere, messagesOf } from './errors.ts';
-import { Misses } from './misses.ts';
-import { asClientError, sleep } from './retry.ts';
+import { asClientError, closedError, isOtherCluster, messagesOf } from './errors.ts';
+import type { ClientError } from './errors.ts';
+import { Failures } from './failures.ts';
 import { CONNECT_MS, reach } from './routes.ts';
 import type { Routes } from './routes.ts';
+import { linkedTo } from './streams.ts';
 import type { Entry, SubscribeOptions } from './types.ts';
 
 /** A learner sends its headers also before a refusal. So a stream without messages counts as served only if it lasts so long. Milliseconds. */
-const SERVED_MS = 5_000;
+const SERVED_MS = DEFAULT_TIMING.callMs;
 
 export interface SubscriptionOptions extends SubscribeOptions {
   readonly routes: Routes;
@@ -33,16 +36,11 @@ export interface SubscriptionOptions extends SubscribeOptions {
  */
 export async function* subscription(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
-  const ending = new AbortController();
-  const end = (): void => {
-    ending.abort();
-  };
-  const causes = signal === undefined ? [routes.closed] : [routes.closed, signal];
-  for (const cause of causes) cause.addEventListener('abort', end);
+  const over = linkedTo(routes.closed, signal);
   try {
-    if (!causes.some(aborted)) yield* entries({ ...options, signal: ending.signal });
+    yield* entries({ ...options, signal: over.signal });
   } finally {
-    for (const cause of causes) cause.removeEventListener('abort', end);
+    over.abort();
   }
   if (!aborted(signal)) throw closedError('none');
 }
@@ -50,12 +48,12 @@ export async function* subscription(options: SubscriptionOptions): AsyncGenerato
 async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
   const pauses = new Pauses(options.onWaiting);
-  const misses = new Misses(routes);
+  const failures = new Failures(() => routes.size);
   let next = options.from ?? 0;
   /** When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it is served. */
   let lostAt = (options.failFast ? -Infinity : realClock.now()) as number | undefined;
   const onServed = (): void => {
-    misses.reset();
+    failures.reset();
     lostAt = undefined;
   };
   while (!aborted(signal)) {
@@ -84,13 +82,14 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
     } catch (error) {
       if (aborted(signal)) return;
       const last = asClientError(error, connection.address);
-      misses.add(connection, last);
+      failures.add(last, { connection });
+      if (isOtherCluster(last)) routes.strayed(connection);
       lostAt ??= realClock.now();
-      const isNobodyThere = misses.isNobodyThere(last) && realClock.now() - lostAt > options.timeoutMs;
+      const isNobodyThere = failures.isNobodyThere && realClock.now() - lostAt > options.timeoutMs;
       const isOver =
-        isOtherCluster(last) || !misses.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
+        isOtherCluster(last) || !failures.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
       // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin there.
-      if (!isOver || isStoppedThere(last) || isOtherCluster(last)) routes.failed('', connection, last);
+      if (!isOver || last.reason === 'log-stopped' || isOtherCluster(last)) routes.failed('', connection, last);
       if (isOver) throw isOtherCluster(last) && next > 0 ? withSlots(last, next) : last;
       pauses.failed(last);
     } finally {
@@ -116,7 +115,7 @@ export class Pauses {
   ) {
     this.#onWaiting = onWaiting;
     this.#clock = clock;
-    this.#backoff = new Backoff(10, 1_000, random);
+    this.#backoff = new Backoff(DEFAULT_TIMING.backoffMsMin, DEFAULT_TIMING.backoffMsMax, random);
   }
 
   opened(): void {
@@ -150,9 +149,9 @@ export class Pauses {
 }
 
 /** The refusal of another cluster, with what it means for a reader. */
-function withSlots({ code, message, address }: ClientError, next: number): ClientError {
-  const advice = `Slots below ${next} may hold other values at ${address}: after a restore, subscribe at the latest from the end of the log that it printed`;
-  return new ClientError(code, `${message}. ${advice}`, 'none', { address });
+function withSlots(error: ClientError, next: number): ClientError {
+  const advice = `Slots below ${next} may hold other values at ${error.address}: after a restore, subscribe at the latest from the end of the log that it printed`;
+  return error.with({ message: `${error.message}. ${advice}`, outcome: 'none' });
 }
 
 function open(

@@ -3,6 +3,8 @@ import { setMaxListeners } from 'node:events';
 import { messageOf } from '../base/errors.ts';
 import { realClock, realRandom } from '../process/clock.ts';
 import { Backoff } from '../base/backoff.ts';
+import { isTransient, sleep } from '../base/retry.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { connect } from '../rpc/connection.ts';
 import { readEnum } from '../wire/codec/fields.ts';
 import { readTraceEvent, writeProposal } from '../wire/codec/trace.ts';
@@ -14,12 +16,11 @@ import type { Kinds } from './arguments.ts';
 import { securedBy } from './tls.ts';
 import type { TlsFiles } from './tls.ts';
 import { clientHeader } from './client.ts';
-import { ClientError, errorReader, messagesOf, worthRetrying } from './errors.ts';
-import { asClientError, sleep } from './retry.ts';
+import { ClientError, asClientError, errorReader, messagesOf } from './errors.ts';
 import { CONNECT_MS, notReached, reach } from './routes.ts';
 import { memberName, TraceMerger } from './trace-merge.ts';
 import type { Traced } from './trace-merge.ts';
-import { waitWithin } from './waiters.ts';
+import { Waiters, within } from './waiting.ts';
 
 export { memberName, memberShort, TraceMerger } from './trace-merge.ts';
 export type { Traced } from './trace-merge.ts';
@@ -121,9 +122,7 @@ export class TraceFollower implements AsyncIterable<Traced> {
     signal?.addEventListener('abort', cancel, { once: true });
     if (signal?.aborted === true) cancel();
     this.#stream = messagesOf(stream, connection);
-    const found = waitWithin({ signal }, (over) =>
-      Promise.race([connection.connectsOnceFound(CONNECT_MS, LOOK_UP_MS_MAX), over]),
-    );
+    const found = within({ signal }, () => connection.connectsOnceFound(CONNECT_MS, LOOK_UP_MS_MAX));
     this.#first = found.then(async (connects) => {
       if (!connects) throw notReached(connection, CONNECT_MS);
       await reach(connection);
@@ -228,8 +227,8 @@ export class MergedTrace implements AsyncIterable<Traced> {
   readonly #taken = new Map<string, Position>();
   #droppedBefore = 0;
   #failure: ClientError | undefined;
-  /** Wakes readers that wait for room here. */
-  #onRoom: (() => void)[] = [];
+  /** Followers that wait because too many events do. */
+  readonly #paused = new Waiters();
 
   constructor(addresses: readonly string[], options: MergeOptions) {
     this.#options = options;
@@ -276,7 +275,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
     try {
       while (!signal.aborted) {
         yield* this.#merger.take(realClock.now());
-        for (const resume of this.#onRoom.splice(0)) resume();
+        this.#paused.wakeAll();
         await sleep(realClock, 10, signal);
       }
       if (this.#failure !== undefined) throw this.#failure;
@@ -289,7 +288,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
   readonly #end = (): void => {
     this.#options.signal?.removeEventListener('abort', this.#end);
     this.#stop.abort();
-    for (const resume of this.#onRoom.splice(0)) resume();
+    this.#paused.wakeAll();
   };
 
   /** Follows one address for the duration of the trace. A permanent refusal is reported once and ends it. */
@@ -299,7 +298,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
     onFailed: (error: unknown) => void,
   ): Promise<void> {
     const { signal } = this.#stop;
-    const backoff = new Backoff(50, 1_000, realRandom);
+    const backoff = new Backoff(DEFAULT_TIMING.heartbeatMs, DEFAULT_TIMING.backoffMsMax, realRandom);
     let told = '';
     while (!this.#isOver()) {
       const follower = new TraceFollower(address, { ...this.#options, signal });
@@ -317,13 +316,13 @@ export class MergedTrace implements AsyncIterable<Traced> {
           const { atMs, wallMs } = event;
           last = { follower, originMs: wallMs - atMs, atMs, nth: last?.atMs === atMs ? last.nth + 1 : 0 };
           if (this.#isNew(event.member, last)) this.#merger.push(event, realClock.now());
-          if (this.#merger.length >= WAITING_MAX) await this.#room();
+          if (this.#merger.length >= WAITING_MAX) await this.#paused.wait();
         }
       } catch (error) {
         const failed = asClientError(error, address);
         why = messageOf(failed);
         onFailed(failed);
-        if (!this.#isOver() && !worthRetrying(failed)) {
+        if (!this.#isOver() && !isTransient(failed)) {
           this.#options.onChange?.({ address, member, change: 'lost', why });
           return;
         }
@@ -350,11 +349,5 @@ export class MergedTrace implements AsyncIterable<Traced> {
 
   #isOver(): boolean {
     return this.#stop.signal.aborted;
-  }
-
-  #room(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onRoom.push(resolve);
-    });
   }
 }

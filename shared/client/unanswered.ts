@@ -1,11 +1,13 @@
 /** The proposals of a stream that have no answer yet, by their sequence numbers. */
 import { LIMITS } from '../base/limits.ts';
+import type { Proposals } from '../wire/gen/synod/v1/proposer.ts';
 import type { ClientError } from './errors.ts';
-import { BEHIND_OTHERS, StreamTurns } from './large-values.ts';
-import type { Lines } from './large-values.ts';
-import type { Refusals } from './refusals.ts';
-import { range } from './stream-messages.ts';
 import type { ProposalId, Proposed, StreamAnswer } from './types.ts';
+import { WINDOW_BYTES } from './window.ts';
+
+/** A message of proposals is complete with this many values or bytes. */
+const MESSAGE_VALUES = 500;
+const MESSAGE_BYTES = 256 * 1024;
 
 /** The caller that waits for one proposal. */
 export interface Waiter {
@@ -24,17 +26,13 @@ export class Unanswered {
   #next = 1;
   #floor = 0;
   #length = 0;
-  readonly #turns: StreamTurns;
-
-  /** `onTurn`: more may be `ready` now. */
-  constructor(largeValues: Lines | undefined, onTurn: () => void) {
-    this.#turns = new StreamTurns(largeValues, onTurn);
-  }
-
-  /** Why the next value is not `ready`, for people; empty if none waits for its turn. */
-  get whyWaiting(): string {
-    return this.#turns.isWaiting ? BEHIND_OTHERS : '';
-  }
+  #sent = 0;
+  /** Of the values up to `sent`. */
+  #sentBytes = 0;
+  /** Sequence numbers to send again on the current stream. */
+  readonly #again = new Set<number>();
+  /** The first refusal of a value that nobody waits for, with an outcome that covers all `count` of them. */
+  #refused: { readonly first: number; readonly count: number; readonly error: ClientError } | undefined;
 
   get length(): number {
     return this.#length;
@@ -50,6 +48,11 @@ export class Unanswered {
     return this.#floor;
   }
 
+  /** The greatest sequence number that was sent in this session. */
+  get sent(): number {
+    return this.#sent;
+  }
+
   add(value: Uint8Array): number {
     const sequence = this.#next++;
     this.#values[sequence % this.#values.length] = value;
@@ -62,14 +65,54 @@ export class Unanswered {
     return sequence > this.#floor ? this.#values[sequence % this.#values.length] : undefined;
   }
 
-  /** The numbers from `from` on, below `end`, up to a large value whose turn has not come. */
-  ready(from: number, end: number): number[] {
-    return this.#turns.ready(range(from, end), (sequence) => this.valueOf(sequence));
+  /** The numbers that were sent and have no answer, without those in `except`. */
+  inFlight(except: ReadonlySet<number>): number[] {
+    const all = Array.from({ length: Math.max(0, this.#sent - this.#floor) }, (_, at) => this.#floor + 1 + at);
+    return all.filter((each) => this.valueOf(each) !== undefined && !except.has(each));
   }
 
-  /** The numbers up to `last` that have no answer, without those in `except`. */
-  upTo(last: number, except: ReadonlySet<number>): number[] {
-    return range(this.#floor + 1, last + 1).filter((each) => this.valueOf(each) !== undefined && !except.has(each));
+  /** This one is sent again, if it was sent in this session. */
+  resend(sequence: number): void {
+    if (sequence <= this.#sent) this.#again.add(sequence);
+  }
+
+  /** On a new stream, all that is in flight is sent again. */
+  resendAll(except: ReadonlySet<number>): void {
+    this.#again.clear();
+    for (const sequence of this.inFlight(except)) this.#again.add(sequence);
+  }
+
+  /** In a new session, nothing was sent yet. */
+  unsend(): void {
+    this.#sent = this.#floor;
+    this.#sentBytes = 0;
+    this.#again.clear();
+  }
+
+  /** The next message: consecutive retries, or else new values below `end`, as far as the byte window allows. */
+  take(end: number): Omit<Proposals, 'progress'> | undefined {
+    const message = { firstSequence: 0, payloads: [] as Uint8Array[], acknowledged: this.#floor };
+    const { payloads } = message;
+    let bytes = 0;
+    /** False if the message is complete without this one. Those that have their answers are skipped. */
+    const add = (sequence: number): boolean => {
+      const value = this.valueOf(sequence);
+      if (value === undefined) return true;
+      bytes += value.length;
+      if (payloads.length === 0) message.firstSequence = sequence;
+      else if (sequence !== message.firstSequence + payloads.length) return false;
+      else if (bytes > MESSAGE_BYTES || payloads.length === MESSAGE_VALUES) return false;
+      payloads.push(value);
+      return true;
+    };
+    for (const sequence of this.#again) {
+      if (!add(sequence)) break;
+      this.#again.delete(sequence);
+    }
+    if (payloads.length > 0) return { ...message, retry: true };
+    while (this.#sent + 1 < Math.min(end, this.#next) && this.#sentBytes < WINDOW_BYTES && add(this.#sent + 1))
+      this.#sentBytes += this.valueOf(++this.#sent)?.length ?? 0;
+    return payloads.length > 0 ? { ...message, retry: false } : undefined;
   }
 
   wait(sequence: number, waiter: Waiter): void {
@@ -86,21 +129,21 @@ export class Unanswered {
 
   /** The proposal is answered. Returns who waits for it. */
   remove(sequence: number): Waiter | undefined {
+    if (sequence <= this.#sent) this.#sentBytes -= this.valueOf(sequence)?.length ?? 0;
     this.#values[sequence % this.#values.length] = undefined;
     this.#length--;
-    this.#turns.leave(sequence);
     while (this.#floor + 1 < this.#next && this.#values[(this.#floor + 1) % this.#values.length] === undefined)
       this.#floor++;
     return this.leave(sequence);
   }
 
-  /** Removes the proposals of an answer, and tells those who wait for them. A refusal that nobody waits for goes to `refusals`. */
-  settle(answer: StreamAnswer, refusals: Refusals, log: string, idOf: (sequence: number) => ProposalId): void {
+  /** Removes the proposals of an answer, and tells those who wait for them. */
+  settle(answer: StreamAnswer, log: string, idOf: (sequence: number) => ProposalId): void {
     const end = answer.firstSequence + answer.count;
     for (let sequence = answer.firstSequence; sequence < end; sequence++) {
       const waiter = this.remove(sequence);
       if (waiter === undefined) {
-        if (answer.kind === 'refused') refusals.add(sequence, answer.error);
+        if (answer.kind === 'refused') this.#addRefusal(sequence, answer.error);
         continue;
       }
       if (answer.kind === 'refused') waiter.reject(answer.error);
@@ -110,6 +153,20 @@ export class Unanswered {
         waiter.resolve({ log, id: idOf(sequence), slot, ballot, leader });
       }
     }
+  }
+
+  #addRefusal(sequence: number, newest: ClientError): void {
+    const { first = sequence, count = 0, error = newest } = this.#refused ?? {};
+    const all = newest.outcome === 'unknown' ? error.withOutcome('unknown') : error;
+    this.#refused = { first, count: count + 1, error: all };
+  }
+
+  /** For a writer who does not wait for each value: throws if any was refused. */
+  throwIfRefused(): void {
+    if (this.#refused === undefined) return;
+    const { first, count, error } = this.#refused;
+    const which = count === 1 ? `value ${first} was` : `${count} values from number ${first} on were`;
+    throw error.with({ message: `${which} refused: ${error.message}` });
   }
 
   /** Visits the ranges of [first, first + count) without an answer. The others were answered on an earlier stream. */

@@ -45,7 +45,7 @@ export function isDown(error: unknown): boolean {
   return (
     error instanceof ClientError &&
     error.refused &&
-    (error.cause === undefined || messageOf(error.cause).includes('ECONNREFUSED'))
+    (error.cause === undefined || error.reason === 'connection-refused')
   );
 }
 

@@ -1,5 +1,5 @@
 /** Turns what an operator wants into the configuration that would follow (R17). Nothing changes. */
-import { messageOf, SynodError } from '../base/errors.ts';
+import { hasReason, messageOf, SynodError } from '../base/errors.ts';
 import { idsOf, isSameChange, successorOf } from '../membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
 import { changeText } from '../membership/differences.ts';
@@ -97,7 +97,7 @@ async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Pro
         `what answers at ${place.address} is no acceptor: check the address of acceptor ${place.acceptor}`,
       );
     const why = messageOf(error);
-    const advice = why.includes(' is revoked')
+    const advice = hasReason(error, 'certificate-revoked')
       ? 'If its id is revoked, give the new acceptor another number; otherwise issue it a new certificate'
       : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl); if it runs there, try again';
     throw new SynodError('FAILED_PRECONDITION', `acceptor ${place.acceptor} does not answer (${why}). ${advice}`);

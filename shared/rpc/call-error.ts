@@ -1,10 +1,11 @@
 /** Errors as the caller of a member sees them: which address was called, where to call instead, and whether the call may have taken effect (R15). */
 import { SynodError, shortened } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
+import type { Reason } from '../base/reasons.ts';
 import { OUTCOME_TRAILER, errorOf } from '../wire/status.ts';
 import type { ReceivedStatus } from '../wire/status.ts';
 
-export interface ErrorPlace {
+export interface ErrorDetails {
   /** The address that was called; empty if none was. */
   readonly address?: string;
   /** host:port of the proposer to try instead. */
@@ -31,12 +32,12 @@ export class ClientError extends SynodError {
   /** Nobody answered in time. */
   readonly silent: boolean;
 
-  constructor(code: Code, message: string, outcome: Outcome, place: ErrorPlace = {}) {
-    super(code, message, outcome, place.cause);
-    this.address = place.address ?? '';
-    this.leader = place.leader;
-    this.unreachable = place.unreachable ?? false;
-    this.silent = place.silent ?? false;
+  constructor(code: Code, message: string, outcome: Outcome, details: ErrorDetails = {}) {
+    super(code, message, outcome, details.cause);
+    this.address = details.address ?? '';
+    this.leader = details.leader;
+    this.unreachable = details.unreachable ?? false;
+    this.silent = details.silent ?? false;
   }
 
   /** The connection was refused: nobody is there. Silence alone does not say so. */
@@ -46,43 +47,85 @@ export class ClientError extends SynodError {
 
   /** The same error with another outcome: that of all tries together. @internal */
   withOutcome(outcome: Outcome): ClientError {
-    if (this.outcome === outcome) return this;
+    return this.outcome === outcome ? this : this.with({ outcome });
+  }
+
+  /** An error that wraps this one, and is like it in all else. @internal */
+  with(other: { readonly code?: Code; readonly message?: string; readonly outcome?: Outcome }): ClientError {
+    const { code = this.code, message = this.message, outcome = this.outcome } = other;
     const { address, leader, unreachable, silent } = this;
-    return new ClientError(this.code, this.message, outcome, { address, leader, unreachable, silent, cause: this });
+    return new ClientError(code, message, outcome, { address, leader, unreachable, silent, cause: this });
   }
 }
 
-/** What grpc-js says of a call that it gave to no connection, because there was none to give it to. */
-const NOT_SENT = /^(No connection established|Name resolution failed|Failed to connect)/;
+/** What is known of the member that was called. */
+interface Callee {
+  readonly address: string;
+  readonly role: string;
+  readonly tlsSetting: string;
+}
 
-/** What it says of a call that waited for a connection until its deadline. */
-const NEVER_SENT = /waiting for name resolution|Waiting for LB pick/;
+/** What a status means that no member of ours has sent. Defaults: the code, the text and the outcome of the status. */
+interface Meaning extends Pick<ErrorDetails, 'unreachable' | 'silent'> {
+  readonly code?: Code;
+  readonly outcome?: Outcome;
+  readonly reason?: Reason;
+  readonly message?: (callee: Callee, text: string) => string;
+}
 
-/** What it says of a call that a server did not take, because it stops or has too many. */
-const REFUSED = 'Stream refused by server';
+const NOT_SENT: Meaning = { outcome: 'none', unreachable: true, message: whyNotSent };
+const BROKEN: Meaning = {
+  message: ({ address }, text) =>
+    `the call to ${address} broke off (${text}): the process there may have ended, or the network has failed`,
+};
+const OTHER_ROLE: Meaning = {
+  message: ({ address, role }, text) =>
+    `what answers at ${address} is not ${/^[aeiou]/.test(role) ? 'an' : 'a'} ${role} (${text})`,
+};
 
-/** What it says where the connection ended, and also where it gave the connection up because a ping had no answer in time. */
-const DROPPED = 'Connection dropped';
-
-/** What it says, as INTERNAL, where a server that had announced its stop resets the connection. */
-const RESET_AFTER_GOAWAY = 'Received RST_STREAM with code 0 ';
-
-/** What it says of a call that still waited for a connection when this process gave the attempt up. */
-const GIVEN_UP = 'Channel closed before call started';
-
-/** What it passes on from the socket, or from HTTP/2, where a call broke off. */
-const BROKEN = /^((read|write) E[A-Z]+$|Write (error|failed)|Received RST_STREAM)/;
-
-/** What a server of ours says of a method that it does not have (`shared/rpc/server/requests.ts`). Others say so without an outcome. */
-const NO_METHOD = 'there is no method ';
-
-/** What it says of a request that has no bytes: no other try would have. */
-const NO_BYTES = 'Request message serialization failure';
-
-/** What it says where it got a connection on which nobody speaks HTTP/2. */
-const NO_GRPC = /protocol error|parse error|PROTOCOL_ERROR/i;
-/** The fault in the middle of its text. A moment of time may follow, and how the name was resolved. */
-const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolution note/;
+/** grpc-js tells its failures apart only by their texts, which are read here and nowhere else. The first match counts. */
+const TRANSPORT: readonly (readonly [Code | 'any', RegExp, Meaning])[] = [
+  ['UNAVAILABLE', /^No connection established.*ECONNREFUSED/s, { ...NOT_SENT, reason: 'connection-refused' }],
+  ['UNAVAILABLE', /^No connection established.* is revoked/s, { ...NOT_SENT, reason: 'certificate-revoked' }],
+  ['UNAVAILABLE', /^(No connection established|Name resolution failed|Failed to connect)/, NOT_SENT],
+  [
+    'UNAVAILABLE',
+    /^Stream refused by server/,
+    {
+      outcome: 'none',
+      message: ({ address }) => `${address} takes no more calls now: it is stopping, or has too many`,
+    },
+  ],
+  [
+    'UNAVAILABLE',
+    /^Connection dropped$/,
+    {
+      message: ({ address }) =>
+        `the connection to ${address} ended, or a ping had no answer in time: one of its ends, or the network, is down or overloaded`,
+    },
+  ],
+  [
+    'UNAVAILABLE',
+    /^Channel closed before call started$/,
+    { message: ({ address }) => `the attempt to connect to ${address} was given up` },
+  ],
+  // A server that had announced its stop has reset the connection.
+  ['any', /^Received RST_STREAM with code 0 /, { ...BROKEN, code: 'UNAVAILABLE' }],
+  ['any', /^((read|write) E[A-Z]+$|Write (error|failed)|Received RST_STREAM)/, BROKEN],
+  [
+    'DEADLINE_EXCEEDED',
+    /waiting for name resolution|Waiting for LB pick/,
+    {
+      ...NOT_SENT,
+      code: 'UNAVAILABLE',
+      silent: true,
+      message: ({ address }) => `nobody answers at ${address}: no connection in time`,
+    },
+  ],
+  ['DEADLINE_EXCEEDED', /^/, { silent: true, message: ({ address }) => `${address} did not answer in time` }],
+  ['INTERNAL', /^Request message serialization failure/, { code: 'INVALID_ARGUMENT', outcome: 'none' }],
+  ['UNIMPLEMENTED', /^/, OTHER_ROLE],
+];
 
 /** The reader of statuses for a connection to this address, where a member of this role should be. */
 export function errorReader(
@@ -92,65 +135,19 @@ export function errorReader(
 ): (status: ReceivedStatus) => ClientError {
   return (status) => {
     const { error, leader } = errorOf(status);
-    if (error.code === 'UNAVAILABLE' && NOT_SENT.test(status.details))
-      return new ClientError('UNAVAILABLE', notSent(address, status.details, tlsSetting), 'none', {
-        address,
-        unreachable: true,
-        cause: error,
-      });
-    if (error.code === 'UNAVAILABLE' && status.details.startsWith(REFUSED))
-      return new ClientError(
-        'UNAVAILABLE',
-        `${address} takes no more calls now: it is stopping, or has too many`,
-        'none',
-        {
-          address,
-          cause: error,
-        },
-      );
-    if (error.code === 'UNAVAILABLE' && status.details === DROPPED)
-      return new ClientError(
-        error.code,
-        `the connection to ${address} ended, or a ping had no answer in time: one of its ends, or the network, is down or overloaded`,
-        error.outcome,
-        { address, cause: error },
-      );
-    if (error.code === 'UNAVAILABLE' && status.details === GIVEN_UP)
-      return new ClientError(error.code, `the attempt to connect to ${address} was given up`, error.outcome, {
-        address,
-        cause: error,
-      });
-    if (status.get(OUTCOME_TRAILER) === undefined && BROKEN.test(status.details))
-      return new ClientError(
-        status.details.startsWith(RESET_AFTER_GOAWAY) ? 'UNAVAILABLE' : error.code,
-        `the call to ${address} broke off (${error.message}): the process there may have ended, or the network has failed`,
-        error.outcome,
-        { address, cause: error },
-      );
-    if (error.code === 'DEADLINE_EXCEEDED' && NEVER_SENT.test(status.details))
-      return new ClientError('UNAVAILABLE', `nobody answers at ${address}: no connection in time`, 'none', {
-        address,
-        unreachable: true,
-        silent: true,
-        cause: error,
-      });
-    if (error.code === 'INTERNAL' && status.details.startsWith(NO_BYTES))
-      return new ClientError('INVALID_ARGUMENT', status.details, 'none', { address, cause: error });
-    const isOther = status.get(OUTCOME_TRAILER) === undefined || status.details.startsWith(NO_METHOD);
-    if (error.code === 'UNIMPLEMENTED' && isOther)
-      return new ClientError(error.code, `what answers at ${address} is not ${a(role)} (${status.details})`, 'none', {
-        address,
-        cause: error,
-      });
-    // A member's own refusal carries its outcome; a deadline without one was noticed here.
-    if (error.code === 'DEADLINE_EXCEEDED' && status.get(OUTCOME_TRAILER) === undefined)
-      return new ClientError(error.code, `${address} did not answer in time`, 'unknown', {
-        address,
-        silent: true,
-        cause: error,
-      });
-    return new ClientError(error.code, error.message, error.outcome, { address, leader, cause: error });
+    const meaning = meaningOf(status, error);
+    const { code = error.code, outcome = error.outcome, reason = error.reason, message, ...details } = meaning;
+    const text = message?.({ address, role, tlsSetting }, error.message) ?? error.message;
+    return new ClientError(code, text, outcome, { ...details, address, leader, cause: error }).because(reason);
   };
+}
+
+function meaningOf(status: ReceivedStatus, { code }: SynodError): Meaning {
+  // The transport of our server says this, and knows no reasons.
+  if (code === 'UNIMPLEMENTED' && status.details.startsWith('there is no method ')) return OTHER_ROLE;
+  // Only a member's own refusal states an outcome.
+  if (status.get(OUTCOME_TRAILER) !== undefined) return {};
+  return TRANSPORT.find(([of, text]) => (of === code || of === 'any') && text.test(status.details))?.[2] ?? {};
 }
 
 /** Adds the address that was `called` to errors about connecting. With TLS, it is not the one that people have configured. */
@@ -161,18 +158,17 @@ export function namingPort(
   return (status) => {
     const error = read(status);
     if (!(error instanceof ClientError) || !error.refused) return error;
-    const { code, message, outcome, address, cause } = error;
-    return new ClientError(code, `${message} (with TLS, members call it at ${called})`, outcome, {
-      address,
-      unreachable: true,
-      cause,
-    });
+    return error.with({ message: `${error.message} (with TLS, members call it at ${called})` });
   };
 }
 
-function notSent(address: string, details: string, tlsSetting: string): string {
+/** The fault in the middle of a text of grpc-js. A moment of time may follow, and how the name was resolved. */
+const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolution note/;
+
+/** Puts what grpc-js, Node and OpenSSL say of a failed connection into words for an operator. */
+function whyNotSent({ address, tlsSetting }: Callee, details: string): string {
   if (details.includes('ECONNREFUSED')) return `nobody answers at ${address}: the connection is refused`;
-  if (NO_GRPC.test(details))
+  if (/protocol error|parse error|PROTOCOL_ERROR/i.test(details))
     return `what listens at ${address} does not speak gRPC: is it a member's HTTP port, or another program's?`;
   const [, last = details] = LAST_ERROR.exec(details) ?? [];
   if (/alert protocol version|unsupported protocol/.test(details))
@@ -186,8 +182,4 @@ function notSent(address: string, details: string, tlsSetting: string): string {
   // There is no error where the other end closed the connection.
   if (last === 'null') return `nobody answers at ${address}: the connection ended`;
   return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})? If TLS is set, see that server's warnings` : shortened(last, 200)}`;
-}
-
-function a(noun: string): string {
-  return `${/^[aeiou]/.test(noun) ? 'an' : 'a'} ${noun}`;
 }

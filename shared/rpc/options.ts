@@ -11,6 +11,8 @@ export interface ChannelTuning {
   readonly receiveWindowBytes?: number;
   /** How long the peer may answer nothing before the connection is given up. Milliseconds. Default 1,000. */
   readonly silenceMsMax?: number;
+  /** `rare`: within what etcd allows by default, which is a ping in 5 s, and none without a call. Default `frequent`. */
+  readonly pings?: 'frequent' | 'rare';
 }
 
 /**
@@ -23,9 +25,9 @@ export const FOR_VALUES: ChannelTuning = { receiveWindowBytes: 2 * 1024 * 1024, 
 export function channelOptions(tuning: ChannelTuning): ChannelOptions {
   return {
     // A peer that is stopped or cut off is noticed within a second and `silenceMsMax`, on idle connections too.
-    'grpc.keepalive_time_ms': 1_000,
+    'grpc.keepalive_time_ms': tuning.pings === 'rare' ? 6_000 : 1_000,
     'grpc.keepalive_timeout_ms': tuning.silenceMsMax ?? 1_000,
-    'grpc.keepalive_permit_without_calls': 1,
+    'grpc.keepalive_permit_without_calls': tuning.pings === 'rare' ? 0 : 1,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 1_000,
     // A proxy named in the environment is for the web, not for the cluster.

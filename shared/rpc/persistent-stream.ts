@@ -144,7 +144,9 @@ export class PersistentStream<Message, Req, Res> {
     });
     stream.on('error', (error: ServiceError) => {
       writer.close();
-      if (current()) this.#onBroken(connection.errorOf(error), error.message.includes('ECONNREFUSED'));
+      if (!current()) return;
+      const cause = connection.errorOf(error);
+      this.#onBroken(cause, cause.reason === 'connection-refused');
     });
     stream.on('end', () => {
       writer.close();

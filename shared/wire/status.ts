@@ -9,7 +9,7 @@ import { reasonOf } from '../base/reasons.ts';
 
 /** `none` or `unknown`. */
 export const OUTCOME_TRAILER = 'synod-outcome';
-/** One of `REASONS`, if the error has one. */
+/** A `Reason`, if the error has one. */
 export const REASON_TRAILER = 'synod-reason';
 /** host:port of the proposer to try instead. */
 export const LEADER_TRAILER = 'synod-leader';

@@ -408,7 +408,8 @@ async function imported(names: readonly string[], onRead: (request: RangeRequest
 
 test('a key whose value cannot be read at the source is named', async () => {
   const { code, out } = await imported(['large'], ({ keysOnly }) => {
-    if (!keysOnly) throw new ClientError('INVALID_ARGUMENT', 'request is too large', 'none');
+    if (!keysOnly)
+      throw new ClientError('INVALID_ARGUMENT', 'request is too large', 'none').because('message-too-large');
   });
   expect([code, out.at(-1)]).toEqual([1, '- key large: its value is too large']);
 });
@@ -416,7 +417,8 @@ test('a key whose value cannot be read at the source is named', async () => {
 test('an import begins again after a compaction at the source', async () => {
   let reads = 0;
   const { code } = await imported(['a', 'b'], () => {
-    if (reads++ === 0) throw new ClientError('OUT_OF_RANGE', 'required revision has been compacted', 'none');
+    if (reads++ === 0)
+      throw new ClientError('OUT_OF_RANGE', 'required revision has been compacted', 'none').because('compacted');
   });
   expect([code, await keysOf(store)]).toEqual([0, ['a', 'b']]);
 });

@@ -281,7 +281,11 @@ describe('a client with an address of another store that has users', () => {
     await put();
     // Only a login reads as nobody.
     const logins = [store, other].map(({ served }) => jest.spyOn(served, 'lookAsNobody'));
-    if (isLoggedOut) root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
+    if (isLoggedOut)
+      root.recover(
+        new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none').because('token-expired'),
+        store.address,
+      );
     root.skip();
     expect((await put()).header?.clusterId).toBe(store.served.identity.cluster);
     // Negative control: its own store does get the password.
@@ -299,7 +303,10 @@ describe('a client with an address of another store that has users', () => {
       setImmediate(() => stream.emit('error', { code: 14, details: 'bad gateway', metadata: new Metadata() }));
       return stream as never;
     });
-    root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
+    root.recover(
+      new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none').because('token-expired'),
+      store.address,
+    );
     await put();
     // A proxy that holds streams must leave time for the login.
     expect(bidi.mock.calls.map(([, tuning]) => tuning?.timeoutMs)).toEqual([LONG_MS / 3]);
@@ -526,7 +533,7 @@ describe('a consumer', () => {
     await commitNext();
     const refusal = { code: 'FAILED_PRECONDITION', message: expect.stringContaining('consumers/jobs/c') };
     await expect(next(consumer('c', 'b').entries)).rejects.toMatchObject(refusal);
-    const absent = new ClientError('NOT_FOUND', 'there is no log', 'none');
+    const absent = new ClientError('NOT_FOUND', 'there is no log', 'none').because('no-such-log');
     await expect(next(consumer('c', 'a', absent).entries)).rejects.toMatchObject(refusal);
     const ended = new ClientError('NOT_FOUND', 'log "jobs" was ended', 'none');
     await expect(next(consumer('c', 'a', ended).entries)).rejects.toBe(ended);

@@ -1,5 +1,5 @@
 /** `synodctl demo …`: shows Paxos on a running cluster, and explains what its members do. */
-import { sleep } from '../../../shared/client/retry.ts';
+import { sleep } from '../../../shared/base/retry.ts';
 import { memberName } from '../../../shared/client/trace.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { checkCluster, DEMOS, playDemo } from '../../../shared/ops/demo/demos.ts';

@@ -1,5 +1,5 @@
 /** `synodctl kv lock`, `kv elect` and `kv lease`: what ends with the process that holds it, or soon after. */
-import { messageOf } from '../../../shared/base/errors.ts';
+import { hasReason, messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -77,7 +77,7 @@ export async function elect(
   if (text === undefined) {
     const { kv } = await withStore(place, (client) =>
       client.call(ElectionService.leader, { name: election }, { repeatable: true }).catch((error: unknown) => {
-        if (error instanceof ClientError && error.message === 'election: no leader') return { kv: undefined };
+        if (hasReason(error, 'no-election-leader')) return { kv: undefined };
         throw error;
       }),
     );

@@ -1,4 +1,5 @@
 /** `synodctl kv get`, `put`, `del`, `txn`, `watch`, `compact` and `alarm`: the keys of a store, for people without etcdctl. */
+import { hasReason } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -163,8 +164,7 @@ export async function compactStore(
       await changeBy(io, client, () => client.call(KVService.compact, { revision: BigInt(first), physical: false }));
     } catch (error) {
       // No more than those are left, as after the last run on an idle store.
-      const isDone = error instanceof ClientError && error.message.startsWith('required revision has been compacted');
-      if (isDone && fixed === undefined) return undefined;
+      if (hasReason(error, 'compacted') && fixed === undefined) return undefined;
       throw error;
     }
     return first;

@@ -1,4 +1,5 @@
 /** `synodctl snapshot save` and `restore`, and `synodctl import`: a whole store to a file, from a file, and from a running etcd. */
+import { hasReason } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { OK } from '../context.ts';
 import { EXIT, nothingDone, PartialError } from '../exit.ts';
@@ -82,8 +83,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
         try {
           return report(await copyFrom(from, client, how, target), target);
         } catch (error) {
-          const isCompacted = error instanceof ClientError && error.message.includes('revision has been compacted');
-          if (!isCompacted || tries === TRIES_MAX) throw error;
+          if (!hasReason(error, 'compacted') || tries === TRIES_MAX) throw error;
           io.err('the source has compacted this revision meanwhile: beginning again with its newest one');
         }
     }),
@@ -134,7 +134,7 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
   };
   const tls = Object.keys(files).length === 0 ? undefined : files;
   const place = { ...parseStore(from, '--from', tls), tlsSetting: '--from-tls-ca' };
-  return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS };
+  return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS, mayBeEtcd: true };
 }
 
 function report(copied: Copied, { io, json }: StoreContext): number {

@@ -1,5 +1,5 @@
 /** `synodctl top`: the whole cluster at work, drawn again every second. */
-import { sleep } from '../../../shared/client/retry.ts';
+import { sleep } from '../../../shared/base/retry.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { OK, contextOf, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';

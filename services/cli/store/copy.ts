@@ -1,8 +1,7 @@
 /** Brings a state from any source into a store. A source is its records, in the order of proto/synod/store/v1/snapshot.proto. */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { hasReason, messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import { isRefusal } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ROOT } from '../../../shared/kv/rights.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
@@ -68,7 +67,7 @@ export async function copy(
       throw new PartialError(`${messageOf(error)}. To go on, run the same again with --replace`, EXIT.unknown);
     const isUnknown = isPublishing && !(error instanceof SynodError && error.outcome === 'none');
     if (io.signal.aborted) throw isUnknown ? new PartialError(INTERRUPTED, EXIT.unknown) : nothingDone();
-    throw isRefusal(error, 'the store has keys') ? notEmpty(context) : error;
+    throw hasReason(error, 'store-not-empty') ? notEmpty(context) : error;
   } finally {
     ended?.();
   }

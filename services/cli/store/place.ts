@@ -34,5 +34,12 @@ async function placeOf(options: StoreOptions, io: Io): Promise<StorePlace> {
   const user = parseUser(options.user, '--user', io.env);
   const found = await findStore(options, tls, io);
   const own = tls ?? (await operateStore(found.addresses, givenSecret({}, io.env)));
-  return { failFast: true, user, timeoutMs: timeoutOf(options), addresses: found.addresses, tls: own ?? found.tls };
+  return {
+    failFast: true,
+    mayBeEtcd: true,
+    user,
+    timeoutMs: timeoutOf(options),
+    addresses: found.addresses,
+    tls: own ?? found.tls,
+  };
 }

@@ -2,12 +2,12 @@
  * The way back. etcd's API cannot install a state, so it gets ordinary writes, while its clients are stopped. None is sent twice: the first
  * one that fails ends the copy, and the next run writes what is still missing.
  */
+import { hasReason } from '../../../shared/base/errors.ts';
 import { randomBytes } from 'node:crypto';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import { isRefusal } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
 import { renewLeases } from '../../../shared/client/store/renewals.ts';
@@ -123,12 +123,12 @@ export class EtcdWriter implements Target {
     if (lease === undefined) return;
     this.#leases.delete(idKey(lease.id));
     const granting = this.#client.call(Lease.leaseGrant, { ID: lease.id, TTL: lease.grantedTtl });
-    if (!(await isNew(granting, 'lease'))) await renewLeases(this.#client, [lease.id], this.#client.timeoutMs);
+    if (!(await isNew(granting))) await renewLeases(this.#client, [lease.id], this.#client.timeoutMs);
   }
 
   async #writeRole({ name: bytes, keyPermission }: Role): Promise<void> {
     const name = decodeText(bytes);
-    await isNew(this.#client.call(Auth.roleAdd, { name }), 'role name');
+    await isNew(this.#client.call(Auth.roleAdd, { name }));
     // Root may do everything, whatever its permissions are.
     if (name === ROOT) return;
     const wanted = new Set(keyPermission.map(rangeOf));
@@ -156,7 +156,7 @@ export class EtcdWriter implements Target {
     // Nobody knows it.
     const password = noPassword ? '' : randomBytes(32).toString('base64url');
     const request = { name, password, hashedPassword: '', options: { noPassword } };
-    return isNew(this.#client.call(Auth.userAdd, request), 'user name');
+    return isNew(this.#client.call(Auth.userAdd, request));
   }
 
   async #enableLogin(password: string): Promise<void> {
@@ -171,12 +171,12 @@ function putOf({ key, value, lease }: KeyValue): rpc.PutRequest {
   return rpc.PutRequest.create({ key, value, lease });
 }
 
-async function isNew(adding: Promise<unknown>, what: 'lease' | 'role name' | 'user name'): Promise<boolean> {
+async function isNew(adding: Promise<unknown>): Promise<boolean> {
   try {
     await adding;
     return true;
   } catch (error) {
-    if (isRefusal(error, `${what} already exists`)) return false;
+    if (hasReason(error, 'already-exists')) return false;
     throw error;
   }
 }

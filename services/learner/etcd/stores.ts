@@ -8,7 +8,6 @@ import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
-import { isAddressMissing } from '../../../shared/rpc/bind-error.ts';
 import { hostPortText } from '../../../shared/process/config/values.ts';
 import type { HostPort } from '../../../shared/process/config/values.ts';
 import { storeLog, storeNumber } from '../../../shared/kv/log.ts';
@@ -96,7 +95,7 @@ export class Stores {
       await this.#default.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
         // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later, so a supervisor should start the learner again.
-        if (error.code === 'FAILED_PRECONDITION' || isAddressMissing(error))
+        if (error.code === 'FAILED_PRECONDITION' || error.reason === 'address-missing')
           throw new SynodError('UNAVAILABLE', error.message, 'none', error);
       });
     }

@@ -4,7 +4,6 @@ import type { CallTuning, Connection } from '../../rpc/connection.ts';
 import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
-import { isOtherStore } from './refusals.ts';
 
 /** Its range is empty, so no watch comes of it. */
 const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEnd: Uint8Array.of(1) });
@@ -19,7 +18,7 @@ export async function headerWithoutLogin(connection: Connection, tuning: Tuning)
   try {
     return await headerOfWatch(connection, tuning);
   } catch (error) {
-    if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
+    if (!(error instanceof ClientError) || error.reason === 'other-store') throw error;
     if (tuning.signal.aborted) throw closedError('none');
     return undefined;
   }

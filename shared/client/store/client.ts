@@ -1,8 +1,10 @@
 /** Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that say what is wrong. */
 import { setMaxListeners } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
-import { realClock, realRandom } from '../../process/clock.ts';
-import { Backoff } from '../../base/backoff.ts';
+import { realClock } from '../../process/clock.ts';
+import { hasReason } from '../../base/errors.ts';
+import { retry } from '../../base/retry.ts';
+import type { Failure, RetryOptions } from '../../base/retry.ts';
 import { securedBy } from '../tls.ts';
 import { connect } from '../../rpc/connection.ts';
 import type { CallTuning, Connection } from '../../rpc/connection.ts';
@@ -10,27 +12,17 @@ import { FOR_VALUES } from '../../rpc/options.ts';
 import type { Method } from '../../rpc/methods.ts';
 import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
-import { ClientError, closedError, isOtherRole } from '../errors.ts';
+import { ClientError, asClientError, closedError, isOtherRole } from '../errors.ts';
+import { Failures } from '../failures.ts';
 import { Link } from '../link.ts';
-import { reserveAfter, sleep } from '../retry.ts';
+import { callBackoff } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
-import { waitWithin } from '../waiters.ts';
+import { within } from '../waiting.ts';
 import { Checks, headerWithoutLogin } from './checks.ts';
-import {
-  asUnsent,
-  Failures,
-  isAway,
-  isLoggedOut,
-  isOtherStore,
-  mayPass,
-  OtherStore,
-  readerOf,
-  Strangers,
-  withHint,
-} from './refusals.ts';
-import type { Advice } from './refusals.ts';
+import { asUnsent, isAway, isLoggedOut, mayPass, readerOf, OtherStores, withHint } from './errors.ts';
+import type { Advice } from './errors.ts';
 import { Silence } from './silence.ts';
 
 export interface StorePlace extends Advice {
@@ -48,15 +40,12 @@ export interface StorePlace extends Advice {
   readonly attemptMs?: number;
   /** For `persist`: a call with a time limit ends as soon as every address refuses the connection. Default false. */
   readonly failFast?: boolean;
+  /** The store may be a real etcd, which ends a connection that pings as often as ours do. Default false. */
+  readonly mayBeEtcd?: boolean;
 }
 
 /** How a call is made again and again. Its `timeoutMs` may be Infinity. */
-export interface Persistence extends CallOptions {
-  /**
-   * `none`: what an attempt without an answer may have done does not matter, as with a read. `repeatable`: it matters, and a further attempt
-   * does no harm. `once`: after such an attempt there is no other one.
-   */
-  readonly effect: 'none' | 'repeatable' | 'once';
+export interface Persistence extends CallOptions, Pick<RetryOptions, 'effect'> {
   /** Milliseconds. Default: that of the place, which also doubles while all addresses are too late. */
   readonly attemptMs?: number;
 }
@@ -78,7 +67,6 @@ export interface StoreCall {
 /** How long an address may take to accept a connection. Milliseconds. */
 const CONNECT_MS = 2_000;
 const ATTEMPT_MS = 2_000;
-const DOUBLINGS_MAX = 3;
 /** No read before a first write begins later than this in its call. Milliseconds. */
 const READS_MS_MAX = 10_000;
 /** With this, a learner that is cut off from the cluster refuses `MemberList`, and ends a watch, which would otherwise hear nothing. */
@@ -99,7 +87,7 @@ export class StoreClient {
   readonly #lastWords = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist`, or the read before it, has succeeded. */
   readonly #answered = new Set<string>();
-  readonly #strangers = new Strangers();
+  readonly #otherStores = new OtherStores();
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
@@ -181,31 +169,30 @@ export class StoreClient {
    * Unlike `persist`, it sets no time limit: it is for downloads, and for callers that retry by themselves. It rejects with the last error, or
    * with an earlier answer if the last address is down. The outcome covers all tries.
    */
-  async using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
-    let hasLoggedInAgain = false;
+  using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
+    let connection: Connection | undefined;
+    let logins = 0;
     let answered: ClientError | undefined;
-    let outcome: Outcome = 'none';
-    for (let tries = 1; ;) {
-      let connection: Connection | undefined;
-      try {
-        connection = await this.connection();
-        return await run(connection);
-      } catch (error) {
-        if (!(error instanceof ClientError)) throw error;
-        if (isLoggedOut(error) && !hasLoggedInAgain && this.#place.user !== undefined) {
-          hasLoggedInAgain = true;
-          this.#token = undefined;
-          continue;
-        }
-        if (error.outcome === 'unknown') outcome = 'unknown';
-        this.failed(error, connection);
-        const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
-        const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
-        if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address))
-          throw (error.unreachable ? (answered ?? error) : error).withOutcome(outcome);
-        if (!error.silent && this.#links.get(error.address)?.connection.isUp === true) answered = error;
-      }
-    }
+    const next = (error: Error, attempts: number): 'now' | 'never' => {
+      if (!(error instanceof ClientError)) return 'never';
+      if (isLoggedOut(error) && logins++ === 0 && this.recover(error, error.address)) return 'now';
+      this.failed(error, connection);
+      const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
+      const isElsewhere = isUnsent || (repeatable && isAway(error));
+      if (!isElsewhere || attempts - logins >= this.#addresses.length || !this.recover(error, error.address))
+        return 'never';
+      if (!error.silent && this.#links.get(error.address)?.connection.isUp === true) answered = error;
+      return 'now';
+    };
+    const errorOf = ({ last, outcome }: Failure): Error => {
+      if (!(last instanceof ClientError)) return last ?? closedError(outcome);
+      return (last.unreachable ? (answered ?? last) : last).withOutcome(outcome);
+    };
+    return retry({ clock: realClock, backoff: callBackoff(), effect: 'repeatable', next, errorOf }, async () => {
+      connection = undefined;
+      connection = await this.connection();
+      return run(connection);
+    });
   }
 
   /** One request, until it is answered. See `persist`. */
@@ -239,52 +226,56 @@ export class StoreClient {
     return said;
   }
 
-  async #persist<T>(how: Persistence & { readonly signal: AbortSignal }, attempt: Attempt<T>): Promise<T> {
+  #persist<T>(how: Persistence & { readonly signal: AbortSignal }, attempt: Attempt<T>): Promise<T> {
     const { signal, effect, timeoutMs = this.#place.timeoutMs } = how;
-    const [start, end] = [performance.now(), performance.now() + timeoutMs];
-    const backoff = new Backoff(10, 500, realRandom);
-    let outcome: Outcome = 'none';
-    const failures = new Failures();
-    for (let tries = 1; ; tries++) {
-      const size = Math.max(1, this.#addresses.length);
-      const usualMs =
-        (this.#place.attemptMs ?? ATTEMPT_MS) * 2 ** Math.min(Math.floor(failures.late / size), DOUBLINGS_MAX);
-      const limit = (ms = how.attemptMs ?? usualMs): number => Math.max(1, Math.min(ms, end - performance.now()));
-      const [began, isCutShort] = [performance.now(), limit() < Math.min(how.attemptMs ?? usualMs, timeoutMs) / 2];
+    const call = { began: performance.now(), timeoutMs };
+    const upTo = (ms: number): number => Math.max(1, Math.min(ms, call.began + timeoutMs - performance.now()));
+    const failures = new Failures(() => this.#addresses.length);
+    let when: 'now' | 'later' | 'never' = 'never';
+    const options: RetryOptions = {
+      clock: realClock,
+      backoff: callBackoff(),
+      effect,
+      signal,
+      timeoutMs,
+      next: () => when,
+      reserveMs: (attempts) => (effect === 'once' ? failures.reserveMs(attempts) : 0),
+      errorOf: ({ why, last, outcome }) => {
+        if (why === 'aborted') return givenUp(signal, outcome);
+        const error = asClientError(last, '');
+        return why === 'late' ? this.#late(failures.cause ?? error, timeoutMs, outcome) : error.withOutcome(outcome);
+      },
+    };
+    return retry(options, async ({ number, outcome }) => {
+      const attemptMs = how.attemptMs ?? failures.attemptMs(this.#place.attemptMs ?? ATTEMPT_MS);
+      const isCutShort = upTo(attemptMs) < Math.min(attemptMs, timeoutMs) / 2;
+      const [began, size] = [performance.now(), this.#addresses.length];
       let [address, isSent] = [this.#addresses[this.#at], false];
-      let reason: ClientError;
       let connection: Connection | undefined;
       try {
-        connection = await this.#reach(limit(), signal);
+        connection = await this.#reach(upTo(attemptMs), signal);
         address = connection.address;
         if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(address))
-          await this.#requireQuorum(connection, { began: start, timeoutMs }, { timeoutMs: limit(), signal });
+          await this.#requireQuorum(connection, call, { timeoutMs: upTo(attemptMs), signal });
         isSent = true;
-        const answer = await attempt(
-          connection,
-          { timeoutMs: effect === 'once' ? limit(Infinity) : limit(), signal },
-          outcome,
-        );
+        const tuning = { timeoutMs: upTo(effect === 'once' ? Infinity : attemptMs), signal };
+        const answer = await attempt(connection, tuning, outcome);
         this.heard(connection, answer, effect === 'none' ? 'none' : 'unknown');
         this.#answered.add(address);
         return answer;
-      } catch (error) {
-        if (!(error instanceof ClientError)) throw error;
-        if (isSent && effect !== 'none' && error.outcome === 'unknown') outcome = 'unknown';
-        if (signal.aborted) throw givenUp(signal, outcome);
-        this.failed(error, connection);
-        if (!this.recover(error, address) || (effect === 'once' && outcome === 'unknown'))
-          throw error.withOutcome(outcome);
-        reason = failures.add(error, { tookMs: isSent ? performance.now() - began : 0, isCutShort }, size);
-        const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
-        if (isHasty && failures.refused >= size) throw error.withOutcome(outcome);
+      } catch (thrown) {
+        const error = asClientError(thrown, address ?? '');
+        if (!signal.aborted) {
+          failures.add(error, { connection, tookMs: isSent ? performance.now() - began : 0, isCutShort });
+          const isHasty = this.closed.aborted || (this.#place.failFast === true && timeoutMs < Infinity);
+          const isHopeless = isHasty && failures.isNobodyThere;
+          this.failed(error, connection);
+          when = !this.recover(error, address) || isHopeless ? 'never' : number < size ? 'now' : 'later';
+        }
+        // What fails before the request itself has changed nothing.
+        throw isSent ? error : error.withOutcome('none');
       }
-      const waitMs = tries < size ? 0 : backoff.next();
-      const reserveMs =
-        effect === 'once' ? reserveAfter(failures.refusalMs, tries, Math.max(size, this.#addresses.length)) : 0;
-      if (performance.now() + waitMs + reserveMs >= end) throw this.#timeIsOver(reason, timeoutMs, outcome);
-      await sleep(realClock, waitMs, signal);
-    }
+    });
   }
 
   /**
@@ -305,7 +296,7 @@ export class StoreClient {
     this.#answered.add(connection.address);
   }
 
-  #timeIsOver(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
+  #late(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
     const { address, unreachable } = last;
     const limit = `${Math.max(0, Math.round(timeoutMs))} ms (${this.#place.timeoutName ?? '--timeout'})`;
     const code = unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED';
@@ -330,7 +321,7 @@ export class StoreClient {
           silent: true,
         },
       );
-    const connection = await waitWithin({ ms, late, signal }, (over) => Promise.race([this.connection(), over]));
+    const connection = await within({ timeout: { ms, error: late }, signal }, () => this.connection());
     if (signal.aborted) throw givenUp(signal, 'none');
     return connection;
   }
@@ -341,7 +332,7 @@ export class StoreClient {
       this.#token = undefined;
       return true;
     }
-    if (isOtherStore(error)) return this.#strangers.mayPass(error, this.#place.timeoutMs);
+    if (error.reason === 'other-store') return this.#otherStores.mayPass(error, this.#place.timeoutMs);
     if (!mayPass(error)) return false;
     this.skip(address ?? '');
     return true;
@@ -349,10 +340,11 @@ export class StoreClient {
 
   /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
   failed(error: ClientError, used?: Connection): void {
-    if (used !== undefined) this.#leaveIfStranger(error, used);
-    this.#strangers.failed();
+    if (used !== undefined) this.#leaveOtherStore(error, used);
+    this.#otherStores.failed();
     // Its own store is there, although it cannot serve now.
-    if (used !== undefined && !isOtherStore(error) && !error.silent && !error.unreachable) this.#strangers.clear();
+    if (used !== undefined && error.reason !== 'other-store' && !error.silent && !error.unreachable)
+      this.#otherStores.clear();
     const connection = used ?? this.#links.get(error.address)?.connection;
     if (connection === undefined) return;
     this.#onlyLink(connection)?.leaveAfter(error, connection);
@@ -368,9 +360,9 @@ export class StoreClient {
     return this.#first !== undefined && !mayPass(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
   }
 
-  #leaveIfStranger(error: unknown, connection: Connection): void {
-    if (!(error instanceof ClientError) || !isOtherStore(error)) return;
-    this.#strangers.add(connection, this.#addresses);
+  #leaveOtherStore(error: unknown, connection: Connection): void {
+    if (!(error instanceof ClientError) || error.reason !== 'other-store') return;
+    this.#otherStores.add(connection, this.#addresses);
     this.#onlyLink(connection)?.turnFrom(connection);
     this.skip(connection.address);
   }
@@ -390,7 +382,7 @@ export class StoreClient {
   /** A connection that stands, logged in. */
   async connection(): Promise<Connection> {
     const { find, timeoutMs } = this.#place;
-    this.#strangers.attempting();
+    this.#otherStores.attempting();
     if (this.#addresses.length === 0 && find !== undefined) {
       this.#finding ??= find().finally(() => (this.#finding = undefined));
       [this.#addresses, this.#at] = [await this.#finding, 0];
@@ -410,7 +402,7 @@ export class StoreClient {
       this.#token ??= await this.#logIn(connection);
       if (addresses.length > 1 || this.#first !== undefined) await this.#checks.pass(connection);
     } catch (error) {
-      this.#leaveIfStranger(error, connection);
+      this.#leaveOtherStore(error, connection);
       // Another store may refuse this client without naming itself.
       if (error instanceof ClientError && this.#mayBeOtherStore(error)) this.skip(address);
       throw error;
@@ -427,6 +419,7 @@ export class StoreClient {
   #open(address: string): Connection {
     return connect(address, {
       ...FOR_VALUES,
+      pings: this.#place.mayBeEtcd === true ? 'rare' : 'frequent',
       fromStatus: readerOf(address, this.#place),
       secured: securedBy(this.#place.tls, 'learner'),
       metadata: () => this.#metadata(),
@@ -478,9 +471,9 @@ export class StoreClient {
   heard(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
     const { address } = connection;
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;
-    if (store === undefined) return this.#strangers.clear();
+    if (store === undefined) return this.#otherStores.clear();
     const first = (this.#first ??= { address, store });
-    if (store === first.store) return this.#strangers.clear();
+    if (store === first.store) return this.#otherStores.clear();
     // The next call checks this connection again before it sends anything.
     this.#checks.forget(connection);
     this.#checksWithoutLogin.forget(connection);
@@ -488,7 +481,7 @@ export class StoreClient {
       first.address === address
         ? `another store answers at ${address} than before, with other revisions and tokens: if the cluster was made anew, connect again`
         : `${first.address} and ${address} are not the same store: name one of them, or connect again if the cluster was made anew`;
-    throw new OtherStore('FAILED_PRECONDITION', why, outcome, { address });
+    throw new ClientError('FAILED_PRECONDITION', why, outcome, { address }).because('other-store');
   }
 
   async #logIn(connection: Connection): Promise<string> {
@@ -498,7 +491,7 @@ export class StoreClient {
     try {
       return (await connection.unary(AuthService.authenticate, user, { timeoutMs, signal: this.#ended.signal })).token;
     } catch (error) {
-      if (error instanceof ClientError && error.message === 'authentication is not enabled') return '';
+      if (hasReason(error, 'auth-disabled')) return '';
       throw error;
     }
   }
@@ -518,10 +511,6 @@ export async function withStore<T>(place: StorePlace, run: (client: StoreClient)
   } finally {
     await client.end();
   }
-}
-
-export function isRefusal(error: unknown, refusal: string): boolean {
-  return error instanceof ClientError && error.message === refusal;
 }
 
 const NO_STORE =

@@ -1,4 +1,5 @@
 /** A reader of a log whose position is a key of the store. A commit moves it by compare-and-set, together with the effects of the entries. */
+import { hasReason } from '../../base/errors.ts';
 import { newId } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../wire/gen-store/etcd/rpc.ts';
@@ -141,7 +142,7 @@ export class StoredConsumer implements Consumer {
       // The entry is trimmed, or the log has stopped. If that matters, the subscription says so.
       if (error instanceof ClientError && ['OUT_OF_RANGE', 'FAILED_PRECONDITION'].includes(error.code)) return;
       // A log that was ended is NOT_FOUND, too.
-      if (!(error instanceof ClientError) || !error.message.startsWith('there is no log')) throw error;
+      if (!hasReason(error, 'no-such-log')) throw error;
     }
     throw new ClientError(
       'FAILED_PRECONDITION',

@@ -3,13 +3,12 @@ import { setMaxListeners } from 'node:events';
 import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
 import { KVService, LeaseService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
-import { sleep } from '../retry.ts';
+import { sleep } from '../../base/retry.ts';
 import { givenUp } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
-import { waitWithin } from '../waiters.ts';
+import { within } from '../waiting.ts';
 import { renewOn } from './renewals.ts';
 import type { Persistence, StoreClient } from './client.ts';
-import { isOtherStore } from './refusals.ts';
 
 /** Renewals in the time that a lease lives. */
 const RENEWALS = 3;
@@ -85,7 +84,7 @@ export class HeldLease {
   async release({ signal, timeoutMs }: CallOptions = {}): Promise<void> {
     this.#stop(new ClientError('CANCELLED', 'it was released', 'none'));
     const released = (this.#released ??= this.#revoke(timeoutMs));
-    await waitWithin({ signal }, (over) => Promise.race([released, over])).catch((error: unknown) => {
+    await within({ signal }, () => released).catch((error: unknown) => {
       if (signal?.aborted !== true) throw error;
     });
   }
@@ -123,7 +122,7 @@ export class HeldLease {
         if (!(error instanceof ClientError)) throw error;
         if (this.isLost) return;
         // The client now reaches only another store, where others can take the same lock.
-        if (isOtherStore(error)) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
+        if (error.reason === 'other-store') this.#hasEnded(`the lease cannot be renewed (${error.message})`);
         // Whatever one learner refuses, the lease lives until its time is over.
         else this.#client.skip();
         dueAt = performance.now() + NOTICE * this.#ttlMs;

@@ -1,6 +1,6 @@
 /** Ranges of keys, read page by page at one revision: however many there are, only a page is in memory. */
-import { ClientError } from '../errors.ts';
 import { after } from '../../base/bytes.ts';
+import { hasReason } from '../../base/errors.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../wire/gen-store/etcd/rpc.ts';
@@ -117,6 +117,5 @@ export function nameOf(key: Uint8Array): string {
 }
 
 export function isTooLarge(error: unknown): boolean {
-  // For a message of gRPC, or for the memory of a learner.
-  return error instanceof ClientError && /larger than max|^request is too large/.test(error.message);
+  return hasReason(error, 'message-too-large');
 }

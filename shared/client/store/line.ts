@@ -2,6 +2,7 @@
  * Locks and elections, as etcd has them: everybody writes the key `NAME/LEASE`, and it is the turn of the key that was made first. The client
  * waits by itself, without the Lock service, so that it keeps its place when a learner goes away.
  */
+import { hasReason } from '../../base/errors.ts';
 import { realClock } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import {
@@ -14,7 +15,6 @@ import type { RequestOp } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
-import { isRefusal } from './client.ts';
 import type { Persistence, StoreClient } from './client.ts';
 import { HeldLease } from './held.ts';
 import { spanOf } from './keys.ts';
@@ -98,7 +98,7 @@ async function waitInLine(
     }
   } catch (error) {
     if (signal?.aborted === true) throw givenUp(signal, 'none');
-    if (!client.closed.aborted && (lease.isLost || isRefusal(error, 'requested lease not found'))) return undefined;
+    if (!client.closed.aborted && (lease.isLost || hasReason(error, 'no-such-lease'))) return undefined;
     throw error;
   } finally {
     cancel?.();

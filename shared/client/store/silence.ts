@@ -2,11 +2,12 @@
  * Finds a silent learner before pings do. They wait 10 s, because on a slow link their answers come behind large values. A small call has
  * the same trouble, so a client whose call was only late leaves the matter to the pings for a while: each move begins a revision anew.
  */
+import { isTransient } from '../../base/retry.ts';
 import { realClock } from '../../process/clock.ts';
 import type { Connection } from '../../rpc/connection.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
-import { ClientError, worthRetrying } from '../errors.ts';
+import { ClientError } from '../errors.ts';
 
 /** After so long without an answer, an address counts as silent. Milliseconds. */
 export const SILENT_MS = 2_000;
@@ -57,7 +58,7 @@ export class Silence {
             end(true);
           },
           (error: unknown) => {
-            end(error instanceof ClientError && !worthRetrying(error));
+            end(error instanceof ClientError && !isTransient(error));
           },
         );
     });

@@ -1,18 +1,20 @@
 /** The changes of keys, as they come or as they are still stored. */
+import { hasReason } from '../../base/errors.ts';
+import { sleep } from '../../base/retry.ts';
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { realClock } from '../../process/clock.ts';
 import type { Connection } from '../../rpc/connection.ts';
-import { ClientError, CompactedError, isStoppedThere, messagesOf } from '../errors.ts';
-import { sleep } from '../retry.ts';
+import { ClientError, CompactedError, messagesOf } from '../errors.ts';
+import { callBackoff } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { Event } from '../../wire/gen-store/etcd/kv.ts';
 import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { WatchRequest, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
-import { waitWithin } from '../waiters.ts';
+import { within } from '../waiting.ts';
 import { WITH_LEADER } from './client.ts';
 import type { StoreClient } from './client.ts';
 import type { Span } from './keys.ts';
-import { isOtherStore } from './refusals.ts';
+import { endedWatchError } from './errors.ts';
 
 export interface WatchOptions {
   /** 0: from now on. */
@@ -28,8 +30,6 @@ const ASK_MS = 200;
 const ASK_IDLE_MS = 2_000;
 /** If no answer has come so long after such a question, the connection is checked. Milliseconds. */
 const DOUBT_MS = 500;
-/** Until a watch that broke begins again. Milliseconds. */
-const AGAIN_MS = 100;
 /** Each watch is a stream, and a connection carries 1,024. With all of them taken, renewals and calls would wait for ever (R14). */
 export const WATCHES_MAX = 400;
 const TOO_MANY = `this client has ${String(WATCHES_MAX)} watches open (the limit), and each waiter for a lock has one: watch a prefix instead of many keys, or use a second client`;
@@ -51,6 +51,7 @@ export async function* follow(
   watches.set(client, count + 1);
   const over = linkedTo(options.signal, client.closed);
   const { signal } = over;
+  const backoff = callBackoff();
   let { from } = options;
   try {
     // The time limit runs from the loss of a watch: an idle one hears nothing, however long it is served.
@@ -58,6 +59,8 @@ export async function* follow(
       try {
         for await (const { created, events, header } of watch(client, span, { from, signal })) {
           lostAt = undefined;
+          // A learner may end a watch right after it has created it.
+          if (!created) backoff.reset();
           const upTo = events.at(-1)?.kv?.modRevision ?? header?.revision ?? 0n;
           // The answer to the creation names the present revision, before the earlier changes are told.
           if (created ? from === 0n : upTo >= from) from = upTo + 1n;
@@ -68,7 +71,7 @@ export async function* follow(
         lostAt ??= performance.now();
         const isOver = performance.now() - lostAt > (options.lostMsMax ?? Infinity);
         if (!(error instanceof ClientError) || !client.recover(error, error.address) || isOver) throw error;
-        await sleep(realClock, AGAIN_MS, signal);
+        await sleep(realClock, backoff.next(), signal);
       }
     }
     throw givenUp(signal, 'none');
@@ -106,12 +109,10 @@ export async function* watch(
   span: Span,
   { from, until, signal }: WatchOptions,
 ): AsyncGenerator<WatchResponse, void, undefined> {
-  const connection = await waitWithin({ signal }, (over) => Promise.race([client.connection(), over])).catch(
-    (error: unknown) => {
-      if (error instanceof ClientError) client.failed(error);
-      throw error;
-    },
-  );
+  const connection = await within({ signal }, () => client.connection()).catch((error: unknown) => {
+    if (error instanceof ClientError) client.failed(error);
+    throw error;
+  });
   const stream: ClientDuplexStream<WatchRequest, WatchResponse> = connection.bidi(WatchService.watch, {
     headers: WITH_LEADER,
   });
@@ -134,8 +135,7 @@ export async function* watch(
       asking.onAnswer();
       client.heard(connection, response);
       if (response.compactRevision > 0n) throw new CompactedError(Number(response.compactRevision));
-      if (response.canceled)
-        throw new ClientError('FAILED_PRECONDITION', `the store ended the watch: ${response.cancelReason}`, 'none');
+      if (response.canceled) throw endedWatchError(response.cancelReason);
       // No progress can be told of a revision that is half sent.
       if (response.events.length === 0 && events.length > 0) continue;
       events = events.concat(response.events);
@@ -150,7 +150,7 @@ export async function* watch(
     throw new ClientError('UNAVAILABLE', `${address} ended the watch`, 'none', { address });
   } catch (error) {
     if (signal.aborted) return;
-    if (error instanceof ClientError && (isStoppedThere(error) || isOtherStore(error)))
+    if (error instanceof ClientError && hasReason(error, 'log-stopped', 'other-store'))
       client.failed(error, connection);
     throw error;
   } finally {

@@ -4,7 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
-import { worthRetrying, errorReader } from '../../client/errors.ts';
+import { isTransient } from '../../base/retry.ts';
+import { errorReader } from '../../client/errors.ts';
 import { clientHeader } from '../../client/client.ts';
 import { ClientError } from '../../client/index.ts';
 import type { TlsFiles } from '../../client/index.ts';
@@ -195,7 +196,7 @@ export class Acceptors {
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         last = last?.outcome === 'unknown' ? error.withOutcome('unknown') : error;
-        if (!worthRetrying(error) || this.#options.signal?.aborted === true) break;
+        if (!isTransient(error) || this.#options.signal?.aborted === true) break;
       }
     }
     throw last as ClientError;

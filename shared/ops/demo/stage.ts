@@ -6,7 +6,7 @@ import { memberShort, mergeTraces } from '../../client/trace.ts';
 import type { FaultAction, FaultDirection } from '../../client/faults.ts';
 import type { SynodClient } from '../../client/index.ts';
 import type { MergedTrace, Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
-import { sleep } from '../../client/retry.ts';
+import { sleep } from '../../base/retry.ts';
 import { realClock } from '../../process/clock.ts';
 import { gather } from '../gather.ts';
 import type { Member } from '../gather.ts';

@@ -13,13 +13,12 @@ import { Link, TURN_EVERY_MS } from '../../../shared/client/link.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
-import { OtherStore } from '../../../shared/client/store/refusals.ts';
 import { Silence } from '../../../shared/client/store/silence.ts';
 import { connect, Connection } from '../../../shared/rpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { deadAddress } from './fakes.ts';
+import { deadAddress, limitsOf } from './fakes.ts';
 
 const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'only here' });
 const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });
@@ -34,9 +33,16 @@ async function call(error: SynodError, bad: number, reads = true, addresses = ['
     queueMicrotask(callback);
     return () => undefined;
   };
-  const limits = { timeoutMs: 5_000, attemptMs: 500, timeoutName: 'timeoutMs', failFast: false };
+  const limits = limitsOf(5_000, 500);
   const end = await withRetries(
-    { routes, log: 'a', ...limits, reads, isOnce: !reads, clock: { now: () => now, after }, connect: async () => {} },
+    {
+      routes,
+      log: 'a',
+      ...limits,
+      effect: reads ? 'none' : 'once',
+      clock: { now: () => now, after },
+      connect: async () => {},
+    },
     ({ connection }) => (used.add(connection).size > bad ? Promise.resolve('answered') : Promise.reject(error)),
   ).catch((thrown: unknown) => (thrown as SynodError).code);
   routes.close();
@@ -47,7 +53,10 @@ async function call(error: SynodError, bad: number, reads = true, addresses = ['
 
 test('a read and a command are repeated over a new connection if their log is stopped at this learner', async () => {
   expect(await call(STOPPED, 2)).toEqual(['answered', 3]);
-  expect(await call(new SynodError('UNAVAILABLE', STOPPED.message), 2, false)).toEqual(['answered', 3]);
+  expect(await call(new SynodError('UNAVAILABLE', STOPPED.message).because('log-stopped'), 2, false)).toEqual([
+    'answered',
+    3,
+  ]);
 });
 
 test('so is a read of a log of which this learner lacks values', async () => {
@@ -122,7 +131,7 @@ test.each(['they end', 'the client closes'])(
     const tuning = { timeoutMs: 600_000, signal: abort.signal };
     const other = first.unary(ClusterService.memberList, { linearizable: true }, tuning).catch(() => undefined);
     cleanups.push(() => abort.abort());
-    routes.callFailed('a', first, new ClientError('UNAVAILABLE', STOPPED.message, 'none'));
+    routes.callFailed('a', first, new ClientError('UNAVAILABLE', STOPPED.message, 'none').because('log-stopped'));
     await new Promise(setImmediate);
     expect([routes.pick('a') === first, first.isClosed]).toEqual([false, false]);
     if (until === 'they end') {
@@ -140,8 +149,10 @@ test.each(['learner', 'proposer'])(
     cleanups.push(() => routes.close());
     const first = routes.pick('a');
     await first.connects(600_000);
-    const limits = { timeoutMs: 600_000, attemptMs: 500, timeoutName: 'timeoutMs', failFast: false };
-    const refusal = new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none');
+    const limits = limitsOf(600_000, 500);
+    const refusal = new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none').because(
+      'other-cluster',
+    );
     await expect(withRetries({ routes, log: 'a', ...limits }, () => Promise.reject(refusal))).rejects.toBe(refusal);
     expect(routes.pick('a')).not.toBe(first);
   },
@@ -150,9 +161,9 @@ test.each(['learner', 'proposer'])(
 test('after a command with outcome unknown, the next one goes to another learner', async () => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
   cleanups.push(() => routes.close());
-  const limits = { timeoutMs: 600_000, attemptMs: 500, timeoutName: 'timeoutMs', failFast: false };
+  const limits = limitsOf(600_000, 500);
   const once = jest.fn(() => Promise.reject(SILENCE));
-  const command = withRetries({ routes, log: 'a', ...limits, isOnce: true, connect: async () => {} }, once);
+  const command = withRetries({ routes, log: 'a', ...limits, effect: 'once' as const, connect: async () => {} }, once);
   await expect(command).rejects.toMatchObject({ outcome: 'unknown' });
   expect([once.mock.calls.length, routes.pick('a').address]).toEqual([1, '127.0.0.1:2']);
 });
@@ -160,13 +171,16 @@ test('after a command with outcome unknown, the next one goes to another learner
 describe("a store's client with one address", () => {
   test('connects anew if its log is stopped at this learner', async () => {
     const { client, connection, address } = await storeClient();
-    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address }));
+    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address }).because('log-stopped'));
     expect(connection.isUp).toBe(false);
   });
 
   test('makes new calls over another connection if this one leads to another store', async () => {
     const { client, connection, address } = await storeClient();
-    client.failed(new OtherStore('FAILED_PRECONDITION', 'another', 'none', { address }), connection);
+    client.failed(
+      new ClientError('FAILED_PRECONDITION', 'another', 'none', { address }).because('other-store'),
+      connection,
+    );
     expect(await standing(client)).not.toBe(connection);
   });
 
@@ -179,7 +193,9 @@ describe("a store's client with one address", () => {
     for (const error of errors) client.failed(error);
     expect(errors.map((error) => client.recover(error, address))).toEqual([true, true]);
     // It may have taken effect there.
-    expect(client.recover(new OtherStore('FAILED_PRECONDITION', 'another', 'unknown'), address)).toBe(false);
+    expect(
+      client.recover(new ClientError('FAILED_PRECONDITION', 'another', 'unknown').because('other-store'), address),
+    ).toBe(false);
     const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + client.timeoutMs);
     cleanups.push(() => now.mockRestore());
     expect(client.recover(errors[0]!, address)).toBe(false);
@@ -193,7 +209,10 @@ describe("a store's client with one address", () => {
     const { client, connection } = await storeClient();
     client.failed(SILENCE, connection);
     const used = await standing(client);
-    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address: used.address }), connection);
+    client.failed(
+      new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address: used.address }).because('log-stopped'),
+      connection,
+    );
     expect([used.isUp, (await standing(client)) === used]).toEqual([true, true]);
   });
 
@@ -201,7 +220,7 @@ describe("a store's client with one address", () => {
     const { client, connection, address } = await storeClient();
     const tuning = { timeoutMs: 600_000, signal: client.closed };
     connection.unary(ClusterService.memberList, { linearizable: true }, tuning).catch(() => undefined);
-    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address }));
+    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address }).because('log-stopped'));
     expect([connection.isUp, (await standing(client)) === connection]).toEqual([true, false]);
   });
 
@@ -273,7 +292,9 @@ describe("a store's client with one address", () => {
 
   test('keeps its connection after other refusals (negative control)', async () => {
     const { client, connection, address } = await storeClient();
-    const error = new ClientError('RESOURCE_EXHAUSTED', 'too many requests', 'none', { address });
+    const error = new ClientError('RESOURCE_EXHAUSTED', 'too many requests', 'none', { address }).because(
+      'too-many-requests',
+    );
     await expect(client.using(() => Promise.reject(error))).rejects.toThrow('too many requests');
     expect(await standing(client)).toBe(connection);
   });

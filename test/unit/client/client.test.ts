@@ -5,7 +5,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { clientHeader, connectMember } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
 import type { ClientError, ClientOptions, Proposed, SynodClient } from '../../../shared/client/index.ts';
 import { Routes } from '../../../shared/client/routes.ts';
@@ -65,32 +64,27 @@ async function afterFaultsAtBoth(fault: FakeProposer['faults'][number]): Promise
 }
 
 describe('a burst of calls', () => {
-  test("sends 1 MiB of one log's values of up to 64 KiB at once, and a small value does not wait for them", async () => {
+  test('sends 8 MiB of values at once, and a small value does not wait for them', async () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
     await synod.propose('a', 'first');
     one.silent = true;
-    for (let i = 0; i < 40; i++) void failure(synod.propose('a', Buffer.alloc(64 * 1024)));
+    for (let i = 0; i < 40; i++) void failure(synod.propose('a', Buffer.alloc(512 * 1024)));
     await until(() => one.requests.length > 16);
     one.silent = false;
     await synod.propose('a', 'small');
     expect(one.requests).toHaveLength(1 + 16 + 1);
   });
 
-  test.each([
-    ['to two logs that are refused lets a large value for another log pass', RESOURCE_EXHAUSTED, true],
-    ['control: keeps its turns while the proposer is unavailable, which holds for all logs', UNAVAILABLE, false],
-  ])('%s', async (_, code, passes) => {
+  test('to two logs that are refused lets a large value for another log pass', async () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
-    const value = Buffer.alloc(64 * 1024);
-    for (const name of ['a', 'b', 'sound']) await synod.propose(name, 'first');
-    for (const name of ['a', 'b']) one.faultsOfLogs.set(name, { code, outcome: 'none' });
-    const refused = Array.from({ length: 32 }, (_, i) => synod.propose(i % 2 === 0 ? 'a' : 'b', value));
-    const sound = synod.propose('sound', value);
-    await until(() => one.requests.length > 4 * refused.length);
-    const sent = one.requests.filter((request) => request.log === 'sound').length - 1;
+    const value = Buffer.alloc(512 * 1024);
+    for (const name of ['a', 'b', 'healthy']) await synod.propose(name, 'first');
+    for (const name of ['a', 'b']) one.faultsOfLogs.set(name, { code: RESOURCE_EXHAUSTED, outcome: 'none' });
+    const refused = Array.from({ length: 20 }, (_, i) => synod.propose(i % 2 === 0 ? 'a' : 'b', value));
+    await synod.propose('healthy', value);
     one.faultsOfLogs.clear();
-    await Promise.all([...refused, sound]);
-    expect([sent, log.values.length]).toEqual([passes ? 1 : 0, 3 + 32 + 1]);
+    await Promise.all(refused);
+    expect(log.values).toHaveLength(3 + 20 + 1);
   });
 
   test('opens 64 sessions at once, and the others after them', async () => {
@@ -451,27 +445,17 @@ describe('a stream of proposals', () => {
     expect(log.texts()).toEqual(values.map(String));
   });
 
-  test('takes turns with the others of its client for large values, and has at most half of their room', async () => {
-    const sentAtOnce = async (count: number, each: number, bytes: number): Promise<number> => {
-      const synod = client();
-      const streams = Array.from({ length: count }, () => synod.proposeStream('a'));
-      await Promise.all(streams.map((stream) => stream.opened()));
-      one.silent = two.silent = true;
-      const values = Array.from({ length: each }, () => Buffer.alloc(bytes));
-      const errors = streams.flatMap((stream) => values.map((value) => failure(stream.propose(value))));
-      await nextTurn();
-      synod.close();
-      one.silent = two.silent = false;
-      return (await Promise.all(errors)).filter(({ outcome }) => outcome === 'unknown').length;
-    };
-    expect(await sentAtOnce(12, 1, 1024 * 1024)).toBe(8);
-    expect(await sentAtOnce(1, 12, 1024 * 1024)).toBe(4);
-    expect(await sentAtOnce(40, 1, 64 * 1024)).toBe(32);
-    // The control: smaller values of one stream do not wait for each other.
-    expect(await sentAtOnce(1, 40, 64 * 1024)).toBe(40);
+  test('has at most 8 MiB under way', async () => {
+    const stream = client({ attemptMs: 60_000 }).proposeStream('a');
+    await stream.opened();
+    one.silent = two.silent = true;
+    const errors = Array.from({ length: 12 }, () => failure(stream.propose(Buffer.alloc(1024 * 1024))));
+    await nextTurn();
+    stream.close();
+    expect((await Promise.all(errors)).filter(({ outcome }) => outcome === 'unknown')).toHaveLength(8);
   });
 
-  test('whose large values waited has them chosen in order, also in a new session, and gives their room back', async () => {
+  test('whose large values waited has them chosen in order, also in a new session', async () => {
     stopClock();
     const synod = client();
     const values = Array.from({ length: 12 }, (_, i) => Buffer.alloc(i % 3 === 0 ? 1 : 1024 * 1024, i));

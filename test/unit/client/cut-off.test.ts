@@ -5,9 +5,8 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { LOCAL_READ_ADVICE } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
-import { OtherStore } from '../../../shared/client/store/refusals.ts';
 import { HeldLease } from '../../../shared/client/store/held.ts';
-import { withHint } from '../../../shared/client/store/refusals.ts';
+import { withHint } from '../../../shared/client/store/errors.ts';
 import { Connection } from '../../../shared/rpc/connection.ts';
 import {
   ClusterService,
@@ -123,7 +122,7 @@ test.each([
 ])('after an address has refused the check of its store, the next call %s', async (_, { knowsStore, user }, next) => {
   const addresses = [await learner(true), await learner(true)];
   const client = new StoreClient({ addresses, tls: undefined, user, timeoutMs: 60_000 });
-  const refusal = new ClientError('INVALID_ARGUMENT', 'user name is empty', 'none');
+  const refusal = new ClientError('INVALID_ARGUMENT', 'user name is empty', 'none').because('user-required');
   const answer = { header: { clusterId: 1n }, token: 't' };
   const calls = jest.spyOn(Connection.prototype, 'unary').mockRejectedValueOnce(refusal).mockResolvedValue(answer);
   cleanups.push(
@@ -141,7 +140,9 @@ test.each([
 ])('a lease %s', async (_, refusal, isLost) => {
   const client = clientOf([]);
   const persist = jest.spyOn(client, 'persist').mockResolvedValueOnce({ ID: 1n, TTL: 60n }).mockResolvedValue([60]);
-  persist.mockRejectedValueOnce(new (isLost ? OtherStore : ClientError)('FAILED_PRECONDITION', refusal, 'none'));
+  persist.mockRejectedValueOnce(
+    new ClientError('FAILED_PRECONDITION', refusal, 'none').because(isLost ? 'other-store' : 'permission-denied'),
+  );
   jest.spyOn(client, 'lastWord').mockResolvedValue(true);
   jest.useFakeTimers({ now: 0 });
   cleanups.push(() => jest.useRealTimers());

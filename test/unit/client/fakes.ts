@@ -4,6 +4,7 @@ import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUna
 import { ANY_SESSION } from '../../../shared/client/lookout.ts';
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
+import type { Reason } from '../../../shared/base/reasons.ts';
 import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type {
@@ -94,6 +95,7 @@ export class FakeLog {
 export interface Fault {
   readonly code: number;
   readonly outcome: Outcome;
+  readonly reason?: Reason;
   readonly message?: string;
   /** The value is chosen all the same. */
   readonly afterwards?: boolean;
@@ -376,7 +378,7 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
           stream.sendMetadata(headers);
           if (![fake.cluster, ''].includes(stream.request.header?.cluster ?? '')) {
             const message = `the message is for cluster "${stream.request.header?.cluster ?? ''}", and this is "${fake.cluster}"`;
-            stream.emit('error', statusOf({ code: 9, outcome: 'none', message }));
+            stream.emit('error', statusOf({ code: 9, outcome: 'none', message, reason: 'other-cluster' }));
             return;
           }
         }
@@ -439,11 +441,13 @@ export async function fakeAcceptor(
 function statusOf({
   code,
   outcome,
+  reason,
   message,
   leader,
 }: Fault): Error & { code: number; details: string; metadata: Metadata } {
   const metadata = new Metadata();
   metadata.set('synod-outcome', outcome);
+  if (reason !== undefined) metadata.set('synod-reason', reason);
   if (leader !== undefined) metadata.set('synod-leader', leader);
   return Object.assign(new Error('planted'), { code, details: message ?? 'planted', metadata });
 }
@@ -466,4 +470,10 @@ export function deadAddress(): string {
 
 function shown(client: Uint8Array): Buffer {
   return Buffer.from(idOfClient(client), 'hex');
+}
+
+/** The limits of a call that may be repeated, for `withRetries`. */
+export function limitsOf(leftMs: number, attemptMs: number) {
+  const deadline = { leftMs, signal: undefined, text: `${leftMs} ms (timeoutMs)` };
+  return { deadline, attemptMs, failFast: false, effect: 'repeatable' } as const;
 }

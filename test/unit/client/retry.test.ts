@@ -1,12 +1,15 @@
 /** Goal: what a call that ran out of time says is the newest reason that anybody gave. Method: a clock that the tries drive. */
 import { expect, jest, test } from '@jest/globals';
-import { Misses } from '../../../shared/client/misses.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
+import { Permit } from '../../../shared/base/budget.ts';
+import { ClientError, abortedError } from '../../../shared/client/errors.ts';
+import { Failures } from '../../../shared/client/failures.ts';
+import { OutOfTime } from '../../../shared/client/waiting.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
-import { OtherStore, Strangers } from '../../../shared/client/store/refusals.ts';
+import { OtherStores } from '../../../shared/client/store/errors.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
+import { limitsOf } from './fakes.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';
 const ADDRESS = '127.0.0.1:1';
@@ -31,10 +34,7 @@ async function ends(
     {
       routes,
       log: 'a',
-      timeoutMs: 120,
-      attemptMs: 20,
-      failFast: false,
-      timeoutName: 'timeoutMs',
+      ...limitsOf(120, 20),
       clock,
       random: { next: () => 0.5 },
       connect: () => Promise.resolve(),
@@ -68,20 +68,18 @@ test('after the deadline the reason that a proposer gave is told, though the las
 });
 
 test.each([
-  ['whose time ends', 'DEADLINE_EXCEEDED', /last: the journals are full$/],
-  ['that is aborted', 'CANCELLED', /./],
-])('a call %s while it gives way is not sent again, and keeps its outcome', async (_, code, message) => {
-  const [routes, abort] = [new Routes('proposer', [ADDRESS], 0), new AbortController()];
-  const giveWay = (): Promise<boolean> => {
-    if (code === 'CANCELLED') abort.abort();
-    return Promise.resolve(false);
-  };
+  ['whose time ends', new OutOfTime('DEADLINE_EXCEEDED', 'no permit', 'none'), /last: the journals are full$/],
+  ['that is aborted', abortedError('none'), /./],
+])('a call %s while it waits for a permit is not sent again, and keeps its outcome', async (_, end, message) => {
+  const routes = new Routes('proposer', [ADDRESS], 0);
+  const release = jest.fn();
+  const admit = jest.fn(() => Promise.reject<Permit>(end)).mockResolvedValueOnce(new Permit(1, release));
   const once = jest.fn(() => Promise.reject(new ClientError('RESOURCE_EXHAUSTED', 'the journals are full', 'unknown')));
-  const times = { timeoutMs: 60_000, attemptMs: 60_000, timeoutName: 'timeoutMs', failFast: false };
-  const options = { ...times, routes, log: 'a', connect: () => Promise.resolve(), signal: abort.signal, giveWay };
+  const options = { ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve(), admit };
   const error = await withRetries(options, once).catch((thrown: unknown) => thrown as ClientError);
   routes.close();
-  expect([error.code, error.outcome, once.mock.calls.length]).toEqual([code, 'unknown', 1]);
+  expect([error.code, error.outcome]).toEqual([end.code, 'unknown']);
+  expect([once.mock.calls.length, release.mock.calls.length]).toEqual([1, 1]);
   expect(error.message).toMatch(message);
 });
 
@@ -97,9 +95,15 @@ async function cutShort(share: number, code: ClientError['code']): Promise<strin
     },
   };
   const routes = new Routes('proposer', [ADDRESS], 0);
-  const options = { routes, log: 'a', timeoutMs: 1_000, wholeMs: 1_500, attemptMs: 500, failFast: false };
+  const options = { routes, log: 'a', ...limitsOf(1_000, 500) };
   const call = withRetries(
-    { ...options, timeoutName: '--timeout', clock, random: { next: () => 0 }, connect: () => Promise.resolve() },
+    {
+      ...options,
+      deadline: { ...options.deadline, text: '1500 ms (--timeout)' },
+      clock,
+      random: { next: () => 0 },
+      connect: () => Promise.resolve(),
+    },
     ({ timeoutMs }) => {
       now += timeoutMs * share;
       const text = `not chosen within ${timeoutMs} ms`;
@@ -147,19 +151,22 @@ test.each([
       ...{
         routes,
         log: 'a',
-        timeoutMs: 600_000,
-        attemptMs: 500,
-        failFast: false,
-        timeoutName: '--timeout',
-        reads: true,
+        ...limitsOf(600_000, 500),
+        effect: 'none' as const,
       },
       connect: () => Promise.resolve(),
     },
     ({ connection: { address } }) => {
       if (address === stopped?.address)
-        return Promise.reject(new ClientError('FAILED_PRECONDITION', STOPPED, 'none', { address }));
+        return Promise.reject(
+          new ClientError('FAILED_PRECONDITION', STOPPED, 'none', { address }).because('log-stopped'),
+        );
       if (missed++ > 0) return Promise.resolve('found');
-      return Promise.reject(new ClientError('UNAVAILABLE', said, 'none', { address, ...how }));
+      return Promise.reject(
+        new ClientError('UNAVAILABLE', said, 'none', { address, ...how }).because(
+          said === STOPPED ? 'log-stopped' : undefined,
+        ),
+      );
     },
   );
   expect(await read.catch((error: unknown) => (error as Error).message)).toBe(expected);
@@ -172,7 +179,7 @@ test('a read is refused once every learner was asked, because a log may be stopp
   const ask = (reads: boolean, stopped: number): Promise<string> =>
     withRetries(
       {
-        ...{ routes, log: 'a', timeoutMs: 1_000, attemptMs: 500, failFast: false, timeoutName: '--timeout', reads },
+        ...{ routes, log: 'a', ...limitsOf(1_000, 500), effect: reads ? ('none' as const) : ('repeatable' as const) },
         connect: () => Promise.resolve(),
       },
       ({ connection: { address } }) => {
@@ -198,7 +205,7 @@ test('a call whose proposers are all gone from the list says what its earlier at
   const routes = new Routes('proposer', ['127.0.0.1:1'], 0);
   const call = withRetries(
     {
-      ...{ routes, log: 'a', timeoutMs: 1_000, attemptMs: 500, failFast: false, timeoutName: '--timeout' },
+      ...{ routes, log: 'a', ...limitsOf(1_000, 500) },
       connect: () => Promise.resolve(),
     },
     ({ connection: { address } }) => {
@@ -219,7 +226,7 @@ test('attempts get more time once every proposer was too late, so a slow cluster
   };
   await withRetries(
     {
-      ...{ routes, log: 'a', timeoutMs: 60_000, attemptMs: 100, failFast: false, timeoutName: '--timeout' },
+      ...{ routes, log: 'a', ...limitsOf(60_000, 100) },
       clock: { now: () => 0, after },
       connect: () => Promise.resolve(),
     },
@@ -252,11 +259,8 @@ test.each([
       ...{
         routes,
         log: 'a',
-        timeoutMs: 5_000,
-        attemptMs: 500,
-        failFast: false,
-        timeoutName: 'timeoutMs',
-        isOnce: true,
+        ...limitsOf(5_000, 500),
+        effect: 'once' as const,
       },
       clock: { now: () => now, after },
       connect: () => Promise.resolve(),
@@ -264,7 +268,11 @@ test.each([
     ({ connection: { address } }) => {
       if (now >= goesOnAt) return Promise.resolve({ slot: 3 });
       const text = address === ADDRESS ? STOPPED : other;
-      return Promise.reject(new ClientError('UNAVAILABLE', text, 'none', { address, unreachable: text === 'down' }));
+      return Promise.reject(
+        new ClientError('UNAVAILABLE', text, 'none', { address, unreachable: text === 'down' }).because(
+          text === STOPPED ? 'log-stopped' : undefined,
+        ),
+      );
     },
   ).catch((error: unknown) => error);
   routes.close();
@@ -284,12 +292,14 @@ test.each([
     return () => undefined;
   };
   const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
-  const times = { timeoutMs: 60_000, attemptMs: 20, timeoutName: 'timeoutMs', clock: { now: () => now, after } };
+  const times = { ...limitsOf(60_000, 20), clock: { now: () => now, after } };
   const call = withRetries(
-    { routes, log: 'a', ...times, failFast: false, random: { next: () => 0.5 }, connect: () => Promise.resolve() },
+    { routes, log: 'a', ...times, random: { next: () => 0.5 }, connect: () => Promise.resolve() },
     ({ connection: { address } }) => {
       if (address !== ADDRESS)
-        return Promise.reject(new ClientError('FAILED_PRECONDITION', FOREIGN, 'none', { address }));
+        return Promise.reject(
+          new ClientError('FAILED_PRECONDITION', FOREIGN, 'none', { address }).because('other-cluster'),
+        );
       if (++tries >= backAt) return Promise.resolve('done');
       return Promise.reject(new ClientError('UNAVAILABLE', 'refused', 'none', { address, unreachable: true }));
     },
@@ -304,22 +314,18 @@ test('the error of the stopped log of limits says what that means for other logs
   expect(said('orders')).not.toContain('trimmed');
 });
 
-test.each<[ClientError['code'], string, boolean]>([
-  ['PERMISSION_DENIED', 'the caller sent another secret than this member has', true],
-  [
-    'PERMISSION_DENIED',
-    'the message names learner 1 as its sender, and comes from a client without a credential',
-    true,
-  ],
-  ['FAILED_PRECONDITION', 'the message is for configuration 1, and this is 2', true],
-  ['PERMISSION_DENIED', 'only an operator may call this', false],
-])('after %s "%s" at one of two addresses, the other one is tried: %s', (code, message, isTried) => {
-  const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
-  const [misses, error] = [new Misses(routes), new ClientError(code, message, 'none')];
-  misses.add(routes.pick('a'), error);
-  routes.close();
-  expect(misses.mayPass(error)).toBe(isTried);
-});
+test.each([
+  ['PERMISSION_DENIED', 'other-secret', true],
+  ['FAILED_PRECONDITION', 'other-cluster', true],
+  ['PERMISSION_DENIED', undefined, false],
+] as const)(
+  'after %s with the reason %s at one of two addresses, the other one is tried: %s',
+  (code, reason, isTried) => {
+    const [failures, error] = [new Failures(() => 2), new ClientError(code, 'refused', 'none').because(reason)];
+    failures.add(error, {});
+    expect(failures.mayPass(error)).toBe(isTried);
+  },
+);
 
 test.each([3, 4])('the answer of a member is the cause although another one is down, after %i tries', async (last) => {
   let [now, tries] = [0, 0];
@@ -328,8 +334,8 @@ test.each([3, 4])('the answer of a member is the cause although another one is d
     return () => undefined;
   };
   const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
-  const times = { timeoutMs: 60_000, attemptMs: 20, timeoutName: 'timeoutMs', clock: { now: () => now, after } };
-  const call = withRetries({ routes, log: 'a', ...times, failFast: false, connect: () => Promise.resolve() }, () => {
+  const times = { ...limitsOf(60_000, 20), clock: { now: () => now, after } };
+  const call = withRetries({ routes, log: 'a', ...times, connect: () => Promise.resolve() }, () => {
     if (++tries === last) now = 60_000;
     const unreachable = tries % 2 === 0;
     return Promise.reject(
@@ -352,10 +358,10 @@ test.each([
     return () => undefined;
   };
   const routes = new Routes('learner', [ADDRESS, ...down], 0);
-  const limits = { timeoutMs: 5_000, attemptMs: 2_000, timeoutName: 'timeoutMs', failFast: false };
+  const limits = limitsOf(5_000, 2_000);
   const ports = { clock: { now: () => now, after }, random: { next: () => 0.5 }, connect: () => Promise.resolve() };
   const call = withRetries(
-    { routes, log: 'a', ...limits, ...ports, isOnce },
+    { routes, log: 'a', ...limits, ...ports, effect: isOnce ? 'once' : 'repeatable' },
     ({ connection: { address }, timeoutMs }) => {
       if (address !== ADDRESS)
         return Promise.reject(new ClientError('UNAVAILABLE', 'down', 'none', { address, unreachable: true }));
@@ -377,19 +383,22 @@ test.each([
   ['counts time in which its own address was silent', true, false],
 ])('a store’s client that meets another store twice %s', (_, hasTried, goesOn) => {
   const now = jest.spyOn(performance, 'now').mockReturnValue(0);
-  const strangers = new Strangers();
+  const others = new OtherStores();
   const stray = { address: 'stray' } as unknown as Connection;
   // Before a pause, all addresses led to it.
-  if (!hasTried) strangers.add({ address: 'own' } as unknown as Connection, ['own', 'stray']);
-  strangers.add(stray, ['own', 'stray']);
+  if (!hasTried) others.add({ address: 'own' } as unknown as Connection, ['own', 'stray']);
+  others.add(stray, ['own', 'stray']);
   // The attempt at its own address begins at once, or after a pause; it fails at 7 s.
   now.mockReturnValue(hasTried ? 0 : 7_000);
-  strangers.attempting();
+  others.attempting();
   now.mockReturnValue(7_000);
-  strangers.failed();
-  strangers.attempting();
-  strangers.add(stray, ['own', 'stray']);
-  const mayPass = strangers.mayPass(new OtherStore('FAILED_PRECONDITION', 'another store', 'none'), 5_000);
+  others.failed();
+  others.attempting();
+  others.add(stray, ['own', 'stray']);
+  const mayPass = others.mayPass(
+    new ClientError('FAILED_PRECONDITION', 'another store', 'none').because('other-store'),
+    5_000,
+  );
   now.mockRestore();
   expect(mayPass).toBe(goesOn);
 });

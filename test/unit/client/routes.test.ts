@@ -16,7 +16,7 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import { swallower } from '../../support/swallower.ts';
 import type { Swallower } from '../../support/swallower.ts';
 import { until } from '../../support/until.ts';
-import { FakeLog, deadAddress, fakeLearner, fakeProposer } from './fakes.ts';
+import { FakeLog, deadAddress, fakeLearner, fakeProposer, limitsOf } from './fakes.ts';
 
 let gone: Swallower;
 beforeAll(async () => {
@@ -47,10 +47,7 @@ async function asked(addresses: readonly string[], leader: string, count: number
   const options = {
     routes,
     log: 'a',
-    timeoutMs: 600_000,
-    timeoutName: 'timeoutMs',
-    attemptMs: 2_000,
-    failFast: false,
+    ...limitsOf(600_000, 2_000),
     connect,
   };
   for (let call = 0; call < count; call++)

@@ -194,7 +194,10 @@ test.each([
   ['one whose values fit shows more (control)', 8, 8],
 ])('%s', async (_, fitting, shownPlaces) => {
   const ask = (_method: unknown, { limit = 0n }: { limit?: bigint }): Promise<unknown> => {
-    if (limit > fitting) return Promise.reject(new ClientError('RESOURCE_EXHAUSTED', 'request is too large', 'none'));
+    if (limit > fitting)
+      return Promise.reject(
+        new ClientError('RESOURCE_EXHAUSTED', 'request is too large', 'none').because('message-too-large'),
+      );
     const lease = { ID: 1n, TTL: 1n, keys: [Buffer.from('a/1')] };
     return Promise.resolve({ ...lease, count: 9n, kvs: Array<KeyValue>(Number(limit)).fill(KV) });
   };

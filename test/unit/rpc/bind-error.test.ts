@@ -1,18 +1,19 @@
-/** Goal: a role that cannot listen is started again if the cause may pass. Method: the texts of Node's errors, and one real attempt. */
+/** Goal: a role that cannot listen is started again if the cause may pass. Method: Node's errors, and one real attempt. */
 import { expect, test } from '@jest/globals';
 import { HttpServer } from '../../../shared/rpc/http.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { bindError } from '../../../shared/rpc/bind-error.ts';
 
 test.each([
-  ['getaddrinfo EAI_AGAIN a.example', 'UNAVAILABLE'],
-  ['getaddrinfo ENOTFOUND a.example', 'UNAVAILABLE'],
-  ['listen EADDRINUSE: address already in use', 'UNAVAILABLE'],
-  ['listen EMFILE: too many open files', 'RESOURCE_EXHAUSTED'],
-  // The control: only a person can mend this.
-  ['listen EACCES: permission denied', 'FAILED_PRECONDITION'],
-])('"%s" is %s', (message, code) => {
-  expect(bindError(new Error(message), 'a.example:80', '--listen').code).toBe(code);
+  ['getaddrinfo', 'EAI_AGAIN', 'UNAVAILABLE', 'address-missing'],
+  ['getaddrinfo', 'ENOTFOUND', 'UNAVAILABLE', 'address-missing'],
+  ['listen', 'EADDRINUSE', 'UNAVAILABLE', undefined],
+  ['listen', 'EMFILE', 'RESOURCE_EXHAUSTED', undefined],
+  // The control: only a person can repair this.
+  ['listen', 'EACCES', 'FAILED_PRECONDITION', undefined],
+])('%s %s is %s', (syscall, errno, code, reason) => {
+  const error = Object.assign(new Error('it failed'), { syscall, code: errno });
+  expect(bindError(error, 'a.example:80', '--listen')).toMatchObject({ code, reason });
 });
 
 test('an address that this machine does not have may still come', async () => {

@@ -1,6 +1,6 @@
 /** Injects, lists and heals faults: those of messages at the members, and those of processes at their parent. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
-import { worthRetrying } from '../../../../shared/client/errors.ts';
+import { isTransient } from '../../../../shared/base/retry.ts';
 import { faults } from '../../../../shared/client/faults.ts';
 import type { Fault, FaultDirection, NewFault } from '../../../../shared/client/faults.ts';
 import { ClientError } from '../../../../shared/client/index.ts';
@@ -241,7 +241,7 @@ async function listOf({ address }: Place, timeoutMs: number, { tls }: Reach): Pr
   } catch (error) {
     if (isUnwilling(error)) return 'unwilling';
     if (lacksFaults(error) || isDown(error)) return [];
-    if (error instanceof ClientError && worthRetrying(error)) return 'silent';
+    if (error instanceof ClientError && isTransient(error)) return 'silent';
     throw error;
   }
 }

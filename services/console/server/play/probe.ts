@@ -2,7 +2,7 @@
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
 import type { Progress, SynodClient } from '../../../../shared/client/index.ts';
-import { sleep } from '../../../../shared/client/retry.ts';
+import { sleep } from '../../../../shared/base/retry.ts';
 import { mergeTraces } from '../../../../shared/client/trace.ts';
 import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
 import type { RetentionCommand, RetentionResult } from '../../../../shared/machine/retention.ts';

@@ -35,7 +35,7 @@ export async function keyAt(
     return (await read(client, { ...range, revision: BigInt(at) }, options)).kvs[0] ?? 'absent';
   } catch (error) {
     if (!(error instanceof SynodError) || error.code !== 'OUT_OF_RANGE') throw error;
-    return error.message.includes('compacted') ? 'compacted' : 'future';
+    return error.reason === 'compacted' ? 'compacted' : 'future';
   }
 }
 

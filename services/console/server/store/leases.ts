@@ -122,8 +122,7 @@ async function leasesOf<T>(
   };
   const asked = ids.map((ID) =>
     ask(ID, true).catch((error: unknown) => {
-      // Its code is that of an overloaded store, too.
-      if (!messageOf(error).includes('larger than max')) throw error;
+      if (!isTooLarge(error)) throw error;
       return ask(ID, false);
     }),
   );

@@ -78,12 +78,12 @@ export class Stores {
 /** etcd's refusals are terse, and give a missing login the code of a malformed request. */
 export function explained(error: unknown): unknown {
   if (!(error instanceof SynodError)) return error;
-  const { message, outcome } = error;
-  if (message.includes('user name is empty'))
+  const { reason, outcome } = error;
+  if (reason === 'user-required')
     return new SynodError('UNAUTHENTICATED', `the store has users, and the console has no login: ${LOGIN}`, outcome);
-  if (message.includes('authentication failed'))
+  if (reason === 'auth-failed')
     return new SynodError('UNAUTHENTICATED', 'the store refuses the login of SYNOD_USER and SYNOD_PASSWORD', outcome);
-  if (!message.includes('permission denied')) return error;
+  if (reason !== 'permission-denied') return error;
   const why = 'permission denied: the roles of the console’s user do not cover all keys of this request';
   return new SynodError('PERMISSION_DENIED', why, outcome);
 }
