@@ -25,7 +25,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   R10: ['shared/paxos/phase1.ts', 'let quorum = 0;', "'R10'"],
   R11: ['shared/paxos/learner.ts', '#deliver(log: LearnerLog)'],
   R12: ['shared/machine/sessions.ts', '#command(slot: number'],
-  R13: ['services/learner/tips.ts', 'onTip(acceptor: number'],
+  R13: ['services/learner/read-index.ts', 'onTip(acceptor: number'],
   R14: ['shared/wire/stream-writer.ts', 'write(message: Message)'],
   R15: ['shared/paxos/proposer/proposals.ts', 'function judged('],
   R16: ['shared/replica/disk-check.ts', 'function* checkLog('],

@@ -8,7 +8,7 @@ import type { Clock } from '../../shared/base/clock.ts';
 import { endedError } from '../../shared/replica/damage.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import type { StoppedLogs } from './stopped.ts';
-import type { Tips } from './tips.ts';
+import type { Tips } from './read-index.ts';
 import type { Waiting } from './waiting.ts';
 
 export interface BarrierPorts {

@@ -1,7 +1,7 @@
 /** Why a log could not be copied from another learner. */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CatchUpHeader } from '../../shared/wire/gen/synod/v1/learner.ts';
-import type { Copy } from './copy-parts.ts';
+import type { Copy } from './copy/parts.ts';
 
 /** What a learner answers that has no more of the log, or only what is damaged. */
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);

@@ -8,7 +8,7 @@ import { counters } from '../../shared/machine/counters.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry } from '../../shared/machine/entry.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
-import { COPY_LIMITS } from '../../services/learner/copying.ts';
+import { COPY_LIMITS } from '../../services/learner/copy/copying.ts';
 import { openLearnerStore } from '../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';

@@ -1,8 +1,8 @@
 /** Copies of logs between learners, as gRPC streams. */
 import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Copy, CopyPart, CopyQuestion } from '../copy-parts.ts';
-import { STALL_MS } from '../copying.ts';
+import type { Copy, CopyPart, CopyQuestion } from '../copy/parts.ts';
+import { STALL_MS } from '../copy/copying.ts';
 import type { LearnerNode } from '../node.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';

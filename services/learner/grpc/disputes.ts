@@ -1,7 +1,7 @@
 /** Keeps disputes in the learner's folder. Otherwise a restart would serve a state that was outvoted, and give it to empty learners (R11). */
 import { isDeepStrictEqual } from 'node:util';
 import { toHex } from '../../../shared/machine/bytes.ts';
-import type { Dispute } from '../agreement.ts';
+import type { Dispute } from '../compare/agreement.ts';
 import type { LearnerNode } from '../node.ts';
 import { isFixed } from '../../../shared/process/config/values.ts';
 import type { MemberList } from '../../../shared/process/config/values.ts';

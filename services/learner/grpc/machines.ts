@@ -17,7 +17,7 @@ import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
-import { BEHIND_BYTES, BEHIND_SLOTS } from '../applier.ts';
+import { BEHIND_BYTES, BEHIND_SLOTS } from '../apply/applier.ts';
 import type { LearnerNode } from '../node.ts';
 import type {
   AskRequest,

@@ -1,8 +1,8 @@
 /**
- * The streams between this learner and all others, in both directions. `services/learner/comparison.ts` decides what they exchange.
+ * The streams between this learner and all others, in both directions. `services/learner/compare/comparison.ts` decides what they exchange.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Comparisons } from '../comparison.ts';
+import type { Comparisons } from '../compare/comparison.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';

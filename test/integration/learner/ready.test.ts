@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
-import { Comparison } from '../../../services/learner/comparison.ts';
+import { Comparison } from '../../../services/learner/compare/comparison.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { DnsServer } from '../../support/dns-server.ts';

@@ -13,7 +13,7 @@ import type { Load } from '../../../services/acceptor/loads.ts';
 import { Journals } from '../../../services/acceptor/reconfiguration/journals.ts';
 import type { JournalsPorts } from '../../../services/acceptor/reconfiguration/journals.ts';
 import type { Folder } from '../../../services/acceptor/reconfiguration/parts.ts';
-import { HeldReports } from '../../../services/learner/held.ts';
+import { HeldReports } from '../../../services/learner/trim/held.ts';
 import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
 import { BALLOT_ZERO, CLASSIC } from '../../../shared/paxos/ballot.ts';
 import { NO_CHANGE } from '../../../shared/membership/successor.ts';

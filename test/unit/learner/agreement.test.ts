@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import { Agreement } from '../../../services/learner/agreement.ts';
-import { Comparison } from '../../../services/learner/comparison.ts';
-import type { ComparisonPorts, Comparisons } from '../../../services/learner/comparison.ts';
+import { Agreement } from '../../../services/learner/compare/agreement.ts';
+import { Comparison } from '../../../services/learner/compare/comparison.ts';
+import type { ComparisonPorts, Comparisons } from '../../../services/learner/compare/comparison.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { Waiting } from '../../../services/learner/waiting.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

@@ -8,7 +8,7 @@ import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog, MACHINES, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { Applier } from '../../../services/learner/applier.ts';
+import { Applier } from '../../../services/learner/apply/applier.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { Waiting } from '../../../services/learner/waiting.ts';

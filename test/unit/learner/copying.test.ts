@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { Copying } from '../../../services/learner/copying.ts';
-import type { CopyingPorts } from '../../../services/learner/copying.ts';
-import type { Copy, CopyQuestion } from '../../../services/learner/copy-parts.ts';
+import { Copying } from '../../../services/learner/copy/copying.ts';
+import type { CopyingPorts } from '../../../services/learner/copy/copying.ts';
+import type { Copy, CopyQuestion } from '../../../services/learner/copy/parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 /** The ports of a learner that has no log yet. */

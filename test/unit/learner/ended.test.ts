@@ -9,7 +9,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { EndedLogs } from '../../../services/learner/ended.ts';
+import { EndedLogs } from '../../../services/learner/trim/ended.ts';
 import type { Acceptors } from '../../../services/learner/acceptors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';

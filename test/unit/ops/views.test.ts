@@ -17,7 +17,7 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import { Agreement } from '../../../services/learner/agreement.ts';
+import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import { payloadOf } from '../../../shared/trace/proposal-match.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import { range } from '../../../shared/kv/range.ts';

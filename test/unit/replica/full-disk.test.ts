@@ -23,7 +23,7 @@ import { Data } from '../../../services/learner/grpc/data.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { Applier } from '../../../services/learner/applier.ts';
+import { Applier } from '../../../services/learner/apply/applier.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Barrier } from '../../../../services/learner/barrier.ts';
 import type { BarrierPorts } from '../../../../services/learner/barrier.ts';
-import { Tips } from '../../../../services/learner/tips.ts';
+import { Tips } from '../../../../services/learner/read-index.ts';
 import { Waiting } from '../../../../services/learner/waiting.ts';
 import { Learner } from '../../../../shared/paxos/learner.ts';
 import type { LearnerEvent } from '../../../../shared/paxos/learner-events.ts';

@@ -2,11 +2,11 @@
  * Logs that a command ended (`shared/machine/retention.ts`). This learner drops them, and has the acceptors drop them. An acceptor that
  * was away meanwhile still reports such a log, and is told again: so no late message and no old disk brings a log back.
  */
-import { SynodError } from '../../shared/base/errors.ts';
-import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { Acceptors } from './acceptors.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Acceptors } from '../acceptors.ts';
 
 export interface EndedLogsPorts {
   readonly store: LearnerStore;

@@ -1,19 +1,19 @@
 /** Gives copies of logs to other learners: as chosen batches, or as rows. `copying.ts` is the side that asks. */
-import { SynodError } from '../../shared/base/errors.ts';
-import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
-import type { Clock } from '../../shared/base/clock.ts';
-import { COPY_LAYOUT, inParts } from '../../shared/replica/copies.ts';
-import type { CopiedRow } from '../../shared/replica/pieces.ts';
-import { stoppedError } from '../../shared/replica/damage.ts';
-import type { Hash } from '../../shared/replica/digest.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import { NOTHING, writeBallot } from '../../shared/wire/codec/fields.ts';
-import type { Applier } from './applier.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
+import type { Clock } from '../../../shared/base/clock.ts';
+import { COPY_LAYOUT, inParts } from '../../../shared/replica/copies.ts';
+import type { CopiedRow } from '../../../shared/replica/pieces.ts';
+import { stoppedError } from '../../../shared/replica/damage.ts';
+import type { Hash } from '../../../shared/replica/digest.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { NOTHING, writeBallot } from '../../../shared/wire/codec/fields.ts';
+import type { Applier } from '../apply/applier.ts';
 import { STALL_MS } from './copying.ts';
-import { addRows } from './copy-parts.ts';
+import { addRows } from './parts.ts';
 import type { CopyingPorts, CopyLimits } from './copying.ts';
-import type { CopyPart, CopyQuestion } from './copy-parts.ts';
-import type { StoppedLogs } from './stopped.ts';
+import type { CopyPart, CopyQuestion } from './parts.ts';
+import type { StoppedLogs } from '../stopped.ts';
 
 const SERVED_MAX = 8;
 /** While a copy of rows is open, writes use no page again. If space gets short, it must be read at 1 MiB a second, with some seconds to spare. */

@@ -1,17 +1,17 @@
 /** Drops the old entries of logs: of those with a state machine or probes, and of those for which people have set limits. */
-import { SynodError } from '../../shared/base/errors.ts';
-import { isProbeLog } from '../../shared/base/limits.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import { RETENTION_LOG } from '../../shared/machine/machines.ts';
-import { changeOf, endedBy, hasLimits } from '../../shared/machine/retention.ts';
-import type { Retention, RetentionList } from '../../shared/machine/retention.ts';
-import { UNSAVED_SESSIONS_BYTES } from '../../shared/replica/dropping.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { Agreement } from './agreement.ts';
-import type { Barrier } from './barrier.ts';
-import type { CopySource } from './copy-source.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { isProbeLog } from '../../../shared/base/limits.ts';
+import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { changeOf, endedBy, hasLimits } from '../../../shared/machine/retention.ts';
+import type { Retention, RetentionList } from '../../../shared/machine/retention.ts';
+import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Agreement } from '../compare/agreement.ts';
+import type { Barrier } from '../barrier.ts';
+import type { CopySource } from '../copy/source.ts';
 import type { EndedLogs } from './ended.ts';
-import type { StoppedLogs } from './stopped.ts';
+import type { StoppedLogs } from '../stopped.ts';
 
 export interface KeepingParts {
   readonly store: LearnerStore;

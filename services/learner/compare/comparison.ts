@@ -2,14 +2,14 @@
  * Learners tell one another how far their logs are, and compare digests of their state (R11): a few times a second for logs that
  * changed, once more when they come to rest, in turn for idle logs, and for all logs when a stream is new.
  */
-import { bytesEqual } from '../../shared/base/batch.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { LogProgress } from '../../shared/replica/types.ts';
-import { logName, refuse, whole } from '../../shared/wire/codec/fields.ts';
-import type { Digest, Learned } from '../../shared/wire/gen/synod/v1/learner.ts';
+import { bytesEqual } from '../../../shared/base/batch.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { LogProgress } from '../../../shared/replica/types.ts';
+import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
+import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { Agreement, Dispute, Forgotten } from './agreement.ts';
-import { PeerTime } from './peer-time.ts';
-import type { StoppedLogs } from './stopped.ts';
+import { PeerTime } from '../peer-time.ts';
+import type { StoppedLogs } from '../stopped.ts';
 
 /** What one learner tells another. */
 export interface Comparisons {

@@ -5,7 +5,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { ENDED_TIP } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { Tips } from '../../../services/learner/tips.ts';
+import { Tips } from '../../../services/learner/read-index.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 
 class ManualClock implements Clock {

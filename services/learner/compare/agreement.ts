@@ -6,11 +6,11 @@
  * differ, a majority of all learners decides: a learner whose state differs from the majority's copies that. Without a majority it is
  * unknown which state is right, so every learner that differs stops the log. Other logs continue.
  */
-import { toHex } from '../../shared/machine/bytes.ts';
-import { bytesEqual } from '../../shared/base/batch.ts';
-import { copyOf } from '../../shared/base/bytes.ts';
-import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
-import type { Stopped } from '../../shared/replica/types.ts';
+import { toHex } from '../../../shared/machine/bytes.ts';
+import { bytesEqual } from '../../../shared/base/batch.ts';
+import { copyOf } from '../../../shared/base/bytes.ts';
+import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
+import type { Stopped } from '../../../shared/replica/types.ts';
 
 /** The verdict on one log whose digests differ. */
 export type Verdict =

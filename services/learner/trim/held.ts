@@ -2,10 +2,10 @@
  * Tells all acceptors what this learner's disk holds: this allows them to drop votes. Only durable slots are reported, a few times
  * a second, and only for logs that changed.
  */
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { Acceptors } from './acceptors.ts';
-import type { Agreement } from './agreement.ts';
-import type { StoppedLogs } from './stopped.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Acceptors } from '../acceptors.ts';
+import type { Agreement } from '../compare/agreement.ts';
+import type { StoppedLogs } from '../stopped.ts';
 
 /** Reports to an acceptor that has connected, at once and with each tick. Those of 100,000 logs would hold up both processes. */
 const TOLD_AT_ONCE = 2_000;

@@ -1,6 +1,6 @@
 /** Asks acceptors for the floors of logs that fetch nothing. */
-import type { Learner } from '../../shared/paxos/learner.ts';
-import type { Acceptors } from './acceptors.ts';
+import type { Learner } from '../../../shared/paxos/learner.ts';
+import type { Acceptors } from '../acceptors.ts';
 import type { Applier } from './applier.ts';
 
 /** An acceptor serves only some dozen fetches of a learner at a time. */

@@ -3,23 +3,23 @@
  * long holds up its own log only. The queue is bounded in bytes, and no log takes all of it: when a log has no room, the learner drops
  * the values of its new votes, remembers that the slots exist, and fetches them later (R14).
  */
-import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { Fifo } from '../../shared/base/fifo.ts';
-import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
-import type { Learner } from '../../shared/paxos/learner.ts';
-import type { LearnerEffect, LearnerEvent } from '../../shared/paxos/learner-events.ts';
-import type { Fetch, ToLearner, Votes } from '../../shared/paxos/messages.ts';
-import type { Note } from '../../shared/paxos/notes.ts';
-import type { Clock, Random } from '../../shared/base/clock.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { ChosenBatch, Shortage } from '../../shared/replica/types.ts';
-import { Inbox } from '../../shared/base/inbox.ts';
-import { traced } from '../../shared/trace/role-trace.ts';
-import type { LearnerTrace } from './trace.ts';
-import { TurnTime } from '../../shared/base/turn-time.ts';
-import { PausedCommands } from './paused.ts';
-import { PutBackCommands } from './put-back.ts';
+import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { Fifo } from '../../../shared/base/fifo.ts';
+import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import type { Learner } from '../../../shared/paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
+import type { Fetch, ToLearner, Votes } from '../../../shared/paxos/messages.ts';
+import type { Note } from '../../../shared/paxos/notes.ts';
+import type { Clock, Random } from '../../../shared/base/clock.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { ChosenBatch, Shortage } from '../../../shared/replica/types.ts';
+import { Inbox } from '../../../shared/base/inbox.ts';
+import { traced } from '../../../shared/trace/role-trace.ts';
+import type { LearnerTrace } from '../trace.ts';
+import { TurnTime } from '../../../shared/base/turn-time.ts';
+import { PausedCommands } from '../paused.ts';
+import { PutBackCommands } from './long-commands.ts';
 
 export interface ApplierOptions {
   readonly clock: Clock;

@@ -3,21 +3,21 @@
  * that is new here, is damaged or outvoted, or lacks entries that are gone arrives as rows of the other store: its state and the entries that are kept.
  * Nothing of it can be read before its digest has been checked. The old rows stay until then.
  */
-import type { Batch } from '../../shared/base/batch.ts';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import type { Log } from '../../shared/base/log.ts';
-import type { Hash } from '../../shared/replica/digest.ts';
-import { endedError } from '../../shared/replica/damage.ts';
-import { isShort } from '../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { CatchUpHeader } from '../../shared/wire/gen/synod/v1/learner.ts';
-import { NO_SPACE } from './applier.ts';
-import type { Applier } from './applier.ts';
-import { behindError, isLacking, noSpaceError, tooLargeError } from './copy-errors.ts';
-import { Parts, readChosen } from './copy-parts.ts';
-import type { Copy, CopyQuestion } from './copy-parts.ts';
-import type { StoppedLogs } from './stopped.ts';
-import type { Waiting } from './waiting.ts';
+import type { Batch } from '../../../shared/base/batch.ts';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import type { Log } from '../../../shared/base/log.ts';
+import type { Hash } from '../../../shared/replica/digest.ts';
+import { endedError } from '../../../shared/replica/damage.ts';
+import { isShort } from '../../../shared/replica/rows.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { CatchUpHeader } from '../../../shared/wire/gen/synod/v1/learner.ts';
+import { NO_SPACE } from '../apply/applier.ts';
+import type { Applier } from '../apply/applier.ts';
+import { behindError, isLacking, noSpaceError, tooLargeError } from '../copy-errors.ts';
+import { Parts, readChosen } from './parts.ts';
+import type { Copy, CopyQuestion } from './parts.ts';
+import type { StoppedLogs } from '../stopped.ts';
+import type { Waiting } from '../waiting.ts';
 
 export interface CopyLimits {
   /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log gets rows. */
