@@ -1,7 +1,7 @@
 /** What all commands share. */
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
-import { readTls } from '../../shared/client/places.ts';
+import { readTls } from '../../shared/client/addresses.ts';
 import { readDuration, readSize, sizeText } from '../../shared/process/config/values.ts';
 import { givenSecret, operate } from '../../shared/ops/credential.ts';
 import type { SecretOptions } from '../../shared/ops/credential.ts';

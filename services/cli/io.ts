@@ -1,9 +1,10 @@
 /** The outside of a command, which tests can replace. */
+import { createInterface } from 'node:readline/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { storeUrlAt } from '../../shared/client/own-store.ts';
+import { storeUrlAt } from '../../shared/client/addresses.ts';
 import { listens } from '../../shared/rpc/listens.ts';
 import type { Surroundings } from '../../shared/ops/endpoints.ts';
-import { askSecret } from './secret.ts';
+import { nothingDone } from './exit.ts';
 
 export interface Io extends Surroundings {
   readonly out: (line: string) => void;
@@ -91,7 +92,7 @@ export function processIo(signal: AbortSignal): Io {
  * signal. Wait for this before you use such input, and then check `Io.signal`.
  */
 export async function signalsHeard(): Promise<void> {
-  // The first turn may be the one that has read the input.
+  // The first tick may be the one that has read the input.
   await nextTurn();
   await nextTurn();
 }
@@ -109,4 +110,18 @@ export async function readLine({ input }: Pick<Io, 'input'>): Promise<string> {
     if (typed.includes('\n')) break;
   }
   return typed.split('\n')[0]?.trim() ?? '';
+}
+
+/** Reads a line at the terminal without showing it. Rejects after Ctrl-C or Ctrl-D. */
+async function askSecret(prompt: string, signal: AbortSignal): Promise<string> {
+  // Without an output, nothing is echoed. The terminal stops echoing before the prompt invites anybody to type.
+  const lines = createInterface({ input: process.stdin, terminal: true, historySize: 0, signal });
+  process.stderr.write(prompt);
+  try {
+    for await (const line of lines) return line;
+    throw nothingDone();
+  } finally {
+    lines.close();
+    process.stderr.write('\n');
+  }
 }

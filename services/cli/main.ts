@@ -90,7 +90,7 @@ const code = await run(args, io);
 // A connection that nobody accepts would keep this process alive for minutes after everything is said.
 for (const stream of [process.stdout, process.stderr])
   await new Promise((resolve) => {
-    // Even an empty write fails on a full device. The error of an earlier write is reported within a turn.
+    // Even an empty write fails on a full device. The error of an earlier write is reported within a tick.
     if (stream.writableLength === 0) setImmediate(resolve);
     else stream.write('', resolve);
   });

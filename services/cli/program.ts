@@ -39,7 +39,6 @@ import { SHELLS } from './completion.ts';
 import { contextOf } from './context.ts';
 import type { Context } from './context.ts';
 import { EXIT, EXIT_HELP, PartialError, errorLine, exitCodeOf, nothingDone } from './exit.ts';
-import { groupItems } from './help.ts';
 import type { Io } from './io.ts';
 import { changeCommands } from './program-change.ts';
 import { initCommand } from './program-init.ts';
@@ -638,4 +637,20 @@ function certCommands(program: Command, add: Add, io: Io, done: (code: number) =
     .action((files: string[], options: CertOptions) => {
       done(showCertificates(files, options, io));
     });
+}
+
+/** `--help` shows a command's own flags first, then these, which most commands have. */
+const COMMON = new Set('endpoint endpoints user port-base timeout tls-ca tls-cert tls-key json help'.split(' '));
+
+/** Commander's `groupItems`, which it calls for flags and for commands. Empty groups are not shown. */
+function groupItems<T extends Command | Option>(
+  _all: T[],
+  visible: T[],
+  headingOf: (item: T) => string,
+): Map<string, T[]> {
+  const common = visible.filter((item) => item instanceof Option && COMMON.has(item.name()));
+  const groups = new Map<string, T[]>();
+  for (const item of visible.filter((each) => !common.includes(each)))
+    groups.set(headingOf(item), [...(groups.get(headingOf(item)) ?? []), item]);
+  return groups.set('Common options:', common);
 }

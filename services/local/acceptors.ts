@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
-import { readPortBase } from '../../shared/client/places.ts';
+import { readPortBase } from '../../shared/client/addresses.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { readConfigurations } from '../../shared/journal/state-files.ts';
 import { readStamp } from '../../shared/journal/stamp.ts';

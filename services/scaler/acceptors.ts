@@ -11,7 +11,7 @@ import { readStanding } from '../../shared/wire/codec/succession.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService as Service } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { addressOf, hasQuorum, isPodOf, silentIn } from './order.ts';
+import { addressOf, hasQuorum, isPodOf, unreachableIn } from './order.ts';
 import type { Pods, Step, View } from './order.ts';
 
 /** An acceptor asks the others before it answers. Milliseconds. */
@@ -47,7 +47,7 @@ export class Acceptors {
       const connection = address === last?.address ? last : this.#connect(address, this.#options);
       try {
         const view = await this.#viewOf(connection);
-        // A member that sees no quorum may be the only one that is cut off.
+        // A member that sees no quorum may be the only one that is partitioned.
         if (best === undefined || hasQuorum(view)) {
           best?.connection.close();
           best = { connection, view };
@@ -103,8 +103,8 @@ export class Acceptors {
 
   /** The network policies let the scaler call only pods. */
   async #unready(pods: Pods, view: View): Promise<number[]> {
-    const silent = silentIn(view);
-    const asked = view.present.members.filter((member) => isPodOf(pods, member) && !silent.includes(member));
+    const unreachable = unreachableIn(view);
+    const asked = view.present.members.filter((member) => isPodOf(pods, member) && !unreachable.includes(member));
     const answers = asked.map(async ({ acceptor }) =>
       (await this.#isReady(addressOf(pods, acceptor))) ? [] : [acceptor],
     );

@@ -6,7 +6,7 @@ import type { Log } from '../../shared/base/log.ts';
 import type { Api } from '../../shared/process/kubernetes.ts';
 import { deleteStranded, readStranded } from './kubernetes.ts';
 import type { Stranded } from './kubernetes.ts';
-import { isPodOf, silentIn, whyKeepClaims } from './order.ts';
+import { isPodOf, unreachableIn, whyKeepClaims } from './order.ts';
 import type { Pods, Step, View } from './order.ts';
 
 export interface GonePorts {
@@ -39,10 +39,10 @@ export class GoneNodes {
   async round(pods: Pods, view: View, isBusy: boolean): Promise<void> {
     const { api, clock, log } = this.#ports;
     try {
-      const silent = silentIn(view);
-      await this.#watch(pods, silent);
+      const unreachable = unreachableIn(view);
+      await this.#watch(pods, unreachable);
       const due = this.#watched.find(({ since }) => clock.now() - since >= this.#afterMs);
-      if (silent.length === 0) this.#logged = undefined;
+      if (unreachable.length === 0) this.#logged = undefined;
       if (due === undefined) return;
       const { member, pod, claim, volume, node } = due;
       const fields = { acceptor: member.acceptor, pod: pod.name, claim: claim.name, volume, node };
@@ -69,7 +69,7 @@ export class GoneNodes {
     this.#watched = [];
   }
 
-  /** Takes in the spare of a deleted claim at once: the acceptors would wait for a volume that cannot come back. */
+  /** Takes in the standby of a deleted claim at once: the acceptors would wait for a volume that cannot come back. */
   nextStep({ present, standings }: View): Step | undefined {
     if (this.#emptied === undefined) return undefined;
     const { acceptor, disk } = this.#emptied;
@@ -79,10 +79,10 @@ export class GoneNodes {
     return undefined;
   }
 
-  async #watch(pods: Pods, silent: readonly ConfigurationMember[]): Promise<void> {
+  async #watch(pods: Pods, unreachable: readonly ConfigurationMember[]): Promise<void> {
     const { api, clock, log } = this.#ports;
     const watched: Watched[] = [];
-    for (const member of silent.filter((each) => isPodOf(pods, each))) {
+    for (const member of unreachable.filter((each) => isPodOf(pods, each))) {
       const { acceptor } = member;
       const found = await readStranded(api, `${pods.name}-${acceptor}`);
       if (found === undefined) continue;

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import { pause } from '../../shared/reconfiguration/peer.ts';
+import { sleep } from '../../shared/base/retry.ts';
 import { Certificates } from '../../shared/rpc/tls/certificates.ts';
 import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
 import { shakeHands } from '../../shared/rpc/tls/handshake.ts';
@@ -64,7 +64,7 @@ export async function waitToStop(asking: Asking, clock: Clock): Promise<string |
     if (status === 200) return undefined;
     failedMs = status === 409 ? 0 : failedMs + Math.min(clock.now() - began, FAILURE_MS_MAX) + PAUSE_MS;
     if (failedMs > UNKNOWN_MS) return why;
-    await pause(clock, PAUSE_MS);
+    await sleep(clock, PAUSE_MS);
   }
 }
 

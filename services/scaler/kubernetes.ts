@@ -77,7 +77,7 @@ export async function readPod(api: Api, name: string): Promise<Pod | undefined> 
 
 /**
  * The pod of this name, if it cannot be scheduled, and its claim is bound to a disk of one node, and that node does not exist. A node that
- * is not ready, or cut off, exists.
+ * is not ready, or partitioned, exists.
  */
 export async function readStranded(api: Api, name: string): Promise<Stranded | undefined> {
   const ofPod = await find(api, `${CORE}/pods/${name}`, pod);

@@ -1,7 +1,7 @@
 /** The scaler as a program: `synod scaler --help`. */
 import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
-import { pause } from '../../shared/reconfiguration/peer.ts';
+import { sleep } from '../../shared/base/retry.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { commonSettings } from '../../shared/host/settings.ts';
 import { duration, hostPort, optional, text } from '../../shared/process/config/values.ts';
@@ -62,6 +62,6 @@ runMain(async () => {
   await serverOf(scaler, tls, log).listen(config.http, '--http');
   for (;;) {
     await scaler.round();
-    await pause(realClock, ROUND_MS);
+    await sleep(realClock, ROUND_MS);
   }
 });

@@ -106,12 +106,12 @@ export function whyNotBegin(view: View, step: Step, stopping: readonly number[])
   return `acceptor ${going.join(', ')} is about to stop, and the others would be no quorum after the change`;
 }
 
-/** Members at whose address nobody answers, not even a spare. */
-export function silentIn({ present, standings }: View): ConfigurationMember[] {
+/** Members at whose address nobody answers, not even a standby. */
+export function unreachableIn({ present, standings }: View): ConfigurationMember[] {
   return present.members.filter(({ acceptor }) => !standings.some((standing) => standing.acceptor === acceptor));
 }
 
-/** Why no claim may be deleted now; undefined if one may. `stranded`: silent members whose disks are on nodes that are gone. */
+/** Why no claim may be deleted now; undefined if one may. `stranded`: unreachable members whose disks are on nodes that are gone. */
 export function whyKeepClaims(pods: Pods, view: View, stranded: readonly ConfigurationMember[]): string | undefined {
   const { present, proposed, standings } = view;
   if (proposed?.previous === present.id || nextStep(pods, view) !== undefined) return 'a change is under way';
@@ -120,7 +120,7 @@ export function whyKeepClaims(pods: Pods, view: View, stranded: readonly Configu
   const isWell = ({ disk }: ConfigurationMember): boolean =>
     standings.some((each) => each.disk === disk && each.number === present.number && each.isComplete && each.speaks);
   const unwell = present.members.find((member) => !isWell(member) && !stranded.includes(member));
-  if (unwell !== undefined) return `acceptor ${unwell.acceptor} is down, a spare, or still copies logs`;
+  if (unwell !== undefined) return `acceptor ${unwell.acceptor} is down, a standby, or still copies logs`;
   return hasQuorum(view) ? undefined : 'the others are no quorum';
 }
 

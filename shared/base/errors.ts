@@ -55,7 +55,7 @@ export class SynodError extends Error {
     this.reason = cause instanceof SynodError ? cause.reason : undefined;
   }
 
-  /** Sets the reason: `throw new SynodError(…).because('log-stopped')`. */
+  /** Sets the reason: `throw new SynodError(…).because('log-stopped')`. @internal */
   because(reason: Reason | undefined): this {
     this.reason = reason;
     return this;

@@ -1,4 +1,6 @@
-/** The one retry loop: attempts with growing random waits, until one succeeds, or the time is up, or the caller stops. */
+/**
+ * The one retry loop: attempts with growing random waits, until one succeeds, or the time is up, or the caller stops.
+ */
 import type { Backoff } from './backoff.ts';
 import type { Clock } from './clock.ts';
 import { SynodError } from './errors.ts';

@@ -1,6 +1,7 @@
 /**
- * Checks the arguments of the client before anything is sent. An argument that no call can accept causes a TypeError at once, with the
- * argument, its value and what it must be. Values that a cluster would refuse cause a ClientError with outcome none.
+ * Checks the arguments of the client before anything is sent. An argument that no call can accept causes a TypeError at
+ * once, with the argument, its value and what it must be. Values that a cluster would refuse cause a ClientError with
+ * outcome none.
  */
 import { types } from 'node:util';
 import { SynodError } from '../base/errors.ts';
@@ -121,8 +122,8 @@ export function checkRead(log: string, read = logName): void {
 }
 
 /**
- * The bytes of a value; strings are encoded as UTF-8. Copied, because the value may have to be sent again after the caller has reused the
- * memory.
+ * The bytes of a value; strings are encoded as UTF-8. Copied, because the value may have to be sent again after the
+ * caller has reused the memory.
  */
 export function bytesOf(value: string | Uint8Array, what = 'value'): Uint8Array {
   if (typeof value === 'string') {

@@ -1,12 +1,13 @@
 /**
- * Synod for programs. A client proposes to any proposer, reads from any learner, and does what exactly-once takes: one session
- * per log, under an id of its own, and the same number for every sending of a proposal (R12).
+ * Synod for programs. A client proposes to any proposer, reads from any learner, and does what exactly-once takes: one
+ * session per log, under an id of its own, and the same number for every sending of a proposal (R12).
  *
  *   const synod = connect({ proposers: ['127.0.0.1:7201', '127.0.0.1:7202'], learners: ['127.0.0.1:7301'] });
  *   const { slot } = await synod.propose('orders', 'hello');
  *   for await (const entry of synod.subscribe('orders')) console.log(entry.slot, entry.value);
  *
- * Every method refuses what it cannot mean, such as a slot below 0 or an option that it does not have, with a TypeError at once.
+ * Every method refuses what it cannot mean, such as a slot below 0 or an option that it does not have, with a TypeError
+ * at once.
  */
 import { SESSION_OVER } from '../base/errors.ts';
 import { SMALL_VALUE_BYTES } from '../base/limits.ts';
@@ -17,7 +18,7 @@ import type { Ballot as WireBallot, Header } from '../wire/gen/synod/v1/common.t
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
-import { asOperator } from './operator.ts';
+import { asOperator } from './local-clusters.ts';
 import { securedBy } from './tls.ts';
 import type {
   OpenSessionRequest,
@@ -49,10 +50,11 @@ import type { Kinds } from './arguments.ts';
 import { counterOf } from './counter.ts';
 import { readEntry, readTold } from './entries.ts';
 import { ClientError, onEnd } from './errors.ts';
+import { ATTEMPT_MS } from './failures.ts';
 import { withFirstCluster } from './first-cluster.ts';
-import { Lookout } from './lookout.ts';
-import { defaultPlaces, isAddress } from './places.ts';
-import type { Places } from './places.ts';
+import { LeaderSearch } from './leader-search.ts';
+import { defaultAddresses, isAddress } from './addresses.ts';
+import type { Addresses } from './addresses.ts';
 import { ProposeStream } from './propose-stream.ts';
 import { withRetries } from './retry.ts';
 import type { Attempt, Call } from './retry.ts';
@@ -130,34 +132,36 @@ const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, onWaiting: C
  *
  * Without any address in the options, it finds the cluster by the same variables as synodctl:
  *
- * - in `SYNOD_ENDPOINTS`, such as `proposer=host:7201,learner=host:7301,store=host:2379`; a role may be named several times, and each
- *   address needs its port as a number, also after `dns:`;
+ * - in `SYNOD_ENDPOINTS`, such as `proposer=host:7201,learner=host:7301,store=host:2379`; a role may be named several
+ *   times, and each address needs its port as a number, also after `dns:`;
  * - or else the local cluster of `npx synod start` or `npm start`, on the port base `SYNOD_PORT_BASE` (default 7000).
  *
- * If `SYNOD_ENDPOINT` is set, it gives the addresses of the store. `SYNOD_TLS_CA`, `SYNOD_TLS_CERT` and `SYNOD_TLS_KEY` stand in for the option `tls`.
+ * If `SYNOD_ENDPOINT` is set, it gives the addresses of the store. `SYNOD_TLS_CA`, `SYNOD_TLS_CERT` and `SYNOD_TLS_KEY`
+ * stand in for the option `tls`.
  */
 export function connect(options: ClientOptions = {}): SynodClient {
   return new SynodClient(options);
 }
 
 /**
- * A client of one cluster, made by `connect`. One is enough for a process. Its calls go on at other members when one fails. They reject with a
- * ClientError, whose `outcome` says whether the call may have taken effect, or with a TypeError for an argument that cannot be meant.
+ * A client of one cluster, made by `connect`. One is enough for a process. Its calls go on at other members when one
+ * fails. They reject with a ClientError, whose `outcome` says whether the call may have taken effect, or with a
+ * TypeError for an argument that cannot be meant.
  */
 export class SynodClient {
   /** The keys and values of the cluster. */
   readonly store: Store;
   readonly #stores: StoreClient;
   readonly #header: Header;
-  readonly #options: Required<Omit<ClientOptions, 'cluster' | 'user' | keyof Places>>;
+  readonly #options: Required<Omit<ClientOptions, 'cluster' | 'user' | keyof Addresses>>;
   readonly #proposers: Routes;
   readonly #learners: Routes;
   readonly #learnerAddresses: readonly string[];
-  readonly #lookout: Lookout;
+  readonly #leaderSearch: LeaderSearch;
   /**
-   * The session of each log, opened by the first proposal. Every session has its own client id. Under an old id, a leader that has not
-   * noticed an expiry might return the expired session, or another proposal might have opened one already; sequence numbers that start
-   * again in it would be taken for retries (R12).
+   * The session of each log, opened by the first proposal. Every session has its own client id. Under an old id, a
+   * leader that has not noticed an expiry might return the expired session, or another proposal might have opened one
+   * already; sequence numbers that start again in it would be taken for retries (R12).
    */
   readonly #sessions = new Map<string, Session>();
   readonly #window = new Window();
@@ -169,17 +173,17 @@ export class SynodClient {
     this.#options = {
       timeoutMs: options.timeoutMs ?? 5_000,
       timeoutName: options.timeoutName ?? 'timeoutMs',
-      attemptMs: options.attemptMs ?? 2_000,
+      attemptMs: options.attemptMs ?? ATTEMPT_MS,
       failFast: options.failFast ?? false,
       waitingMax: options.waitingMax ?? 10_000,
     };
-    const { proposers, learners, stores, findStores, tls } = placesOf(options);
+    const { proposers, learners, stores, findStores, tls } = addressesOf(options);
     const { header, towards } = withFirstCluster(clientHeader(options.cluster));
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
       new Routes(role, addresses, realRandom.next(), realClock, { ...towards, secured: securedBy(tls, role) });
     this.#header = header;
     this.#proposers = routes('proposer', proposers);
-    this.#lookout = new Lookout(this.#proposers, this.#header);
+    this.#leaderSearch = new LeaderSearch(this.#proposers, this.#header);
     this.#learners = routes('learner', learners);
     this.#learnerAddresses = learners;
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
@@ -195,9 +199,9 @@ export class SynodClient {
   }
 
   /**
-   * Proposes a value for the next slot of a log; the first proposal creates the log. Strings are sent as UTF-8. The value takes effect
-   * once, however often it is sent. Rejects with a ClientError: with outcome none, the value did not take effect; with unknown, it may
-   * have.
+   * Proposes a value for the next slot of a log; the first proposal creates the log. Strings are sent as UTF-8. The
+   * value takes effect once, however often it is sent. Rejects with a ClientError: with outcome none, the value did not
+   * take effect; with unknown, it may have.
    *
    * @example
    * ```js
@@ -222,8 +226,8 @@ export class SynodClient {
         return proposed(await this.#propose(proposal, deadline, options), options);
       } catch (error) {
         if (!(error instanceof ClientError) || !SESSION_OVER.has(error.code)) throw error;
-        // With outcome none, this proposal did not take effect in its session, so it may be sent in a new one, once. Other calls may have
-        // noticed the same and opened one already.
+        // With outcome none, this proposal did not take effect in its session, so it may be sent in a new one, once.
+        // Other calls may have noticed the same and opened one already.
         if (this.#sessions.get(log) === session) this.#sessions.delete(log);
         if (error.outcome === 'unknown' || reopened) throw error;
       } finally {
@@ -233,8 +237,8 @@ export class SynodClient {
   }
 
   /**
-   * Decides the value of slot 0 of a log that is used for nothing else (a decree), by Basic or Fast Paxos. Resolves with the chosen
-   * value, which may be another client's. It is safe to repeat, whatever the outcome was.
+   * Decides the value of slot 0 of a log that is used for nothing else (a decree), by Basic or Fast Paxos. Resolves
+   * with the chosen value, which may be another client's. It is safe to repeat, whatever the outcome was.
    *
    * @example
    * ```js
@@ -272,7 +276,7 @@ export class SynodClient {
     const stream = new ProposeStream({
       ...options,
       routes: this.#proposers,
-      lookout: this.#lookout,
+      leaderSearch: this.#leaderSearch,
       header: this.#header,
       log,
       attemptMs: this.#options.attemptMs,
@@ -317,8 +321,8 @@ export class SynodClient {
   }
 
   /**
-   * Has a state machine execute a command, once. Resolves with the result. Rejects with a ClientError: with outcome unknown, the command may
-   * have taken effect, and is not repeated.
+   * Has a state machine execute a command, once. Resolves with the result. Rejects with a ClientError: with outcome
+   * unknown, the command may have taken effect, and is not repeated.
    *
    * @example
    * ```js
@@ -342,7 +346,8 @@ export class SynodClient {
   }
 
   /**
-   * Asks a state machine. Unless `linearizable` is false, the answer includes every command that was answered before this call (R13).
+   * Asks a state machine. Unless `linearizable` is false, the answer includes every command that was answered before
+   * this call (R13).
    *
    * @example
    * ```js
@@ -361,9 +366,10 @@ export class SynodClient {
   }
 
   /**
-   * Every entry from a slot on, as it is applied, until the signal is aborted. Continues at another learner if one fails, lacks values, or is cut off from the acceptors.
-   * While all learners refuse it for their limit `subscribers.max`, it waits. It also waits through an outage, but throws if all
-   * addresses refuse this client from its start, for `timeoutMs`.
+   * Every entry from a slot on, as it is applied, until the signal is aborted. Continues at another learner if one
+   * fails, lacks values, or is cut off from the acceptors. While all learners refuse it for their limit
+   * `subscribers.max`, it waits. It also waits through an outage, but throws if all addresses refuse this client from
+   * its start, for `timeoutMs`.
    *
    * @example
    * ```js
@@ -410,10 +416,12 @@ export class SynodClient {
   }
 
   /**
-   * Every change of a key, or of all keys with a prefix, in order: none is lost and none comes twice. It goes on at another learner if one
-   * fails, and waits while none answers. Throws a CompactedError if changes that it has not told yet are compacted.
+   * Every change of a key, or of all keys with a prefix, in order: none is lost and none comes twice. It goes on at
+   * another learner if one fails, and waits while none answers. Throws a CompactedError if changes that it has not told
+   * yet are compacted.
    *
-   * A client has at most 400 watches open, including those of `latest`, `observe` and waiters for locks. One more throws RESOURCE_EXHAUSTED.
+   * A client has at most 400 watches open, including those of `latest`, `observe` and waiters for locks. One more
+   * throws RESOURCE_EXHAUSTED.
    *
    * @example
    * ```js
@@ -430,8 +438,9 @@ export class SynodClient {
   }
 
   /**
-   * The present value of a key, then each newer one; undefined while the key does not exist. It outlasts failures as `watch` does. If changes
-   * are compacted before it has told them, it goes on with the present value. `timeoutMs` limits only the wait for the store's first answer.
+   * The present value of a key, then each newer one; undefined while the key does not exist. It outlasts failures as
+   * `watch` does. If changes are compacted before it has told them, it goes on with the present value. `timeoutMs`
+   * limits only the wait for the store's first answer.
    *
    * @example
    * ```js
@@ -462,11 +471,13 @@ export class SynodClient {
   }
 
   /**
-   * Waits for a lock. Callers get it in the order in which they came, also those of `etcdctl lock` and `synodctl kv lock`. It is not reentrant.
-   * Its keys are those that begin with `NAME/`: keep other keys, and the names of other locks, out of there.
+   * Waits for a lock. Callers get it in the order in which they came, also those of `etcdctl lock` and `synodctl kv
+   * lock`. It is not reentrant. Its keys are those that begin with `NAME/`: keep other keys, and the names of other
+   * locks, out of there.
    *
-   * Once this client has reached the store, it waits for ever, also through an outage, unless `timeoutMs` (DEADLINE_EXCEEDED) or `signal` (CANCELLED) ends the wait and gives the
-   * place in line back. A waiter that loses its lease takes a new place at the end of the line.
+   * Once this client has reached the store, it waits for ever, also through an outage, unless `timeoutMs`
+   * (DEADLINE_EXCEEDED) or `signal` (CANCELLED) ends the wait and gives the place in line back. A waiter that loses its
+   * lease takes a new place at the end of the line.
    *
    * @example
    * ```js
@@ -483,7 +494,8 @@ export class SynodClient {
   }
 
   /**
-   * An election, the same that `etcdctl elect` and `synodctl kv elect` take part in. Its keys are those that begin with `NAME/`, as with a lock.
+   * An election, the same that `etcdctl elect` and `synodctl kv elect` take part in. Its keys are those that begin with
+   * `NAME/`, as with a lock.
    *
    * @example
    * ```js
@@ -512,10 +524,10 @@ export class SynodClient {
   }
 
   /**
-   * A reader of a log whose position is stored in the key `consumers/LOG/NAME`, with LOG encoded as in a URL. Consumers with different names
-   * each get all entries. Processes that share a name may get the same entry, and only one can commit it. A loop ends with
-   * FAILED_PRECONDITION if the position is from another log, as after `snapshot restore` into a new cluster: put the number of the next slot into
-   * that key, or delete it.
+   * A reader of a log whose position is stored in the key `consumers/LOG/NAME`, with LOG encoded as in a URL. Consumers
+   * with different names each get all entries. Processes that share a name may get the same entry, and only one can
+   * commit it. A loop ends with FAILED_PRECONDITION if the position is from another log, as after `snapshot restore`
+   * into a new cluster: put the number of the next slot into that key, or delete it.
    *
    * @example
    * ```js
@@ -545,8 +557,9 @@ export class SynodClient {
   }
 
   /**
-   * Closes all connections and streams, so that the process can exit. Loops fail with CANCELLED; so do calls in progress, unless their current
-   * attempt succeeds. The signals of leases, locks and leads are aborted, and these are released in the background, within `timeoutMs`.
+   * Closes all connections and streams, so that the process can exit. Loops fail with CANCELLED; so do calls in
+   * progress, unless their current attempt succeeds. The signals of leases, locks and leads are aborted, and these are
+   * released in the background, within `timeoutMs`.
    *
    * @example
    * ```js
@@ -606,11 +619,14 @@ export class SynodClient {
     });
   }
 
-  /** Lets an attempt leave a silent proposer for the leader. Only MULTI has one. A retry stays: it may have left that very leader. */
+  /**
+   * Lets an attempt leave a silent proposer for the leader. Only MULTI has one. A retry stays: it may have left that
+   * very leader.
+   */
   #attended<T>({ connection, retry }: Attempt, request: OpenSessionRequest, answer: Promise<T>): Promise<T> {
     const { log, client, protocol } = request;
     if (retry || protocol !== Protocol.PROTOCOL_MULTI) return answer;
-    return this.#lookout.attend({ connection, log, client }, answer);
+    return this.#leaderSearch.attend({ connection, log, client }, answer);
   }
 
   #toProposer<T>(log: string, bytes: number, deadline: Deadline, once: (attempt: Attempt) => Promise<T>): Promise<T> {
@@ -638,9 +654,9 @@ function behindOthers(time: string): string {
 }
 
 /** The addresses of the options. Only a program that gives none at all gets those of the environment. */
-function placesOf({ proposers, learners, stores, tls }: ClientOptions): Places {
+function addressesOf({ proposers, learners, stores, tls }: ClientOptions): Addresses {
   if ((proposers ?? learners ?? stores) === undefined) {
-    const found = defaultPlaces(process.env);
+    const found = defaultAddresses(process.env);
     return { ...found, tls: tls ?? found.tls };
   }
   const wrong = stores?.find((address) => !isAddress(address));

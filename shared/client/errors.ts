@@ -7,7 +7,10 @@ import type { Connection } from '../rpc/connection.ts';
 
 export { ClientError, errorReader } from '../rpc/call-error.ts';
 
-/** A watch needs changes that the store has compacted. Its code is OUT_OF_RANGE. Read the keys again, and watch from there. */
+/**
+ * A watch needs changes that the store has compacted. Its code is OUT_OF_RANGE. Read the keys again, and watch from
+ * there.
+ */
 export class CompactedError extends ClientError {
   /** The first revision that can be read. */
   readonly revision: number;
@@ -77,7 +80,7 @@ export function onEnd<T>(
     report(asClientError(connection.errorOf(error), address));
   });
   stream.on('end', () => {
-    // If the status is an error, an `error` event follows in the same turn.
+    // If the status is an error, an `error` event follows in the same tick.
     setImmediate(() => {
       report(new ClientError('UNAVAILABLE', `${address} ended the stream`, 'unknown', { address }));
     });

@@ -1,16 +1,19 @@
 /** What the failed attempts of one call or stream have shown. */
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { isTransient } from '../base/retry.ts';
 import type { Connection } from '../rpc/connection.ts';
 import { isForeign, isOtherRole } from './errors.ts';
 import type { ClientError } from './errors.ts';
 
+/** The default of the option `attemptMs`. */
+export const ATTEMPT_MS = 2_000;
 /** Limit for doubling the time of an attempt. */
 const DOUBLINGS_MAX = 3;
-/** For `reserveMs`: the most that a refusal is expected to take, and what is added to it. */
-const REFUSAL_MS_MAX = 1_000;
-const MARGIN_MS = 200;
 
-/** The time of an attempt after so many rounds in which all were too late. Attempts that stay too short only add to the work of a slow cluster. */
+/**
+ * The time of an attempt after so many rounds in which all were too late. Attempts that stay too short only add to the
+ * work of a slow cluster.
+ */
 export function doubled(attemptMs: number, rounds: number): number {
   return attemptMs * 2 ** Math.min(Math.floor(rounds), DOUBLINGS_MAX);
 }
@@ -64,7 +67,9 @@ export class Failures {
     this.#late = this.#unreachable = this.#absent = 0;
   }
 
-  /** The newest error that names a cause. The last attempt is often cut short by the deadline, and reports only that. */
+  /**
+   * The newest error that names a cause. The last attempt is often cut short by the deadline, and reports only that.
+   */
   get cause(): ClientError | undefined {
     return this.#cause;
   }
@@ -83,12 +88,13 @@ export class Failures {
   }
 
   /**
-   * For a write that must not be made twice: the time that must be left for another attempt. A deadline that came before
-   * one more refusal would make the outcome unknown. It is 0 until each member was tried, and a single member twice.
+   * For a write that must not be made twice: the time that must be left for another attempt. A deadline that came
+   * before one more refusal would make the outcome unknown. It is 0 until each member was tried, and a single member
+   * twice.
    */
   reserveMs(attempts: number): number {
     if (this.#refusalMs === undefined || attempts < Math.max(2, this.#size())) return 0;
-    return Math.min(this.#refusalMs, REFUSAL_MS_MAX) + MARGIN_MS;
+    return Math.min(this.#refusalMs, DEFAULT_TIMING.tickMs) + 2 * DEFAULT_TIMING.heartbeatMs;
   }
 
   /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
@@ -103,7 +109,9 @@ export class Failures {
     return this.#last.size >= this.#size() && said.every(isAlike) ? said[0] : undefined;
   }
 
-  /** If the last learner has stopped the log: another one that was only late or busy. Routes would avoid it for a while. */
+  /**
+   * If the last learner has stopped the log: another one that was only late or busy. Routes would avoid it for a while.
+   */
   get insteadOfStopped(): Connection | undefined {
     if (this.#newest?.reason !== 'log-stopped') return undefined;
     return [...this.#last.values()].find(

@@ -1,4 +1,5 @@
 /** Injects faults into one role of a running cluster, for tests: add, list and heal. See proto/synod/v1/fault.proto. */
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { connect } from '../rpc/connection.ts';
 import type { Connection } from '../rpc/connection.ts';
 import { readFault, writeFault } from '../wire/codec/fault.ts';
@@ -6,7 +7,7 @@ import type { Fault } from '../wire/codec/fault.ts';
 import { FaultServiceService } from '../wire/gen/synod/v1/fault_service.ts';
 import { clientHeader } from './client.ts';
 import { errorReader } from './errors.ts';
-import { asOperator } from './operator.ts';
+import { asOperator } from './local-clusters.ts';
 import { securedBy } from './tls.ts';
 import type { TlsFiles } from './tls.ts';
 
@@ -25,13 +26,14 @@ export interface FaultsInForce {
   readonly memberId?: number | undefined;
 }
 
-const TIMEOUT_MS = 5_000;
+const TIMEOUT_MS = DEFAULT_TIMING.callMs;
 
 const noId = (): string => '';
 
 /**
- * Calls to the role at `address`. They reject with a ClientError: FAILED_PRECONDITION, outcome none, if the role's setting `faults` is
- * off. `timeoutMs`: default 5,000. `tls`: as for `connect`. Calls can be repeated safely if the fault has an id.
+ * Calls to the role at `address`. They reject with a ClientError: FAILED_PRECONDITION, outcome none, if the role's
+ * setting `faults` is off. `timeoutMs`: default 5,000. `tls`: as for `connect`. Calls can be repeated safely if the
+ * fault has an id.
  */
 export const faults = {
   /** Injects a fault, replacing any with the same id. Resolves with the fault as it is in force. */

@@ -1,4 +1,7 @@
-/** Keeps a client with the first cluster that answers: its addresses may come to lead to another one, whose logs hold other values. */
+/**
+ * Keeps a client with the first cluster that answers: its addresses may come to lead to another one, whose logs hold
+ * other values.
+ */
 import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
 import { shortened } from '../base/errors.ts';
@@ -9,8 +12,9 @@ import { CLUSTER_HEADER, OUTCOME_TRAILER, REASON_TRAILER } from '../wire/status.
 import type { Towards } from './routes.ts';
 
 /**
- * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or has had a subscription
- * there. Members of other clusters refuse it then. A call that began earlier names none, so its answer is checked here.
+ * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or has had a
+ * subscription there. Members of other clusters refuse it then. A call that began earlier names none, so its answer is
+ * checked here.
  */
 export function withFirstCluster(given: Header): { header: Header; towards: Towards } {
   const header = { ...given };
@@ -55,7 +59,8 @@ function checking(
       if (isTaken()) listener.onReceiveMetadata(headers);
     },
     onReceiveMessage: (message: unknown) => {
-      // Other headers do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes null for no answer.
+      // Other headers do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes
+      // null for no answer.
       if (header.cluster === '' && message !== null) header.cluster = cluster ?? '';
       if (isTaken()) listener.onReceiveMessage(message);
     },

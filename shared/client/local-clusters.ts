@@ -1,6 +1,6 @@
 /**
- * The clusters that this user runs on this machine. Each leaves a note with an operator's credential in the temporary folder, which only
- * the user can read, so that synodctl and the console find it from any working directory.
+ * The clusters that this user runs on this machine. Each leaves a note with an operator's credential in the temporary
+ * folder, which only the user can read, so that synodctl and the console find it from any working directory.
  */
 import { randomUUID } from 'node:crypto';
 import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ const NOTE = /^synod-cluster\.([1-9]\d*)\./;
 
 export interface LocalCluster {
   readonly portBase: number;
-  /** Its data folder, if npm start runs it. */
+  /** Its data directory, if npm start runs it. */
   readonly data?: string;
   /** The addresses of its members, and of its default store. Only these may be sent the credential. */
   readonly addresses: readonly string[];
@@ -25,8 +25,8 @@ export interface LocalCluster {
 }
 
 /**
- * Makes this process, and this user's tools, operators of a cluster that this process runs. Returns what ends that. The cluster also runs
- * where no note can be left: a refusal then says how else to give the credential.
+ * Makes this process, and this user's tools, operators of a cluster that this process runs. Returns what ends that. The
+ * cluster also runs where no note can be left: a refusal then says how else to give the credential.
  */
 export function announce(cluster: LocalCluster): () => void {
   const { secret, addresses } = cluster;
@@ -74,5 +74,20 @@ function attempt<T>(run: () => T): T | undefined {
     return run();
   } catch {
     return undefined;
+  }
+}
+
+/**
+ * For the few calls of programs that are for operators. While `run` lasts, calls to these addresses show the secret of
+ * this user's local cluster, or else that of SYNOD_SECRET.
+ */
+export async function asOperator<T>(addresses: readonly string[], run: () => Promise<T>): Promise<T> {
+  const own = localClusters().find((cluster) => addresses.some((address) => cluster.addresses.includes(address)));
+  const [to, secret] = own === undefined ? [addresses, process.env['SYNOD_SECRET']] : [own.addresses, own.secret];
+  const hide = showSecrets((address) => (to.includes(address) && secret !== '' ? secret : undefined));
+  try {
+    return await run();
+  } finally {
+    hide();
   }
 }

@@ -25,10 +25,13 @@ export const NEW_LEARNERS = 3;
 export const USUAL: Readonly<Record<RoleName, number>> = { acceptor: 3, proposer: 2, learner: 2 };
 
 /**
- * Learners serve clients of etcd here, above the port base. Each further store has a port 10 higher, so all other ports of the cluster are below:
- * otherwise a store could take the port of a member that is down for a moment, and the member could not come back. On the default port base,
- * synodctl takes whoever listens here for a learner, so these are no ports that other programs often have, as 8501 is.
+ * Learners serve clients of etcd here, above the port base. Each further store has a port 10 higher, so all other ports
+ * of the cluster are below: otherwise a store could take the port of a member that is down for a moment, and the member
+ * could not come back. On the default port base, synodctl takes whoever listens here for a learner, so these are no
+ * ports that other programs often have, as 8501 is.
  */
 export const ETCD_PORT = 1_601;
-/** The ports of etcd itself, and of its own local cluster. On the default port base, learners take those that are free. */
+/**
+ * The ports of etcd itself, and of its own local cluster. On the default port base, learners take those that are free.
+ */
 export const USUAL_ETCD_PORTS: readonly number[] = [2_379, 22_379, 32_379];

@@ -1,8 +1,8 @@
 /**
- * Proposes many values to one log over a single stream. Values written together are sent as batches, and the number of proposals in
- * flight is limited. If the stream breaks, it is opened again at another proposer, and values without an answer are sent again with their
- * sequence numbers (R12). Values are chosen in the order of writing unless some had to be sent again. If the session expires, values that
- * did not take effect in it are sent in a new one.
+ * Proposes many values to one log over a single stream. Values written together are sent as batches, and the number of
+ * proposals in flight is limited. If the stream breaks, it is opened again at another proposer, and values without an
+ * answer are sent again with their sequence numbers (R12). Values are chosen in the order of writing unless some had to
+ * be sent again. If the session expires, values that did not take effect in it are sent in a new one.
  */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
@@ -29,8 +29,8 @@ import { bytesOfValue } from './arguments.ts';
 import { readTold } from './entries.ts';
 import { ClientError, asClientError, closedError, isForeign, isOtherCluster, onEnd } from './errors.ts';
 import { Failures, doubled } from './failures.ts';
-import { ASK_AFTER_MS, WATCH_MS } from './lookout.ts';
-import type { Lookout } from './lookout.ts';
+import { ASK_AFTER_MS, WATCH_MS } from './leader-search.ts';
+import type { LeaderSearch } from './leader-search.ts';
 import { callBackoff } from './retry.ts';
 import { CONNECT_MS, notReached } from './routes.ts';
 import type { Routes } from './routes.ts';
@@ -46,10 +46,10 @@ type State =
   | { readonly kind: 'opening' | 'up'; readonly connection: Connection; readonly stream: Wire }
   | { readonly kind: 'closed'; readonly error: ClientError };
 
-/** What a stream gets from its client. @internal */
+/** What a stream gets from its client. */
 export interface StreamSetup extends ProposeStreamOptions {
   readonly routes: Routes;
-  readonly lookout: Lookout;
+  readonly leaderSearch: LeaderSearch;
   readonly header: Header;
   readonly log: string;
   readonly attemptMs: number;
@@ -60,8 +60,8 @@ export interface StreamSetup extends ProposeStreamOptions {
 }
 
 /**
- * Many proposals to one log, made by `proposeStream`. They are sent in batches and go on at another proposer if one fails. Each takes effect
- * once. They are chosen in the order of writing, unless some had to be sent again.
+ * Many proposals to one log, made by `proposeStream`. They are sent in batches and go on at another proposer if one
+ * fails. Each takes effect once. They are chosen in the order of writing, unless some had to be sent again.
  */
 export class ProposeStream {
   readonly #setup: StreamSetup;
@@ -76,12 +76,13 @@ export class ProposeStream {
   #client = newClient();
   #session: number | undefined;
   /**
-   * Sequence numbers that did not take effect because their session is gone. They are sent in the next session once no others are left in
-   * this one.
+   * Sequence numbers that did not take effect because their session is gone. They are sent in the next session once no
+   * others are left in this one.
    */
   readonly #expired = new Set<number>();
   /**
-   * This is the second session, and nothing was chosen in it yet. A proposal that is refused now would be refused in a third one, too.
+   * This is the second session, and nothing was chosen in it yet. A proposal that is refused now would be refused in a
+   * third one, too.
    */
   #isSecond = false;
   #window: number = LIMITS.sessionWindow;
@@ -98,8 +99,8 @@ export class ProposeStream {
   /** The stream was connected once: the cluster exists, so it is worth waiting for. */
   #wasUp = false;
   /**
-   * Number of consecutive streams that were abandoned without any answer. Each one gets twice the time of the one before, for slow
-   * clusters.
+   * Number of consecutive streams that were abandoned without any answer. Each one gets twice the time of the one
+   * before, for slow clusters.
    */
   #silences = 0;
   #heardAt = realClock.now();
@@ -162,10 +163,10 @@ export class ProposeStream {
   }
 
   /**
-   * Writes values (strings as UTF-8) and resolves when the stream has taken all of them. Wait for it before writing more (backpressure).
-   * The stream keeps up to `inFlightMax` values without an answer, whatever their size: lower that for large values. Rejects with
-   * a ClientError if the stream has ended, or if a written value was refused; `onAnswer` says which one. The outcome is unknown if some
-   * of these values were written by then.
+   * Writes values (strings as UTF-8) and resolves when the stream has taken all of them. Wait for it before writing
+   * more (backpressure). The stream keeps up to `inFlightMax` values without an answer, whatever their size: lower that
+   * for large values. Rejects with a ClientError if the stream has ended, or if a written value was refused; `onAnswer`
+   * says which one. The outcome is unknown if some of these values were written by then.
    *
    * @example
    * ```js
@@ -208,8 +209,8 @@ export class ProposeStream {
   }
 
   /**
-   * Writes one value and resolves when it is chosen. Also waits for room. Rejects after `timeoutMs`; the value may still be chosen then,
-   * unless it was never sent, and the error says so.
+   * Writes one value and resolves when it is chosen. Also waits for room. Rejects after `timeoutMs`; the value may
+   * still be chosen then, unless it was never sent, and the error says so.
    *
    * @example
    * ```js
@@ -256,7 +257,8 @@ export class ProposeStream {
   }
 
   /**
-   * Resolves when all written values are chosen, and ends the stream. Rejects if some were refused; the outcome is that of those.
+   * Resolves when all written values are chosen, and ends the stream. Rejects if some were refused; the outcome is that
+   * of those.
    *
    * @example
    * ```js
@@ -273,7 +275,8 @@ export class ProposeStream {
   }
 
   /**
-   * Ends the stream now. Proposals without an answer are refused with CANCELLED; the outcome is unknown if they were sent.
+   * Ends the stream now. Proposals without an answer are refused with CANCELLED; the outcome is unknown if they were
+   * sent.
    *
    * @example
    * ```js
@@ -309,7 +312,7 @@ export class ProposeStream {
     return sequence;
   }
 
-  /** Values written in the same turn are sent together. */
+  /** Values written in the same tick are sent together. */
   #schedule(): void {
     if (this.#flushing || this.#full || this.#state.kind !== 'up') return;
     this.#flushing = true;
@@ -392,7 +395,8 @@ export class ProposeStream {
     this.#wasUp = true;
     this.#setup.routes.answered(connection);
     this.#setup.routes.leads(this.#setup.log, connection, welcome);
-    // Another proposer than the leader forwards everything. If the leader is elsewhere again, it has just changed or cannot be reached.
+    // Another proposer than the leader forwards everything. If the leader is elsewhere again, it has just changed or
+    // cannot be reached.
     const isMoving = !this.#hasMoved && this.#setup.routes.pick(this.#setup.log) !== connection;
     this.#hasMoved = isMoving;
     if (isMoving) return this.#reopen(stream);
@@ -453,7 +457,8 @@ export class ProposeStream {
       });
       return;
     }
-    // The same sequence numbers may be sent again, whatever the outcome was, and to another proposer if this one names the leader.
+    // The same sequence numbers may be sent again, whatever the outcome was, and to another proposer if this one names
+    // the leader.
     if (leader !== '') {
       this.#onBroken(error);
       return;
@@ -485,7 +490,7 @@ export class ProposeStream {
     this.#state.stream.cancel();
     const { routes, log, failFast } = this.#setup;
     this.#failures.add(error, this.#state);
-    if (isOtherCluster(error)) routes.strayed(this.#state.connection);
+    if (isOtherCluster(error)) routes.metOtherCluster(this.#state.connection);
     this.#lastFailure = (this.#failures.saidByAll(isForeign) ?? error).message;
     const isNobodyThere = failFast && !this.#wasUp && this.#failures.isNobodyThere;
     if (!this.#failures.mayPass(error) || isNobodyThere) return this.#end(error);
@@ -522,7 +527,7 @@ export class ProposeStream {
   /** Moves the stream as soon as another proposer leads its log. */
   #lookElsewhere(state: State & { kind: 'opening' | 'up' }): void {
     const heardAt = this.#heardAt;
-    void this.#setup.lookout.watch(state, {
+    void this.#setup.leaderSearch.watch(state, {
       connection: state.connection,
       log: this.#setup.log,
       client: this.#client.key,

@@ -86,7 +86,7 @@ export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T
         const ranOut = error.code === 'DEADLINE_EXCEEDED' || tookMs >= givenMs / 2;
         const isCutShort = ranOut && givenMs < Math.min(call.attemptMs, timeoutMs) / 2;
         failures.add(error, { connection, tookMs, isCutShort });
-        if (isOtherCluster(error)) routes.strayed(connection);
+        if (isOtherCluster(error)) routes.metOtherCluster(connection);
         when = nextAttempt(call, failures, error, number);
         // Also if this call cannot be repeated: the next one should go elsewhere.
         if (when !== 'never') routes.callFailed(log, connection, error);

@@ -1,5 +1,6 @@
 /** Connections to the members of one role, and which one to ask next. */
 import { setMaxListeners } from 'node:events';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { SynodError, hasReason } from '../base/errors.ts';
 import { realClock } from '../process/clock.ts';
 import { parseHostPort } from '../process/config/values.ts';
@@ -15,16 +16,15 @@ import { within } from './waiting.ts';
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
 const HINTS_MAX = 1_000;
 /** Time limit for a connection, which takes two round trips, before another member is tried. Milliseconds. */
-export const CONNECT_MS = 1_000;
+export const CONNECT_MS = 2 * DEFAULT_TIMING.roundMs;
 /** For this long after it failed to answer, a member is not treated as a leader, whoever names it. Milliseconds. */
-const DOUBT_MS = 10_000;
+const DOUBT_MS = 2 * DEFAULT_TIMING.callMs;
 /**
- * A proposer, or this process, may be busy for seconds, and all calls on a connection that is given up send their values again. Calls need
- * no ping to fail over: each attempt has a time limit. A dead proposer's connection still ends before the doubt about it does.
+ * A proposer, or this process, may be busy for seconds, and all calls on a connection that is given up send their
+ * values again. Calls need no ping to fail over: each attempt has a time limit. A dead proposer's connection still ends
+ * before the doubt about it does.
  */
 const TO_PROPOSERS: ChannelTuning = { silenceMsMax: DOUBT_MS - 2_000 };
-/** Interval between lookups of a name whose host accepts no connection. Milliseconds. */
-const LOOK_UP_MS = 2_500;
 
 interface Route {
   readonly link: Link;
@@ -42,7 +42,10 @@ interface Hint {
   readonly leader: number | undefined;
 }
 
-/** What an answer says of the leader of its log. The address is empty if the member that answers leads, or knows no leader. */
+/**
+ * What an answer says of the leader of its log. The address is empty if the member that answers leads, or knows no
+ * leader.
+ */
 interface Named {
   readonly leader?: number | undefined;
   readonly leaderAddress: string;
@@ -156,7 +159,10 @@ export class Routes {
     if (route !== undefined) route.doubtedAt = undefined;
   }
 
-  /** The member answered for a log, and named the leader's address if it is a different one. That address may not be one of ours. */
+  /**
+   * The member answered for a log, and named the leader's address if it is a different one. That address may not be one
+   * of ours.
+   */
   leads(log: string, connection: Connection, { leader, leaderAddress }: Named): void {
     const route = this.#named(leaderAddress) ?? this.#routes.find((each) => each.connection === connection);
     if (route !== undefined) this.#hint(log, route, leaderAddress === '' ? leader : undefined);
@@ -168,14 +174,20 @@ export class Routes {
     return hint?.route.connection === connection ? hint.leader : undefined;
   }
 
-  /** The member answered while another one was silent. It is asked from now on where no leader is known, or the leader has failed lately. */
-  turnTo(connection: Connection): void {
+  /**
+   * The member answered while another one was silent. It is asked from now on where no leader is known, or the leader
+   * has failed lately.
+   */
+  prefer(connection: Connection): void {
     this.answered(connection);
     const at = this.#routes.findIndex((each) => each.connection === connection);
     if (at >= 0) this.#current = at;
   }
 
-  /** The member failed: the next attempt goes to the leader that it named, if that is one of ours, otherwise to the next member. */
+  /**
+   * The member failed: the next attempt goes to the leader that it named, if that is one of ours, otherwise to the next
+   * member.
+   */
   failed(log: string, connection: Connection, error: ClientError): void {
     const at = this.#routes.findIndex((each) => each.connection === connection);
     const route = this.#routes[at];
@@ -188,23 +200,35 @@ export class Routes {
     if (route !== undefined && (this.mayBeBalanced(error) || this.#mayBeGone(route, error))) this.#reconnect(route);
   }
 
-  /** Like `failed`, for a unary call. Behind a balancer, it also moves later calls away from a learner that is silent or cannot serve. */
+  /**
+   * Like `failed`, for a unary call. Behind a balancer, it also moves later calls away from a learner that is silent or
+   * cannot serve.
+   */
   callFailed(log: string, connection: Connection, error: ClientError): void {
     this.failed(log, connection, error);
     if (this.#role === 'learner' && this.size === 1) this.#routes[0]?.link.leaveAfter(error, connection);
   }
 
-  /** This connection has led to another cluster. If it goes to the only address, a balancer may choose better for the next call. */
-  strayed(connection: Connection): void {
-    if (this.size === 1) this.#routes[0]?.link.turnFrom(connection);
+  /**
+   * This connection has led to another cluster. If it goes to the only address, a balancer may choose better for the
+   * next call.
+   */
+  metOtherCluster(connection: Connection): void {
+    if (this.size === 1) this.#routes[0]?.link.switchFrom(connection);
   }
 
-  /** The only address may be that of a balancer, or a name with a new host. Then only a new connection finds another proposer. */
+  /**
+   * The only address may be that of a balancer, or a name with a new host. Then only a new connection finds another
+   * proposer.
+   */
   #mayBeGone({ connection }: Route, error: ClientError): boolean {
     return this.#role === 'proposer' && this.#routes.length === 1 && error.silent && connection.isUp;
   }
 
-  /** Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a learner for each. */
+  /**
+   * Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a
+   * learner for each.
+   */
   mayBeBalanced(error: ClientError): boolean {
     return this.#routes.length === 1 && hasReason(error, 'log-stopped', 'log-incomplete');
   }
@@ -236,14 +260,14 @@ export class Routes {
   }
 
   /**
-   * False while the member might let a caller wait again. In the meantime it is connected to, and its name is looked up again, because
-   * its host may be new.
+   * False while the member might let a caller wait again. In the meantime it is connected to, and its name is looked up
+   * again, because its host may be new.
    */
   #isUsable(route: Route | undefined): boolean {
     if (route?.doubtedAt === undefined) return route !== undefined;
     const now = this.#clock.now();
     if (route.connection.isUp) return now - route.doubtedAt >= DOUBT_MS;
-    if (now - route.lookedUpAt >= LOOK_UP_MS) {
+    if (now - route.lookedUpAt >= DEFAULT_TIMING.callMs / 2) {
       route.lookedUpAt = now;
       route.connection.renewIfStuck();
     }
@@ -257,7 +281,10 @@ export class Routes {
   }
 }
 
-/** Waits for a connection. Rejects with outcome none: UNAVAILABLE if there is none in time, CANCELLED if the signal is aborted. */
+/**
+ * Waits for a connection. Rejects with outcome none: UNAVAILABLE if there is none in time, CANCELLED if the signal is
+ * aborted.
+ */
 export async function reach(connection: Connection, ms = CONNECT_MS, signal?: AbortSignal): Promise<void> {
   if (connection.isUp) return;
   const { address } = connection;

@@ -23,7 +23,10 @@ export function newClientKey(): Buffer {
 }
 
 export class Session {
-  /** The client's key, used by no other session. Every attempt to open has the same, because a failed one may have succeeded. */
+  /**
+   * The client's key, used by no other session. Every attempt to open has the same, because a failed one may have
+   * succeeded.
+   */
   readonly client: Buffer;
   /** Why the last attempt to open it has failed. */
   lastError: unknown;

@@ -2,7 +2,10 @@
 import { ClientError, abortedError } from './errors.ts';
 import type { Outcome, Stream } from './types.ts';
 
-/** A controller that is also aborted by any of these signals, with its reason. Abort it at the end, so that they forget it. */
+/**
+ * A controller that is also aborted by any of these signals, with its reason. Abort it at the end, so that they forget
+ * it.
+ */
 export function linkedTo(...causes: readonly (AbortSignal | undefined)[]): AbortController {
   const controller = new AbortController();
   for (const cause of causes) {
@@ -23,7 +26,10 @@ export function givenUp({ reason }: AbortSignal, outcome: Outcome): ClientError 
   return reason instanceof ClientError ? reason.withOutcome(outcome) : abortedError(outcome);
 }
 
-/** The items of a generator, which begins with the first `next` and must end, or throw, once the signal that it gets is aborted. Any of `causes` ends it. */
+/**
+ * The items of a generator, which begins with the first `next` and must end, or throw, once the signal that it gets is
+ * aborted. Any of `causes` ends it.
+ */
 export function streamOf<T>(
   causes: readonly (AbortSignal | undefined)[],
   items: (signal: AbortSignal) => AsyncIterable<T>,

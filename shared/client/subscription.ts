@@ -18,7 +18,10 @@ import type { Routes } from './routes.ts';
 import { linkedTo } from './streams.ts';
 import type { Entry, SubscribeOptions } from './types.ts';
 
-/** A learner sends its headers also before a refusal. So a stream without messages counts as served only if it lasts so long. Milliseconds. */
+/**
+ * A learner sends its headers also before a refusal. So a stream without messages counts as served only if it lasts so
+ * long. Milliseconds.
+ */
 const SERVED_MS = DEFAULT_TIMING.callMs;
 
 export interface SubscriptionOptions extends SubscribeOptions {
@@ -26,13 +29,17 @@ export interface SubscriptionOptions extends SubscribeOptions {
   readonly header: Header;
   readonly log: string;
   readonly failFast: boolean;
-  /** With `failFast`: how long to wait for learners that served it before, when all of them are gone. Without it: for the first learner that this client ever reaches. Milliseconds. */
+  /**
+   * With `failFast`: how long to wait for learners that served it before, when all of them are gone. Without it: for
+   * the first learner that this client ever reaches. Milliseconds.
+   */
   readonly timeoutMs: number;
 }
 
 /**
- * Every entry from `from` on, in order. Ends when the signal is aborted; throws a ClientError if no learner can serve it, if it meets
- * another cluster than that of its client, or if the client is closed. A slow reader delays the learner, not this process: at most one message is read ahead.
+ * Every entry from `from` on, in order. Ends when the signal is aborted; throws a ClientError if no learner can serve
+ * it, if it meets another cluster than that of its client, or if the client is closed. A slow reader delays the
+ * learner, not this process: at most one message is read ahead.
  */
 export async function* subscription(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
@@ -50,7 +57,10 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
   const pauses = new Pauses(options.onWaiting);
   const failures = new Failures(() => routes.size);
   let next = options.from ?? 0;
-  /** When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it is served. */
+  /**
+   * When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it
+   * is served.
+   */
   let lostAt = (options.failFast ? -Infinity : realClock.now()) as number | undefined;
   const onServed = (): void => {
     failures.reset();
@@ -83,12 +93,13 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       if (aborted(signal)) return;
       const last = asClientError(error, connection.address);
       failures.add(last, { connection });
-      if (isOtherCluster(last)) routes.strayed(connection);
+      if (isOtherCluster(last)) routes.metOtherCluster(connection);
       lostAt ??= realClock.now();
       const isNobodyThere = failures.isNobodyThere && realClock.now() - lostAt > options.timeoutMs;
       const isOver =
         isOtherCluster(last) || !failures.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
-      // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin there.
+      // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin
+      // there.
       if (!isOver || last.reason === 'log-stopped' || isOtherCluster(last)) routes.failed('', connection, last);
       if (isOver) throw isOtherCluster(last) && next > 0 ? withSlots(last, next) : last;
       pauses.failed(last);
@@ -160,7 +171,7 @@ function open(
   from: number,
 ): ClientReadableStream<SubscribeResponse> {
   const { header, log, all, signal, routes } = options;
-  // With this header, a learner that is cut off from the acceptors sends its subscribers on.
+  // With this header, a learner that is partitioned from the acceptors sends its subscribers on.
   const headers = routes.size > 1 ? { hasleader: 'true' } : {};
   const stream = connection.serverStream(
     LearnerServiceService.subscribe,

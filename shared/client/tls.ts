@@ -21,8 +21,8 @@ type Secure = (role: MemberRole | undefined) => Secured;
 const opened = new Map<string, Secure>();
 
 /**
- * For connections with these files to a member of this role (default: of any); undefined without TLS. Throws FAILED_PRECONDITION if the
- * files cannot be used.
+ * For connections with these files to a member of this role (default: of any); undefined without TLS. Throws
+ * FAILED_PRECONDITION if the files cannot be used.
  */
 export function securedBy(files: TlsFiles | undefined, role?: MemberRole): Secured | undefined {
   if (files === undefined) return undefined;
@@ -55,8 +55,9 @@ function open(files: TlsFiles): Secure {
 }
 
 /**
- * A member of the cluster that this program's `own` certificate is for is right wherever it runs; others must have the name or the address
- * of the host that was called. A member with such an id does not pass for another role than the one called, even on the same host.
+ * A member of the cluster that this program's `own` certificate is for is right wherever it runs; others must have the
+ * name or the address of the host that was called. A member with such an id does not pass for another role than the one
+ * called, even on the same host.
  */
 export function faultOf(
   shown: PeerCertificate,

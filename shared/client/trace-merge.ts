@@ -1,6 +1,6 @@
 /**
- * Merges the events of several roles into one order. The events of each role keep their order, and no message is received before it was
- * sent, whatever the clocks of the machines say. Otherwise, events are ordered by time.
+ * Merges the events of several roles into one order. The events of each role keep their order, and no message is
+ * received before it was sent, whatever the clocks of the machines say. Otherwise, events are ordered by time.
  */
 import { Fifo } from '../base/fifo.ts';
 import type { Ballot } from '../paxos/ballot.ts';
@@ -26,12 +26,18 @@ export class TraceMerger {
   readonly #settleMs: number;
   readonly #sentMax: number;
   readonly #queues = new Map<string, Fifo<Waiting>>();
-  /** Messages whose sending was returned, with that event, and messages whose sending is still queued, with their number. */
+  /**
+   * Messages whose sending was returned, with that event, and messages whose sending is still queued, with their
+   * number.
+   */
   readonly #sent = new Map<string, Traced>();
   readonly #pending = new Map<string, number>();
   #length = 0;
 
-  /** An event is returned after `settleMs`: by then, earlier events of other roles have arrived. `sentMax`: sent messages that are kept. */
+  /**
+   * An event is returned after `settleMs`: by then, earlier events of other roles have arrived. `sentMax`: sent
+   * messages that are kept.
+   */
   constructor(settleMs: number, sentMax = SENT_MAX) {
     this.#sentMax = sentMax;
     this.#settleMs = settleMs;
@@ -102,7 +108,10 @@ export class TraceMerger {
     return found;
   }
 
-  /** The queue whose first event comes next: that of the sender, if this one begins with a message whose sending is still queued. */
+  /**
+   * The queue whose first event comes next: that of the sender, if this one begins with a message whose sending is
+   * still queued.
+   */
   #before(queue: Fifo<Waiting>): Fifo<Waiting> {
     const seen = new Set([queue]);
     for (let next = queue; ;) {
@@ -128,7 +137,10 @@ export function memberShort({ role, id }: TraceMember): string {
   return `${role.slice(0, 1)}${id === 0 ? '*' : String(id)}`;
 }
 
-/** The fields that the sending and the receipt of a message share. Receivers join neighbouring ranges, but the last slot stays. */
+/**
+ * The fields that the sending and the receipt of a message share. Receivers join neighbouring ranges, but the last slot
+ * stays.
+ */
 function messageKey(event: Traced & { kind: 'sent' | 'received' }, from: TraceMember, to: TraceMember): string {
   const { message, log, ballot, first, count, number } = event;
   const slot = first === undefined ? '' : String(first + count);

@@ -65,8 +65,8 @@ const TRACE: Kinds<TraceOptions> = {
 const ROLES = [undefined, 'proposer', 'acceptor', 'learner'] as const;
 
 /**
- * Follows the role at `address` until the signal is aborted or its stream ends; then the iteration throws the ClientError that ended it.
- * Iterate it once. A slow reader makes the role drop events, never wait.
+ * Follows the role at `address` until the signal is aborted or its stream ends; then the iteration throws the
+ * ClientError that ended it. Iterate it once. A slow reader makes the role drop events, never wait.
  */
 export function followTrace(address: string, options: TraceOptions = {}): TraceFollower {
   if (typeof address !== 'string') throw new TypeError('followTrace takes the address of a role, HOST:PORT');
@@ -76,7 +76,10 @@ export function followTrace(address: string, options: TraceOptions = {}): TraceF
 
 /** A followed role, from the moment when it answered. */
 export class TraceFollower implements AsyncIterable<Traced> {
-  /** Resolves with the identity of the role. Rejects with a ClientError if it does not answer or refuses. No later event is missed. */
+  /**
+   * Resolves with the identity of the role. Rejects with a ClientError if it does not answer or refuses. No later event
+   * is missed.
+   */
   readonly ready: Promise<TraceMember>;
   readonly #stream: AsyncGenerator<TraceServiceFollowResponse, void, undefined>;
   readonly #first: Promise<TraceServiceFollowResponse>;
@@ -144,7 +147,8 @@ export class TraceFollower implements AsyncIterable<Traced> {
     try {
       const first = await this.#first;
       const member = memberOf(first);
-      // One clock difference for the whole stream: if the wall clock is adjusted, the order of a role's events must not change.
+      // One clock difference for the whole stream: if the wall clock is adjusted, the order of a role's events must not
+      // change.
       const offsetMs = (first.wallUs - first.timeUs) / 1_000;
       for (let response: TraceServiceFollowResponse | undefined = first; response !== undefined;) {
         this.#dropped = response.dropped;
@@ -203,8 +207,9 @@ const SETTLE_MS = 150;
 const WAITING_MAX = 50_000;
 
 /**
- * Follows all addresses and returns their events in one order: those of each role in their own order, and no message received before it
- * was sent. A lost role is followed again when it is back. Ends when the signal is aborted or the loop is left. Iterate it once.
+ * Follows all addresses and returns their events in one order: those of each role in their own order, and no message
+ * received before it was sent. A lost role is followed again when it is back. Ends when the signal is aborted or the
+ * loop is left. Iterate it once.
  */
 export function mergeTraces(addresses: readonly string[], options: MergeOptions = {}): MergedTrace {
   if (!Array.isArray(addresses)) throw new TypeError('mergeTraces takes an array of addresses, HOST:PORT each');
@@ -215,8 +220,8 @@ export function mergeTraces(addresses: readonly string[], options: MergeOptions 
 /** The events of several roles in one order. */
 export class MergedTrace implements AsyncIterable<Traced> {
   /**
-   * Resolves with the followed roles once each address has answered or failed; rejects if none answers. No later event of these roles is
-   * missed.
+   * Resolves with the followed roles once each address has answered or failed; rejects if none answers. No later event
+   * of these roles is missed.
    */
   readonly ready: Promise<readonly TraceMember[]>;
   readonly #options: MergeOptions;

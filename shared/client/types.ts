@@ -8,25 +8,35 @@ import type { TlsFiles } from './tls.ts';
 
 export type { Ballot } from '../paxos/ballot.ts';
 
-/** The options of `connect`. Without `proposers`, `learners` and `stores`, the addresses and TLS files come from the environment. */
+/**
+ * The options of `connect`. Without `proposers`, `learners` and `stores`, the addresses and TLS files come from the
+ * environment.
+ */
 export interface ClientOptions {
   /** `host:port` of proposers, in the order of their ids if known. One is enough. */
   readonly proposers?: readonly string[];
   /** `host:port` of learners. One is enough. */
   readonly learners?: readonly string[];
-  /** `host:port` at which learners serve the store (their `etcd.listen`). One is enough; give all to go on when one fails. */
+  /**
+   * `host:port` at which learners serve the store (their `etcd.listen`). One is enough; give all to go on when one
+   * fails.
+   */
   readonly stores?: readonly string[];
   /** The user as whom the client logs in to a store that has users. Default: nobody, or the user of the certificate. */
   readonly user?: { readonly name: string; readonly password: string } | undefined;
-  /** The cluster id. Proposers and learners of another cluster refuse the call. It is not checked for the store, but a client stays with the first store that answers. Default: the id of the first proposer or learner that answers; after a restore, connect again. */
+  /**
+   * The cluster id. Proposers and learners of another cluster refuse the call. It is not checked for the store, but a
+   * client stays with the first store that answers. Default: the id of the first proposer or learner that answers;
+   * after a restore, connect again.
+   */
   readonly cluster?: string;
   /** Time limit for a call with all its attempts, unless the call sets one. Milliseconds, default 5,000. */
   readonly timeoutMs?: number;
   /** The name of that setting in errors, for programs whose users know it by another name. Default `timeoutMs`. */
   readonly timeoutName?: string;
   /**
-   * Time limit for one attempt before another proposer or learner is tried. It doubles, up to three times, once all of them were too late.
-   * Milliseconds, default 2,000.
+   * Time limit for one attempt before another proposer or learner is tried. It doubles, up to three times, once all of
+   * them were too late. Milliseconds, default 2,000.
    */
   readonly attemptMs?: number;
   /** Give up as soon as every address refuses the connection, instead of trying until the deadline. Default false. */
@@ -38,8 +48,8 @@ export interface ClientOptions {
 }
 
 /**
- * Items for one `for await` loop. Nothing is sent before the loop begins. It ends without an error by `break`, by the signal of its options,
- * and when it is disposed of (`await using`). It throws CANCELLED when the client is closed.
+ * Items for one `for await` loop. Nothing is sent before the loop begins. It ends without an error by `break`, by the
+ * signal of its options, and when it is disposed of (`await using`). It throws CANCELLED when the client is closed.
  */
 export interface Stream<T> extends AsyncIterable<T>, AsyncDisposable {
   /**
@@ -57,11 +67,15 @@ export interface Stream<T> extends AsyncIterable<T>, AsyncDisposable {
   return(): Promise<IteratorResult<T, void>>;
 }
 
-/** A whole number that all clients share, from −(2^53 − 1) to 2^53 − 1. It is 0 at first. `synodctl counter` shows the same. */
+/**
+ * A whole number that all clients share, from −(2^53 − 1) to 2^53 − 1. It is 0 at first. `synodctl counter` shows the
+ * same.
+ */
 export interface Counter {
   /**
-   * Adds a whole number, by default 1, and resolves with the new value. It is added once, also if the leader dies meanwhile. If the learner
-   * dies before it answers, the call rejects with outcome unknown: the number was added once or not at all.
+   * Adds a whole number, by default 1, and resolves with the new value. It is added once, also if the leader dies
+   * meanwhile. If the learner dies before it answers, the call rejects with outcome unknown: the number was added once
+   * or not at all.
    *
    * @example
    * ```js
@@ -97,15 +111,16 @@ export interface DecideOptions extends ProgressOptions {
 }
 
 /**
- * How a FAST proposal was chosen. `fast`: a fast quorum voted for one value. `recovered`: it collided with another one, and a classic
- * ballot decided. `classic`: the log was not open for fast voting, or too few acceptors replied.
+ * How a FAST proposal was chosen. `fast`: a fast quorum voted for one value. `recovered`: it collided with another one,
+ * and a classic ballot decided. `classic`: the log was not open for fast voting, or too few acceptors replied.
  */
 export type Path = 'fast' | 'recovered' | 'classic';
 
 /**
- * The progress of a proposal. It is `forwarded` to the proposer `to`; an `acceptor` has `promised` the ballot at which it is proposed, or
- * has `accepted` it, which is its vote; it is `chosen`; or `untold`: no more is reported, because too many proposals are followed or this
- * client reads too slowly. Progress is only informative: an event may be repeated or missing. The answer decides.
+ * The progress of a proposal. It is `forwarded` to the proposer `to`; an `acceptor` has `promised` the ballot at which
+ * it is proposed, or has `accepted` it, which is its vote; it is `chosen`; or `untold`: no more is reported, because
+ * too many proposals are followed or this client reads too slowly. Progress is only informative: an event may be
+ * repeated or missing. The answer decides.
  */
 export type Progress =
   | Told
@@ -119,15 +134,17 @@ export type Progress =
 /** The options of calls that can tell the progress of their proposal. */
 export interface ProgressOptions extends CallOptions {
   /**
-   * Called with the progress of the proposal until it is answered. Each event costs a message, so pass it only if you need it. If it
-   * throws, the call rejects with that error, and the proposal may still be chosen.
+   * Called with the progress of the proposal until it is answered. Each event costs a message, so pass it only if you
+   * need it. If it throws, the call rejects with that error, and the proposal may still be chosen.
    */
   readonly onProgress?: (progress: Progress) => void;
 }
 
 /** The options of `propose`. */
 export interface ProposeOptions extends ProgressOptions {
-  /** `fast`: send the value directly to the acceptors, without a leader, if the log is open for that. Default `multi`. */
+  /**
+   * `fast`: send the value directly to the acceptors, without a leader, if the log is open for that. Default `multi`.
+   */
   readonly protocol?: 'multi' | 'fast';
 }
 
@@ -142,14 +159,18 @@ export interface Proposed {
   readonly id: ProposalId;
   /** Its place in the log, counted from 0. */
   readonly slot: number;
-  /** Undefined if the answer came from a learner: the proposal was a retry, and its first attempt had been chosen already. */
+  /**
+   * Undefined if the answer came from a learner: the proposal was a retry, and its first attempt had been chosen
+   * already.
+   */
   readonly ballot: Ballot | undefined;
   /** The proposer that led the log. */
   readonly leader: number | undefined;
   /** Only for FAST proposals. */
   readonly path?: Path | undefined;
   /**
-   * For a decree: the number of ballots that the proposer tried. For FAST in a log: how often the value was sent. Undefined if unknown.
+   * For a decree: the number of ballots that the proposer tried. For FAST in a log: how often the value was sent.
+   * Undefined if unknown.
    */
   readonly rounds?: number | undefined;
 }
@@ -164,7 +185,10 @@ export interface Decided extends Proposed {
 
 /** What a slot holds: a value of `propose` or of `decide`, nothing, or the opening of a session. */
 export type EntryKind = 'proposal' | 'decree' | 'no-op' | 'session';
-/** Whether the value of a slot took effect. A `duplicate` is a retry of one that did; `none` is for slots without a value. */
+/**
+ * Whether the value of a slot took effect. A `duplicate` is a retry of one that did; `none` is for slots without a
+ * value.
+ */
 export type EntryEffect = 'applied' | 'duplicate' | 'refused' | 'none';
 
 /** One slot of a log. */
@@ -218,8 +242,8 @@ export interface Page {
 /** The options of `ask`. */
 export interface AskOptions extends CallOptions {
   /**
-   * The answer includes every command that was answered before this call (R13). Default true. The first question after a learner's start
-   * is always linearizable, so it needs a quorum.
+   * The answer includes every command that was answered before this call (R13). Default true. The first question after
+   * a learner's start is always linearizable, so it needs a quorum.
    */
   readonly linearizable?: boolean;
 }
@@ -238,7 +262,10 @@ export interface SubscribeOptions {
   readonly from?: number;
   /** Include no-ops, duplicates and session openings. Default false. */
   readonly all?: boolean;
-  /** Called with the reason when attempts have failed for 5 s, once per outage; one at a learner that hangs takes 11 s to fail. It goes on trying. Must not throw. */
+  /**
+   * Called with the reason when attempts have failed for 5 s, once per outage; one at a learner that hangs takes 11 s
+   * to fail. It goes on trying. Must not throw.
+   */
   readonly onWaiting?: (error: ClientError) => void;
   /** Ends the subscription. */
   readonly signal?: AbortSignal;
@@ -249,13 +276,19 @@ export interface ProposeStreamOptions {
   /** Called with every answer, in ranges, as they arrive. Must not throw. */
   readonly onAnswer?: (answer: StreamAnswer) => void;
   /**
-   * Called with the progress of each proposal, by sequence, before its answer; sequence 0 means some of them. Must not throw. Costs some
-   * messages per proposal.
+   * Called with the progress of each proposal, by sequence, before its answer; sequence 0 means some of them. Must not
+   * throw. Costs some messages per proposal.
    */
   readonly onProgress?: (sequence: number, progress: Told) => void;
-  /** Limit for proposals in flight, which stay in memory until they are answered. Default, and at most, the window of the session: 1,024. */
+  /**
+   * Limit for proposals in flight, which stay in memory until they are answered. Default, and at most, the window of
+   * the session: 1,024.
+   */
   readonly inFlightMax?: number;
-  /** Without any answer for this long, the proposals in flight are abandoned with outcome unknown. Milliseconds, default 30,000. */
+  /**
+   * Without any answer for this long, the proposals in flight are abandoned with outcome unknown. Milliseconds, default
+   * 30,000.
+   */
   readonly timeoutMs?: number;
   /** Ends the stream, as `close` does. */
   readonly signal?: AbortSignal;

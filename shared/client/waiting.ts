@@ -55,7 +55,9 @@ export class Deadline {
   }
 }
 
-/** Waits for a callback. `begin` returns a function that gives up, and is not called if the signal is aborted already. */
+/**
+ * Waits for a callback. `begin` returns a function that gives up, and is not called if the signal is aborted already.
+ */
 export function waitFor<T>({ signal, timeout }: Limit, begin: (done: (value: T) => void) => () => void): Promise<T> {
   if (signal?.aborted === true) return Promise.reject(abortedError('none'));
   return new Promise((resolve, reject) => {

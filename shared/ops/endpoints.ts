@@ -1,13 +1,12 @@
 /** Where the cluster is: named with --endpoints, by addresses or names that DNS knows, or a local one found by its port base. */
 import { ClientError } from '../client/index.ts';
-import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../client/places.ts';
-import type { storeUrlAt } from '../client/own-store.ts';
+import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../client/addresses.ts';
+import type { storeUrlAt } from '../client/addresses.ts';
 import { SynodError } from '../base/errors.ts';
 import { ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
-import { dnsNameText, parseDnsName, parseIpPort } from '../process/config/values.ts';
+import { dnsNameText, parseDnsName, parseIpPort, memberNumber } from '../process/config/values.ts';
 import type { DnsName, HostPort } from '../process/config/values.ts';
 import { NoAnswer } from '../host/discovery/directory.ts';
-import { memberNumber } from '../process/config/values.ts';
 import type { MemberLookup } from '../host/discovery/directory.ts';
 import { DnsLookup } from '../host/discovery/dns-lookup.ts';
 import { UsageError } from './usage.ts';

@@ -1,7 +1,10 @@
 /** Why a server could not listen, for people, and whether another start may succeed. */
 import { SynodError, messageOf } from '../base/errors.ts';
 
-/** UNAVAILABLE or RESOURCE_EXHAUSTED if the cause may pass, otherwise FAILED_PRECONDITION. `setting`: what names the address. */
+/**
+ * UNAVAILABLE or RESOURCE_EXHAUSTED if the cause may pass, otherwise FAILED_PRECONDITION. `setting`: what names the
+ * address.
+ */
 export function bindError(error: unknown, address: string, setting: string): SynodError {
   const { code, syscall } = error as NodeJS.ErrnoException;
   const cannot = `cannot listen on ${address} (${setting}): ${messageOf(error)}`;

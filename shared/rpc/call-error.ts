@@ -1,4 +1,7 @@
-/** Errors as the caller of a member sees them: which address was called, where to call instead, and whether the call may have taken effect (R15). */
+/**
+ * Errors as the caller of a member sees them: which address was called, where to call instead, and whether the call may
+ * have taken effect (R15).
+ */
 import { SynodError, shortened } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import type { Reason } from '../base/reasons.ts';
@@ -18,8 +21,9 @@ export interface ErrorDetails {
 }
 
 /**
- * What a call rejects with. `message` begins with the cause. `code` is the name of a gRPC status, such as `UNAVAILABLE`, `DEADLINE_EXCEEDED` or
- * `INVALID_ARGUMENT`. `outcome` is `none` if the call had no effect and never will, and `unknown` if any of its tries may have had one.
+ * What a call rejects with. `message` begins with the cause. `code` is the name of a gRPC status, such as
+ * `UNAVAILABLE`, `DEADLINE_EXCEEDED` or `INVALID_ARGUMENT`. `outcome` is `none` if the call had no effect and never
+ * will, and `unknown` if any of its tries may have had one.
  */
 export class ClientError extends SynodError {
   override readonly name = 'ClientError';
@@ -83,7 +87,9 @@ const OTHER_ROLE: Meaning = {
     `what answers at ${address} is not ${/^[aeiou]/.test(role) ? 'an' : 'a'} ${role} (${text})`,
 };
 
-/** grpc-js tells its failures apart only by their texts, which are read here and nowhere else. The first match counts. */
+/**
+ * grpc-js tells its failures apart only by their texts, which are read here and nowhere else. The first match counts.
+ */
 const TRANSPORT: readonly (readonly [Code | 'any', RegExp, Meaning])[] = [
   ['UNAVAILABLE', /^No connection established.*ECONNREFUSED/s, { ...NOT_SENT, reason: 'connection-refused' }],
   ['UNAVAILABLE', /^No connection established.* is revoked/s, { ...NOT_SENT, reason: 'certificate-revoked' }],
@@ -150,7 +156,10 @@ function meaningOf(status: ReceivedStatus, { code }: SynodError): Meaning {
   return TRANSPORT.find(([of, text]) => (of === code || of === 'any') && text.test(status.details))?.[2] ?? {};
 }
 
-/** Adds the address that was `called` to errors about connecting. With TLS, it is not the one that people have configured. */
+/**
+ * Adds the address that was `called` to errors about connecting. With TLS, it is not the one that people have
+ * configured.
+ */
 export function namingPort(
   read: (status: ReceivedStatus) => SynodError,
   called: string,

@@ -20,7 +20,7 @@ import { startCluster } from '../../services/local/embedded/index.ts';
 import type { Cluster, ClusterOptions } from '../../services/local/embedded/index.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { connect } from '../../shared/client/index.ts';
-import { defaultPlaces } from '../../shared/client/places.ts';
+import { defaultAddresses } from '../../shared/client/addresses.ts';
 import { LearnerNode } from '../../services/learner/node.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -74,7 +74,7 @@ describe('in memory', () => {
       expect.objectContaining({ role: 'acceptor', id: 3, msg: 'the acceptor serves' }),
     );
 
-    const { proposers, learners, stores } = defaultPlaces({ SYNOD_ENDPOINTS: one.endpoints });
+    const { proposers, learners, stores } = defaultAddresses({ SYNOD_ENDPOINTS: one.endpoints });
     const stranger = connect({ proposers, learners, stores, ...PATIENT });
     try {
       expect((await stranger.store.get('colour'))?.text).toBe('blue');

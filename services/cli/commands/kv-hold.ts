@@ -11,8 +11,8 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { renewLeases } from '../../../shared/client/store/renewals.ts';
 import { runCommand } from '../store/command.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
-import { firstOf, takeTurn } from '../../../shared/client/store/line.ts';
-import type { Turn } from '../../../shared/client/store/line.ts';
+import { firstOf, acquire } from '../../../shared/client/store/lock-queue.ts';
+import type { Acquired } from '../../../shared/client/store/lock-queue.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
@@ -23,7 +23,7 @@ import { requireKey } from './kv.ts';
 
 export interface HoldOptions extends FormOptions {
   readonly ttl?: string;
-  /** How long to wait for one's turn. */
+  /** How long to wait for the lock. */
   readonly timeout?: string;
 }
 
@@ -105,12 +105,12 @@ interface Wanted {
   readonly why: string;
 }
 
-/** Waits for one's turn, and does something with it. Ctrl-C waits until others may go on. */
+/** Waits for the lock, and does something with it. Ctrl-C waits until others may go on. */
 async function holding(
   { name, value, what, why }: Wanted,
   options: HoldOptions,
   { io, place }: StoreContext,
-  run: (turn: Turn) => Promise<number>,
+  run: (acquired: Acquired) => Promise<number>,
 ): Promise<number> {
   const { signal } = io;
   const ttl = options.ttl === undefined ? TTL : parseNumber(options.ttl, '--ttl', 1, HELD_TTL_MAX);
@@ -120,12 +120,12 @@ async function holding(
   const done = io.undoing?.();
   try {
     return await withStore(place, async (client) => {
-      const turn = await takeTurn(client, { name, value, ttl, taken }, limits).catch(async (error: unknown) => {
+      const acquired = await acquire(client, { name, value, ttl, taken }, limits).catch(async (error: unknown) => {
         // Not exit code 0: what follows in a script counts on being alone.
         if (signal.aborted) throw new PartialError(`interrupted while it waited for ${what}`, EXIT.interrupted);
         throw (error === takenError ? await strayError(client, name, what) : undefined) ?? error;
       });
-      return run(turn).finally(() => turn.lease.release());
+      return run(acquired).finally(() => acquired.lease.release());
     });
   } finally {
     done?.();

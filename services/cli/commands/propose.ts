@@ -51,12 +51,12 @@ export async function propose(values: readonly string[], options: ProposeOptions
     return withClient(context, ['proposer'], (client) => proposeMany(opener(client), given, base64, printer, signal));
   }
   // Nothing is proposed before all of them are known to be values.
-  const sound = given.map((each, at) => readValue(each, base64, given.length === 1 ? '' : placeOf(options, at + 1)));
-  const [only] = sound;
+  const checked = given.map((each, at) => readValue(each, base64, given.length === 1 ? '' : placeOf(options, at + 1)));
+  const [only] = checked;
   if (only === undefined) throw new UsageError(NO_VALUES);
-  if (protocol !== 'multi' && sound.length > 1) throw new UsageError(ONE_VALUE);
+  if (protocol !== 'multi' && checked.length > 1) throw new UsageError(ONE_VALUE);
   return withClient(context, ['proposer'], async (client) => {
-    if (sound.length > 1) return proposeMany(opener(client), sound, false, printer, signal);
+    if (checked.length > 1) return proposeMany(opener(client), checked, false, printer, signal);
     await changeBy(context.io, client, async () => {
       if (isDecree && protocol !== 'multi')
         printer.decided(await client.decide(options.log, only, { ...watched, protocol }));

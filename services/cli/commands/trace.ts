@@ -1,6 +1,6 @@
 /** `synodctl trace`: what really happens in a running cluster, of all its members in one order. */
 import { messageOf } from '../../../shared/base/errors.ts';
-import { memberName, mergeTraces } from '../../../shared/client/trace.ts';
+import { memberName, mergeTraces, memberShort } from '../../../shared/client/trace.ts';
 import type { ProposalId, Proposed } from '../../../shared/client/index.ts';
 import type { MergedTrace, TraceChange, Traced, TraceMember } from '../../../shared/client/trace.ts';
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
@@ -10,11 +10,11 @@ import { OK, parseDuration, withClient } from '../context.ts';
 import { openTo } from '../../../shared/ops/reach.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { ageText, showLine, showName } from '../../../shared/ops/text.ts';
+import { ageText, showLine, showName, timeText } from '../../../shared/ops/text.ts';
 import { changeBy } from '../one-change.ts';
 import { TextChart } from '../trace/chart.ts';
 import { droppedLine, jsonLine } from '../../../shared/ops/trace/recording.ts';
-import { timelineLine } from '../trace/line.ts';
+import { describe, logText } from '../../../shared/ops/trace/words.ts';
 import { lanesOf, Rows } from '../../../shared/ops/trace/rows.ts';
 import type { Row } from '../../../shared/ops/trace/rows.ts';
 import { sceneOf, svgOf } from '../trace/svg.ts';
@@ -238,4 +238,19 @@ function parseId(given: string): ProposalId {
       `--id must be CLIENT:SESSION:SEQUENCE as synodctl log --all --json shows them (of a decree CLIENT alone), not ${JSON.stringify(given)}`,
     );
   return { client: hex, session: first, sequence: second };
+}
+
+/** `16:02:03.412  p1 ──▶ a*   prepare 4.p1` */
+function timelineLine(event: Traced, showLog: boolean): string {
+  // Without the day: everything in a trace happens while it is followed.
+  const at = timeText(event.wallMs, true).slice(-12);
+  const log = showLog && event.log !== '' ? `  ${logText(event)}` : '';
+  return showLine(`${at}  ${whoText(event).padEnd(10)} ${describe(event)}${log}`);
+}
+
+function whoText(event: Traced): string {
+  const own = memberShort(event.member);
+  if (event.kind === 'sent') return `${own} ──▶ ${memberShort(event.peer)}`;
+  if (event.kind === 'received') return `${own} ◀── ${memberShort(event.peer)}`;
+  return own;
 }

@@ -1,6 +1,6 @@
 /**
- * What is sound of a damaged store, as the records of a snapshot. A store keeps the state of a key twice: in the row of the key, and in its
- * newest event. A key is taken only if both are sound and agree. Either alone could be outdated, because the newer one is what was lost.
+ * What is intact of a damaged store, as the records of a snapshot. A store keeps the state of a key twice: in the row of the key, and in its
+ * newest event. A key is taken only if both are intact and agree. Either alone could be outdated, because the newer one is what was lost.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
@@ -30,9 +30,9 @@ export interface Skipped {
 
 /** What the rows say of one key. */
 interface Traces {
-  /** By its own row, if that is sound. */
+  /** By its own row, if that is intact. */
   state?: KeyState;
-  /** Of its sound events. */
+  /** Of its intact events. */
   newest?: Place;
   isGone?: true;
 }
@@ -46,7 +46,7 @@ export class Salvage {
   readonly saved = { keys: 0, leases: 0, roles: 0, users: 0 };
   /** Of keys, history and all else that is the state of the store. */
   damagedRows = 0;
-  /** The sound rows have the fingerprint that was saved with them: none is missing or outdated. */
+  /** The intact rows have the fingerprint that was saved with them: none is missing or outdated. */
   readonly isWhole: boolean;
   readonly revision: number;
   /** Whether users had to log in; null if that may be lost. */
@@ -56,14 +56,14 @@ export class Salvage {
   readonly #isUpper: boolean;
   /** By `textOf` the key. */
   readonly #traces = new Map<string, Traces>();
-  /** Sound rows by `textOf` their keys: head, rights, leases, users, roles, and the events that a lookup misses. */
+  /** Intact rows by `textOf` their keys: head, rights, leases, users, roles, and the events that a lookup misses. */
   readonly #kept = new Map<string, Uint8Array>();
   readonly #view = { get: (key: Uint8Array) => this.#kept.get(textOf(key)), range: () => [] };
   /** They are kept twice as well: in rows of their own, and in the head while they matter. */
   readonly #marks: readonly Mark[];
   #lastEvent = 0;
 
-  /** Reads the whole file: a search would end at a key that has changed, and miss the sound rows behind it. */
+  /** Reads the whole file: a search would end at a key that has changed, and miss the intact rows behind it. */
   constructor(rows: LmdbRows, { number, sum }: LogEntry) {
     this.#rows = rows;
     this.#log = number;
@@ -170,7 +170,7 @@ export class Salvage {
     return { $case: 'key', value: { key, value, lease, ...numbers } };
   }
 
-  /** Undefined unless a search finds the row, and it is sound. */
+  /** Undefined unless a search finds the row, and it is intact. */
   #lookUp(key: Uint8Array): Uint8Array | undefined {
     const value = this.#rows.get(keys.machine(this.#log, storedKey(key, this.#isUpper)));
     return value?.length === 0 ? undefined : value;

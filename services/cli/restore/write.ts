@@ -135,7 +135,7 @@ async function writeLearner(
       try {
         await copyLog(source, store, log, end);
       } catch (error) {
-        // Leaving the log out would lose it, and would not mend the new disk.
+        // Leaving the log out would lose it, and would not repair the new disk.
         if (isOfNewDisk(error)) throw error;
         const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellName(asLeftOut(log))}`;
         throw new SynodError(

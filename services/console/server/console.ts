@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import { HOST } from '../../../shared/client/local-ports.ts';
-import { readTls } from '../../../shared/client/places.ts';
+import { readTls } from '../../../shared/client/addresses.ts';
 import { listens } from '../../../shared/rpc/listens.ts';
 import { securedBy } from '../../../shared/client/tls.ts';
 import type { HttpHandler } from '../../../shared/rpc/http.ts';

@@ -11,8 +11,9 @@ const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEn
 type Tuning = Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>;
 
 /**
- * Has a store name itself without a login. Undefined if it does not in time, for whatever reason: a slow link, or a proxy that fails or holds
- * streams, must never keep the client from logging in. Rejects if the store is of another cluster.
+ * Has a store name itself without a login. Undefined if it does not in time, for whatever reason: a slow link, or a
+ * proxy that fails or holds streams, must never keep the client from logging in. Rejects if the store is of another
+ * cluster.
  */
 export async function headerWithoutLogin(connection: Connection, tuning: Tuning): Promise<ResponseHeader | undefined> {
   try {
@@ -61,7 +62,10 @@ export class Checks {
     this.#check = check;
   }
 
-  /** Resolves once the check has passed. Callers share one that is under way; after a failure, the next caller begins another. */
+  /**
+   * Resolves once the check has passed. Callers share one that is under way; after a failure, the next caller begins
+   * another.
+   */
   pass(connection: Connection): Promise<void> {
     const begun = this.#begun.get(connection);
     if (begun !== undefined) return begun;

@@ -1,6 +1,10 @@
-/** Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that say what is wrong. */
+/**
+ * Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that
+ * say what is wrong.
+ */
 import { setMaxListeners } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { realClock } from '../../process/clock.ts';
 import { hasReason } from '../../base/errors.ts';
 import { retry } from '../../base/retry.ts';
@@ -13,7 +17,7 @@ import type { Method } from '../../rpc/methods.ts';
 import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, asClientError, closedError, isOtherRole } from '../errors.ts';
-import { Failures } from '../failures.ts';
+import { ATTEMPT_MS, Failures } from '../failures.ts';
 import { Link } from '../link.ts';
 import { callBackoff } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
@@ -64,12 +68,10 @@ export interface StoreCall {
   readonly signal?: AbortSignal;
 }
 
-/** How long an address may take to accept a connection. Milliseconds. */
-const CONNECT_MS = 2_000;
-const ATTEMPT_MS = 2_000;
-/** No read before a first write begins later than this in its call. Milliseconds. */
-const READS_MS_MAX = 10_000;
-/** With this, a learner that is cut off from the cluster refuses `MemberList`, and ends a watch, which would otherwise hear nothing. */
+/**
+ * With this, a learner that is partitioned from the cluster refuses `MemberList`, and ends a watch, which would
+ * otherwise hear nothing.
+ */
 export const WITH_LEADER = { hasleader: 'true' };
 
 export class StoreClient {
@@ -113,7 +115,10 @@ export class StoreClient {
     return this.#place.timeoutMs;
   }
 
-  /** A call of `persist`, or the read before it, has succeeded, so the addresses are right, and later silence is an outage. */
+  /**
+   * A call of `persist`, or the read before it, has succeeded, so the addresses are right, and later silence is an
+   * outage.
+   */
   get hasAnswered(): boolean {
     return this.#answered.size > 0;
   }
@@ -123,10 +128,10 @@ export class StoreClient {
     if (!(await this.#silence.check(connection))) return false;
     const link = this.#onlyLink(connection);
     if (link === undefined) return true;
-    link.turnFrom(connection);
+    link.switchFrom(connection);
     // Without a balancer, the new connection leads to the same learner. The watch then waits for it where it is.
     const other = link.connection;
-    return other !== connection && (await other.connects(CONNECT_MS)) && other.isUp;
+    return other !== connection && (await other.connects(ATTEMPT_MS)) && other.isUp;
   }
 
   /** Whether calls go to another address by now. */
@@ -134,7 +139,10 @@ export class StoreClient {
     return (this.#addresses[this.#at] ?? address) !== address;
   }
 
-  /** One request, one answer. Rejects with a ClientError. Before the first write, it may spend 2 s on each address to find a quorum. */
+  /**
+   * One request, one answer. Rejects with a ClientError. Before the first write, it may spend 2 s on each address to
+   * find a quorum.
+   */
   async call<Req, Res>(method: Method<Req, Res>, request: Req, options: StoreCall = {}): Promise<Res> {
     const { timeoutMs = this.#place.timeoutMs, signal, repeatable = false } = options;
     const tuning = signal === undefined ? { timeoutMs } : { timeoutMs, signal };
@@ -147,9 +155,9 @@ export class StoreClient {
   }
 
   /**
-   * Moves on to an address that has a quorum, by a read: a learner that is cut off would keep a write until its time is up, with outcome
-   * unknown. If none has one, the write may still wait for it. So this resolves with the error of the last read, and rejects only if no
-   * connection stands.
+   * Moves on to an address that has a quorum, by a read: a learner that is partitioned would keep a write until its
+   * time is up, with outcome unknown. If none has one, the write may still wait for it. So this resolves with the error
+   * of the last read, and rejects only if no connection stands.
    */
   async #seekQuorum(tuning: CallTuning & { readonly timeoutMs: number }): Promise<ClientError | undefined> {
     const timeoutMs = Math.min(tuning.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS);
@@ -165,9 +173,10 @@ export class StoreClient {
   }
 
   /**
-   * Does something with a connection. Where nobody answers, and the work may be repeated, the next address has its turn, each one once.
-   * Unlike `persist`, it sets no time limit: it is for downloads, and for callers that retry by themselves. It rejects with the last error, or
-   * with an earlier answer if the last address is down. The outcome covers all tries.
+   * Does something with a connection. Where nobody answers, and the work may be repeated, the next address is asked,
+   * each one once. Unlike `persist`, it sets no time limit: it is for downloads, and for callers that retry by
+   * themselves. It rejects with the last error, or with an earlier answer if the last address is down. The outcome
+   * covers all tries.
    */
   using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
     let connection: Connection | undefined;
@@ -200,7 +209,10 @@ export class StoreClient {
     return this.persist(how, (connection, tuning) => connection.unary(method, request, tuning));
   }
 
-  /** Where `using` asks each address once, this goes on until its time is up. Rejects with a ClientError whose outcome covers all attempts. */
+  /**
+   * Where `using` asks each address once, this goes on until its time is up. Rejects with a ClientError whose outcome
+   * covers all attempts.
+   */
   async persist<T>(how: Persistence, attempt: Attempt<T>): Promise<T> {
     const over = linkedTo(how.signal, this.closed);
     try {
@@ -279,9 +291,10 @@ export class StoreClient {
   }
 
   /**
-   * A learner that is cut off would keep the only attempt of a write until its time is up. A linearizable read finds that out first. But it needs a
-   * phase-1 quorum, and a write does not. So reads begin only in the first half of the call's time, up to READS_MS_MAX, and each gets at most
-   * half of the rest. After that, it is enough if the learner says that it hears a quorum, although it notices a cut only after some seconds.
+   * A learner that is partitioned would keep the only attempt of a write until its time is up. A linearizable read
+   * finds that out first. But it needs a phase-1 quorum, and a write does not. So reads begin only in the first half of
+   * the call's time, up to 10 s, and each gets at most half of the rest. After that, it is enough if the learner says
+   * that it hears a quorum, although it notices a partition only after some seconds.
    */
   async #requireQuorum(
     connection: Connection,
@@ -289,7 +302,7 @@ export class StoreClient {
     tuning: CallTuning,
   ): Promise<void> {
     const usedMs = performance.now() - call.began;
-    const linearizable = usedMs < Math.min(call.timeoutMs / 2, READS_MS_MAX);
+    const linearizable = usedMs < Math.min(call.timeoutMs / 2, 2 * DEFAULT_TIMING.callMs);
     const timeoutMs = linearizable ? Math.min(tuning.timeoutMs, (call.timeoutMs - usedMs) / 2) : tuning.timeoutMs;
     await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, timeoutMs, headers: WITH_LEADER });
     // Also if the write is late: the next one then has all of its time.
@@ -338,7 +351,10 @@ export class StoreClient {
     return true;
   }
 
-  /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
+  /**
+   * Gives later calls a new connection, if that may help after this error. Default: the connection in use at the
+   * error's address.
+   */
   failed(error: ClientError, used?: Connection): void {
     if (used !== undefined) this.#leaveOtherStore(error, used);
     this.#otherStores.failed();
@@ -353,8 +369,8 @@ export class StoreClient {
   }
 
   /**
-   * Whether this refusal may come from another store. False until the first store is known: otherwise a wrong password would send the client to
-   * another one. False for an expired token, which the client must renew at the same address.
+   * Whether this refusal may come from another store. False until the first store is known: otherwise a wrong password
+   * would send the client to another one. False for an expired token, which the client must renew at the same address.
    */
   #mayBeOtherStore(error: ClientError): boolean {
     return this.#first !== undefined && !mayPass(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
@@ -363,7 +379,7 @@ export class StoreClient {
   #leaveOtherStore(error: unknown, connection: Connection): void {
     if (!(error instanceof ClientError) || error.reason !== 'other-store') return;
     this.#otherStores.add(connection, this.#addresses);
-    this.#onlyLink(connection)?.turnFrom(connection);
+    this.#onlyLink(connection)?.switchFrom(connection);
     this.skip(connection.address);
   }
 
@@ -372,7 +388,10 @@ export class StoreClient {
     return this.#addresses.length === 1 ? this.#links.get(address) : undefined;
   }
 
-  /** Asks the next address from now on, unless calls have left `from` already: calls that fail together must not skip the one that would answer. */
+  /**
+   * Asks the next address from now on, unless calls have left `from` already: calls that fail together must not skip
+   * the one that would answer.
+   */
   skip(from?: string): void {
     if (from !== undefined && from !== this.#addresses[this.#at]) return;
     this.#at = (this.#at + 1) % Math.max(1, this.#addresses.length);
@@ -392,7 +411,7 @@ export class StoreClient {
     if (this.#ended.signal.aborted) throw closedError('none');
     if (address === undefined) throw new ClientError('FAILED_PRECONDITION', NO_STORE, 'none');
     const { connection } = this.#linkTo(address);
-    const ms = Math.min(CONNECT_MS, timeoutMs);
+    const ms = Math.min(ATTEMPT_MS, timeoutMs);
     if (!(await connection.connectsOnceFound(ms, timeoutMs))) {
       const why = connection.whyNotConnected(ms);
       throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
@@ -459,7 +478,10 @@ export class StoreClient {
     this.heard(connection, { header });
   }
 
-  /** Passes if the store does not tell, as behind a proxy that allows no watches: the client must still be able to log in. */
+  /**
+   * Passes if the store does not tell, as behind a proxy that allows no watches: the client must still be able to log
+   * in.
+   */
   async #requireSameWithoutLogin(connection: Connection): Promise<void> {
     // It must leave time for the login, or the client leaves the connection first.
     const timeoutMs = Math.min(this.#place.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS) / 3;
@@ -467,7 +489,10 @@ export class StoreClient {
     if (header !== undefined && header.clusterId !== 0n) this.heard(connection, { header });
   }
 
-  /** Takes note of the store that an answer names. Throws FAILED_PRECONDITION if that is not the first one, whose revisions the caller knows. */
+  /**
+   * Takes note of the store that an answer names. Throws FAILED_PRECONDITION if that is not the first one, whose
+   * revisions the caller knows.
+   */
   heard(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
     const { address } = connection;
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;

@@ -1,4 +1,7 @@
-/** A reader of a log whose position is a key of the store. A commit moves it by compare-and-set, together with the effects of the entries. */
+/**
+ * A reader of a log whose position is a key of the store. A commit moves it by compare-and-set, together with the
+ * effects of the entries.
+ */
 import { hasReason } from '../../base/errors.ts';
 import { newId } from '../../process/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
@@ -37,7 +40,10 @@ interface Pass {
   modRevision: number;
   /** A revision at which it was still so. */
   seenAt: bigint;
-  /** The position that a commit has failed to store; Infinity if none has. A commit beyond it would drop the effects of that entry. */
+  /**
+   * The position that a commit has failed to store; Infinity if none has. A commit beyond it would drop the effects of
+   * that entry.
+   */
   owed: number;
   readonly refused: AbortController;
 }
@@ -129,7 +135,10 @@ export class StoredConsumer implements Consumer {
     };
   }
 
-  /** A snapshot brings the position into another cluster, but not the log. There the consumer would pass over entries that it has never seen. */
+  /**
+   * A snapshot brings the position into another cluster, but not the log. There the consumer would pass over entries
+   * that it has never seen.
+   */
   async #requireSameLog({ next, mark }: Pass, options: CallOptions): Promise<void> {
     if (mark === undefined) return;
     const { log } = this.#options;
@@ -186,7 +195,10 @@ export class StoredConsumer implements Consumer {
     return true;
   }
 
-  /** What followed the position that the pass knows, which is the only commit that can be its own. Rejects with outcome unknown if nobody can tell. */
+  /**
+   * What followed the position that the pass knows, which is the only commit that can be its own. Rejects with outcome
+   * unknown if nobody can tell.
+   */
   async #firstCommit(pass: Pass, answer: TxnResponse, { signal, timeoutMs = 0 }: CallOptions): Promise<KeyValue> {
     const unknown = (cause: string): ClientError =>
       new ClientError('ABORTED', `the answer to a commit was lost, and ${cause}`, 'unknown');
@@ -222,7 +234,10 @@ function markOf({ client, session, sequence }: Entry): string {
   return `${client}_${session}_${sequence}`;
 }
 
-/** A position is the next slot. A commit adds the id of its writer and the mark of its entry; an operator can move it with a plain put. */
+/**
+ * A position is the next slot. A commit adds the id of its writer and the mark of its entry; an operator can move it
+ * with a plain put.
+ */
 function positionOf({ key, value }: KeyValue): Pick<Pass, 'next' | 'mark'> {
   const [, slot, mark] = /^(\d{1,15})(?: [^\W_]+(?:_(\w+))?)?$/.exec(textOf(value)) ?? [];
   if (slot !== undefined) return { next: Number(slot), mark };

@@ -1,4 +1,5 @@
 /** What the errors of a store mean, in words for people, and whether another attempt may help. */
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { LOCAL_READ_ADVICE, hasReason } from '../../base/errors.ts';
 import type { Reason } from '../../base/reasons.ts';
 import { isTransient } from '../../base/retry.ts';
@@ -15,20 +16,20 @@ export interface Advice {
   readonly userAdvice?: string;
 }
 
-/** Longer than any wait between two attempts. Milliseconds. */
-const IDLE_MS = 2_000;
-
 /** The connections that have led to another store since the client's own has last answered. */
 export class OtherStores {
   readonly #met = new Set<Connection>();
-  /** All addresses did. The only one must have done so on two connections, because a balancer may have chosen one stray learner. */
+  /**
+   * All addresses did. The only one must have done so on two connections, because a balancer may have chosen one
+   * learner of another store.
+   */
   #areAll = false;
   #since: number | undefined;
   #failedAt = -Infinity;
 
   /** An attempt begins. What the client met before a pause says nothing about where its addresses lead now. */
   attempting(): void {
-    if (this.#since !== undefined && performance.now() - this.#failedAt > IDLE_MS) this.clear();
+    if (this.#since !== undefined && performance.now() - this.#failedAt > 2 * DEFAULT_TIMING.backoffMsMax) this.clear();
   }
 
   /** An attempt has failed, for whatever reason. */
@@ -53,8 +54,8 @@ export class OtherStores {
   }
 
   /**
-   * Whether another attempt should follow this error. Not if the other store may have taken the request, which its caller must hear; and not
-   * after `patienceMs`, because the remaining addresses may never answer.
+   * Whether another attempt should follow this error. Not if the other store may have taken the request, which its
+   * caller must hear; and not after `patienceMs`, because the remaining addresses may never answer.
    */
   mayPass(error: ClientError, patienceMs: number): boolean {
     const isTaken = error.outcome === 'unknown';
@@ -90,7 +91,10 @@ const CAUSE_TRAILER = 'synod-cause';
 /** What grpc-js says of a request that it does not send. */
 const TOO_LARGE = 'Attempted to send message with a size larger than';
 
-/** The protocol of etcd names a refusal by a fixed sentence, and gRPC a message that is too large. They are read here and nowhere else. */
+/**
+ * The protocol of etcd names a refusal by a fixed sentence, and gRPC a message that is too large. They are read here
+ * and nowhere else.
+ */
 const SENTENCES: readonly (readonly [RegExp, Reason])[] = [
   [/required revision has been compacted$/, 'compacted'],
   [/required revision is a future revision$/, 'future-revision'],
@@ -144,7 +148,10 @@ export function readerOf(address: string, { tlsSetting, userAdvice }: Advice): (
   };
 }
 
-/** A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. The `read` just before it may have given the reason. */
+/**
+ * A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. The `read` just
+ * before it may have given the reason.
+ */
 export function withHint(error: ClientError, read: ClientError | undefined): ClientError {
   if (!error.silent || read === undefined || read.silent) return error;
   const why = read.message.replace(LOCAL_READ_ADVICE, '');

@@ -14,7 +14,10 @@ import type { Persistence, StoreClient } from './client.ts';
 const RENEWALS = 3;
 /** An attempt to renew gets this part of that time, so that two addresses may be silent before the lease is lost. */
 const ATTEMPT = 0.25;
-/** The last part of its time, in which a lease counts as lost: what it protects must have ended before somebody else begins. */
+/**
+ * The last part of its time, in which a lease counts as lost: what it protects must have ended before somebody else
+ * begins.
+ */
 const NOTICE = 0.1;
 const LATE = 'the lease could not be renewed in time, and may have ended';
 
@@ -57,8 +60,8 @@ export class HeldLease {
   }
 
   /**
-   * Aborted shortly before `endsAt`, when the store says that the lease has ended, and before it is released. The reason is a ClientError.
-   * A lost lease is not renewed any more.
+   * Aborted shortly before `endsAt`, when the store says that the lease has ended, and before it is released. The
+   * reason is a ClientError. A lost lease is not renewed any more.
    */
   get lost(): AbortSignal {
     // In a process that was stopped or busy, the timer is late.
@@ -70,7 +73,10 @@ export class HeldLease {
     return this.lost.aborted;
   }
 
-  /** From now on it is also lost if this key is gone at a renewal, or was created again: the next in line has gone on then, although the lease lives. */
+  /**
+   * From now on it is also lost if this key is gone at a renewal, or was created again: the next in line has gone on
+   * then, although the lease lives.
+   */
   guard(key: Uint8Array, created: number): void {
     this.#guarded = { key, created };
   }
@@ -80,7 +86,10 @@ export class HeldLease {
     this.#onEndsAt = listener;
   }
 
-  /** Ends the lease, and with it all that hangs on it. If the store cannot be told, the lease ends by itself. `signal` ends only the wait. */
+  /**
+   * Ends the lease, and with it all that hangs on it. If the store cannot be told, the lease ends by itself. `signal`
+   * ends only the wait.
+   */
   async release({ signal, timeoutMs }: CallOptions = {}): Promise<void> {
     this.#stop(new ClientError('CANCELLED', 'it was released', 'none'));
     const released = (this.#released ??= this.#revoke(timeoutMs));
@@ -105,7 +114,8 @@ export class HeldLease {
   async #keep(grantedAt: number): Promise<void> {
     const { signal } = this.#lost;
     const how: Persistence = { effect: 'none', signal, timeoutMs: Infinity, attemptMs: ATTEMPT * this.#ttlMs };
-    // The store counts from a moment between the request and its answer. Only the first of the two is known to be early enough.
+    // The store counts from a moment between the request and its answer. Only the first of the two is known to be early
+    // enough.
     let askedAt = grantedAt;
     for (let dueAt = askedAt + this.#ttlMs / RENEWALS; !signal.aborted;) {
       await sleep(realClock, Math.max(0, dueAt - performance.now()), signal);

@@ -7,8 +7,8 @@ import { streamOf } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import type { StoreClient } from './client.ts';
 import { HeldLease } from './held.ts';
-import { firstOf, lineOf, takeTurn } from './line.ts';
-import type { Turn } from './line.ts';
+import { firstOf, lineOf, acquire } from './lock-queue.ts';
+import type { Acquired } from './lock-queue.ts';
 import { keyOf, keyValueOf, textOf } from './requests.ts';
 import { read } from './store.ts';
 import type { Election, ElectionOptions, Held, Leader, Lease, LeaseOptions, Lock } from './types.ts';
@@ -35,8 +35,8 @@ export async function lockOf(client: StoreClient, given: string | Uint8Array, op
   checkOptions('lock', options, HOLD);
   const name = keyOf(given, 'name');
   const taken = takenError(`holds the lock ${JSON.stringify(textOf(name))}`, options);
-  const turn = await takeTurn(client, { name, value: new Uint8Array(0), ttl: secondsOf(options), taken }, options);
-  return Object.assign(heldOf(turn), { release: releaser(turn.lease, 'release') });
+  const acquired = await acquire(client, { name, value: new Uint8Array(0), ttl: secondsOf(options), taken }, options);
+  return Object.assign(heldOf(acquired), { release: releaser(acquired.lease, 'release') });
 }
 
 export function electionOf(client: StoreClient, given: string | Uint8Array, settings: ElectionOptions): Election {
@@ -46,8 +46,8 @@ export function electionOf(client: StoreClient, given: string | Uint8Array, sett
     async campaign(value, options = {}) {
       checkOptions('campaign', options, CALL);
       const taken = takenError(`leads ${JSON.stringify(textOf(name))}`, options);
-      const turn = await takeTurn(client, { name, value: bytesOf(value), ttl: secondsOf(settings), taken }, options);
-      return Object.assign(heldOf(turn), { resign: releaser(turn.lease, 'resign') });
+      const acquired = await acquire(client, { name, value: bytesOf(value), ttl: secondsOf(settings), taken }, options);
+      return Object.assign(heldOf(acquired), { resign: releaser(acquired.lease, 'resign') });
     },
     async leader(options = {}) {
       checkOptions('leader', options, CALL);
@@ -70,7 +70,7 @@ export function electionOf(client: StoreClient, given: string | Uint8Array, sett
   };
 }
 
-function heldOf({ lease, key, token }: Turn): Held {
+function heldOf({ lease, key, token }: Acquired): Held {
   return {
     token,
     held: { key, createRevision: token },

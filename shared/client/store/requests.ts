@@ -1,4 +1,7 @@
-/** From what programs say to the messages of etcd, and back. What cannot be meant causes a TypeError before anything is sent. */
+/**
+ * From what programs say to the messages of etcd, and back. What cannot be meant causes a TypeError before anything is
+ * sent.
+ */
 import type { KeyValue as WireKeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { Compare, Compare_CompareTarget as Target, PutRequest, RangeRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import type { RequestOp, TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';

@@ -1,7 +1,9 @@
 /**
- * Finds a silent learner before pings do. They wait 10 s, because on a slow link their answers come behind large values. A small call has
- * the same trouble, so a client whose call was only late leaves the matter to the pings for a while: each move begins a revision anew.
+ * Finds a silent learner before pings do. They wait 10 s, because on a slow link their answers come behind large
+ * values. A small call has the same trouble, so a client whose call was only late leaves the matter to the pings for a
+ * while: each move begins a revision anew.
  */
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { isTransient } from '../../base/retry.ts';
 import { realClock } from '../../process/clock.ts';
 import type { Connection } from '../../rpc/connection.ts';
@@ -10,11 +12,9 @@ import { ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError } from '../errors.ts';
 
 /** After so long without an answer, an address counts as silent. Milliseconds. */
-export const SILENT_MS = 2_000;
+export const SILENT_MS = 2 * DEFAULT_TIMING.tickMs;
 /** How long a link counts as slow after a late answer. Milliseconds. */
-export const SLOW_FOR_MS = 600_000;
-/** Longer than pings wait. Milliseconds. */
-const CALL_MS = 15_000;
+export const SLOW_FOR_MS = 10 * DEFAULT_TIMING.idleMs;
 
 type Asked = Pick<Connection, 'unary'>;
 
@@ -52,7 +52,11 @@ export class Silence {
         resolve(false);
       };
       connection
-        .unary(ClusterService.memberList, { linearizable: false }, { timeoutMs: CALL_MS, signal: this.#closed })
+        .unary(
+          ClusterService.memberList,
+          { linearizable: false },
+          { timeoutMs: DEFAULT_TIMING.stallMs, signal: this.#closed },
+        )
         .then(
           () => {
             end(true);

@@ -54,7 +54,10 @@ export interface DeleteOperation {
 /** A change that a transaction makes. */
 export type Operation = PutOperation | DeleteOperation;
 
-/** Conditions and operations that take effect at one revision. Each list has up to 128 items, and a key may be written only once. */
+/**
+ * Conditions and operations that take effect at one revision. Each list has up to 128 items, and a key may be written
+ * only once.
+ */
 export interface Transaction {
   /** All of these must hold. Default: none. */
   readonly if?: readonly Condition[];
@@ -95,9 +98,10 @@ export interface Transacted extends Written {
 }
 
 /**
- * Keys and values: the same that `etcdctl` and `synodctl kv` show. Strings are stored as UTF-8. Reads are linearizable, and go on at another
- * learner if one fails. A write goes to another learner only if it cannot have taken effect. If its learner dies before it answers, the write
- * rejects with outcome unknown: a second write could undo what somebody else has written since.
+ * Keys and values: the same that `etcdctl` and `synodctl kv` show. Strings are stored as UTF-8. Reads are linearizable,
+ * and go on at another learner if one fails. A write goes to another learner only if it cannot have taken effect. If
+ * its learner dies before it answers, the write rejects with outcome unknown: a second write could undo what somebody
+ * else has written since.
  */
 export interface Store {
   /**
@@ -124,8 +128,8 @@ export interface Store {
   get(key: string | Uint8Array, options?: CallOptions): Promise<KeyValue | undefined>;
 
   /**
-   * Reads all keys that begin with a prefix, in the order of their bytes, as they were at one revision. The array has that as its `revision`:
-   * a watch from the next one tells all later changes.
+   * Reads all keys that begin with a prefix, in the order of their bytes, as they were at one revision. The array has
+   * that as its `revision`: a watch from the next one tells all later changes.
    *
    * @example
    * ```js
@@ -169,7 +173,10 @@ export interface Store {
 export interface WatchOptions extends CallOptions {
   /** Watch all keys that begin so. Default false. */
   readonly prefix?: boolean;
-  /** The first revision whose changes are told. Default: the next one when the store gets the watch, which is some time after the loop has begun. To miss nothing, give the revision of a `list` plus 1, or use `latest`. */
+  /**
+   * The first revision whose changes are told. Default: the next one when the store gets the watch, which is some time
+   * after the loop has begun. To miss nothing, give the revision of a `list` plus 1, or use `latest`.
+   */
   readonly from?: number;
 }
 
@@ -192,13 +199,17 @@ export interface Change {
 /** The options of `election`. */
 export interface ElectionOptions {
   /**
-   * How long the lease outlives a process that dies or is cut off. Milliseconds, default 10,000. It is rounded up to whole seconds, and a store
-   * grants at least 2 by default. If the cluster decides nothing for more than about half of it, the holder may lose the lease.
+   * How long the lease outlives a process that dies or is cut off. Milliseconds, default 10,000. It is rounded up to
+   * whole seconds, and a store grants at least 2 by default. If the cluster decides nothing for more than about half of
+   * it, the holder may lose the lease.
    */
   readonly ttlMs?: number;
 }
 
-/** The options of `lease` and `lock`. `signal` and `timeoutMs` limit the wait, and have no effect on what is held afterwards. */
+/**
+ * The options of `lease` and `lock`. `signal` and `timeoutMs` limit the wait, and have no effect on what is held
+ * afterwards.
+ */
 export interface LeaseOptions extends ElectionOptions, CallOptions {}
 
 /** A lease that the client renews until it is released or lost. `await using` releases it. */
@@ -206,14 +217,15 @@ export interface Lease extends AsyncDisposable {
   /** In hexadecimal, as `etcdctl` and `synodctl kv lease` show it. */
   readonly id: string;
   /**
-   * Aborted when the lease may be lost or is released; its `reason` is a ClientError with the cause. Without an answer to its renewals, that is
-   * a tenth of `ttlMs` before the store can end it. If somebody revokes it, that is at the next renewal, up to a third of `ttlMs` later,
-   * unless a lease with the same id was granted meanwhile.
+   * Aborted when the lease may be lost or is released; its `reason` is a ClientError with the cause. Without an answer
+   * to its renewals, that is a tenth of `ttlMs` before the store can end it. If somebody revokes it, that is at the
+   * next renewal, up to a third of `ttlMs` later, unless a lease with the same id was granted meanwhile.
    */
   readonly signal: AbortSignal;
 
   /**
-   * Ends the lease and deletes its keys. If the store cannot be reached, it resolves all the same, and the lease ends after `ttlMs`.
+   * Ends the lease and deletes its keys. If the store cannot be reached, it resolves all the same, and the lease ends
+   * after `ttlMs`.
    *
    * @example
    * ```js
@@ -228,13 +240,16 @@ export interface Lease extends AsyncDisposable {
 
 /** What the holder of a lock and the leader of an election have. `await using` gives it up. */
 export interface Held extends AsyncDisposable {
-  /** The fencing token: greater than that of every earlier holder. A resource outside the store should refuse a lower one than it has seen. */
+  /**
+   * The fencing token: greater than that of every earlier holder. A resource outside the store should refuse a lower
+   * one than it has seen.
+   */
   readonly token: number;
   /** A condition for transactions that holds only as long as this is held. */
   readonly held: Condition;
   /**
-   * Aborted when it may be lost or is given up, as the signal of a `Lease` is, and at the next renewal if somebody deletes its key. A process
-   * that is paused hears of it too late, so protect writes with `held` or `token` as well.
+   * Aborted when it may be lost or is given up, as the signal of a `Lease` is, and at the next renewal if somebody
+   * deletes its key. A process that is paused hears of it too late, so protect writes with `held` or `token` as well.
    */
   readonly signal: AbortSignal;
 }
@@ -242,7 +257,8 @@ export interface Held extends AsyncDisposable {
 /** A lock that is held. */
 export interface Lock extends Held {
   /**
-   * Lets the next in line have the lock. If the store cannot be reached, it resolves all the same, and the lock is free after `ttlMs`.
+   * Lets the next in line have the lock. If the store cannot be reached, it resolves all the same, and the lock is free
+   * after `ttlMs`.
    *
    * @example
    * ```js
@@ -257,7 +273,8 @@ export interface Lock extends Held {
 /** The lead of an election, as its leader has it. */
 export interface Leadership extends Held {
   /**
-   * Lets the next candidate lead. If the store cannot be reached, it resolves all the same, and the lead ends after `ttlMs`.
+   * Lets the next candidate lead. If the store cannot be reached, it resolves all the same, and the lead ends after
+   * `ttlMs`.
    *
    * @example
    * ```js
@@ -304,8 +321,8 @@ export interface Election {
   leader(options?: CallOptions): Promise<Leader | undefined>;
 
   /**
-   * The present leader, then each new one; undefined while there is none. A leader that has gone before the loop asks again is left out.
-   * `signal` ends the loop. `timeoutMs` limits only the wait for the store's first answer.
+   * The present leader, then each new one; undefined while there is none. A leader that has gone before the loop asks
+   * again is left out. `signal` ends the loop. `timeoutMs` limits only the wait for the store's first answer.
    *
    * @example
    * ```js
@@ -340,18 +357,21 @@ export interface CommitOptions extends CallOptions {
 }
 
 /**
- * A reader of a log that goes on where it stopped. Each `for await` over it begins at the stored position. Entries after that position come
- * again after a crash, so only what a commit does in `then` happens exactly once. `await using` ends its loops.
+ * A reader of a log that goes on where it stopped. Each `for await` over it begins at the stored position. Entries
+ * after that position come again after a crash, so only what a commit does in `then` happens exactly once. `await
+ * using` ends its loops.
  */
 export interface Consumer extends AsyncIterable<Entry>, AsyncDisposable {
   /**
-   * Stores the position after an entry of its loop, and does the operations of `then` in the same step. It is repeated safely if a learner dies.
-   * The position passes all earlier entries, too, so commit in the order of the loop.
+   * Stores the position after an entry of its loop, and does the operations of `then` in the same step. It is repeated
+   * safely if a learner dies. The position passes all earlier entries, too, so commit in the order of the loop.
    *
-   * Resolves with false, and changes nothing, if another process with this name has moved the position, if the entry is committed already, or
-   * if a condition of `if` does not hold. The loop then goes on at the stored position, which may be this entry again.
+   * Resolves with false, and changes nothing, if another process with this name has moved the position, if the entry is
+   * committed already, or if a condition of `if` does not hold. The loop then goes on at the stored position, which may
+   * be this entry again.
    *
-   * After an error, commit the same entry again. Until that succeeds, the commit of a later entry resolves with false, so that no effect is lost.
+   * After an error, commit the same entry again. Until that succeeds, the commit of a later entry resolves with false,
+   * so that no effect is lost.
    *
    * @example
    * ```js

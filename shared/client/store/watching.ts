@@ -1,4 +1,5 @@
 /** The changes of keys, as they come or as they are still stored. */
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { hasReason } from '../../base/errors.ts';
 import { sleep } from '../../base/retry.ts';
 import type { ClientDuplexStream } from '@grpc/grpc-js';
@@ -25,12 +26,16 @@ export interface WatchOptions {
 }
 
 /** How often a store is asked whether it has told everything: etcd does not answer while it has not. Milliseconds. */
-const ASK_MS = 200;
-/** The same for a watch without an end. One that goes on from its last change, long ago, would find that revision compacted. */
-const ASK_IDLE_MS = 2_000;
-/** If no answer has come so long after such a question, the connection is checked. Milliseconds. */
-const DOUBT_MS = 500;
-/** Each watch is a stream, and a connection carries 1,024. With all of them taken, renewals and calls would wait for ever (R14). */
+const ASK_MS = 2 * DEFAULT_TIMING.heartbeatMs;
+/**
+ * The same for a watch without an end. One that goes on from its last change, long ago, would find that revision
+ * compacted.
+ */
+const ASK_IDLE_MS = 2 * DEFAULT_TIMING.tickMs;
+/**
+ * Each watch is a stream, and a connection carries 1,024. With all of them taken, renewals and calls would wait for
+ * ever (R14).
+ */
 export const WATCHES_MAX = 400;
 const TOO_MANY = `this client has ${String(WATCHES_MAX)} watches open (the limit), and each waiter for a lock has one: watch a prefix instead of many keys, or use a second client`;
 
@@ -38,8 +43,9 @@ const TOO_MANY = `this client has ${String(WATCHES_MAX)} watches open (the limit
 const watches = new WeakMap<StoreClient, number>();
 
 /**
- * Every change from a revision on, once, at whichever address answers. It ends only by an error: once the signal is aborted or the client is
- * closed, with a CompactedError, with a refusal, or when no address has served it for `lostMsMax`.
+ * Every change from a revision on, once, at whichever address answers. It ends only by an error: once the signal is
+ * aborted or the client is closed, with a CompactedError, with a refusal, or when no address has served it for
+ * `lostMsMax`.
  */
 export async function* follow(
   client: StoreClient,
@@ -88,7 +94,10 @@ function isAborted(signal: AbortSignal): boolean {
   return signal.aborted;
 }
 
-/** Waits for the first change after a revision. Undefined if that revision is compacted, so that there may have been one. */
+/**
+ * Waits for the first change after a revision. Undefined if that revision is compacted, so that there may have been
+ * one.
+ */
 export async function nextChange(
   client: StoreClient,
   span: Span,
@@ -171,10 +180,11 @@ function askForProgress(
     if (await client.shouldLeave(connection)) stream.cancel();
   };
   const ask = (): void => {
-    // Other calls notice a silent learner long before a ping does. A waiter that stayed there would hold up all who are behind it.
+    // Other calls notice a silent learner long before a ping does. A waiter that stayed there would hold up all who are
+    // behind it.
     if (!hasEnd && client.hasLeft(connection.address)) stream.cancel();
     else stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
-    if (!hasEnd) doubt = setTimeout(() => void leaveIfSilent(), DOUBT_MS);
+    if (!hasEnd) doubt = setTimeout(() => void leaveIfSilent(), DEFAULT_TIMING.roundMs);
   };
   if (hasEnd) ask();
   const timer = setInterval(ask, hasEnd ? ASK_MS : ASK_IDLE_MS);

@@ -1,7 +1,7 @@
 /** Where a store is: named with --endpoint, or that of the local cluster. It may also be an etcd. */
 import type { TlsFiles } from '../../client/index.ts';
 import { DEFAULT_PORT_BASE } from '../../client/local-ports.ts';
-import { localStores, readEndpoint, readStore } from '../../client/places.ts';
+import { localStores, readEndpoint, readStore } from '../../client/addresses.ts';
 import type { StorePlace } from '../../client/store/client.ts';
 import { localClusters } from '../../client/local-clusters.ts';
 import { parsePortBase } from '../endpoints.ts';

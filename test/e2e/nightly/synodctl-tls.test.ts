@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
 import { EXIT } from '../../../services/cli/exit.ts';
 import { run } from '../../../services/cli/program.ts';
-import { storeUrlAt } from '../../../shared/client/own-store.ts';
+import { storeUrlAt } from '../../../shared/client/addresses.ts';
 import { listens } from '../../../shared/rpc/listens.ts';
 import { Harness, built } from '../cluster.ts';
 import type { Ended } from '../cluster.ts';

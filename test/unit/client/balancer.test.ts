@@ -9,7 +9,7 @@ import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { lackingError } from '../../../services/learner/grpc/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { Link, TURN_EVERY_MS } from '../../../shared/client/link.ts';
+import { Link, SWITCH_EVERY_MS } from '../../../shared/client/link.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
@@ -300,20 +300,20 @@ describe("a store's client with one address", () => {
   });
 });
 
-test('the two connections of an address take turns neither too often nor at the cost of a call that waits', async () => {
+test('the two connections of an address alternate neither too often nor at the cost of a call that waits', async () => {
   const [address, clock] = [await silentAddress(), new ManualClock()];
   const link = new Link(() => connect(address), clock);
   cleanups.push(() => link.close());
-  const afterTurn = async (ms: number): Promise<Connection> => {
+  const afterSwitch = async (ms: number): Promise<Connection> => {
     await link.connection.connects(600_000);
     clock.advance(ms);
-    link.turnFrom(link.connection);
+    link.switchFrom(link.connection);
     return link.connection;
   };
   const first = link.connection;
-  const second = await afterTurn(0);
+  const second = await afterSwitch(0);
   expect(second).not.toBe(first);
-  expect(await afterTurn(TURN_EVERY_MS - 1)).toBe(second);
+  expect(await afterSwitch(SWITCH_EVERY_MS - 1)).toBe(second);
 
   const abort = new AbortController();
   const waiting = first.unary(
@@ -321,19 +321,19 @@ test('the two connections of an address take turns neither too often nor at the 
     { linearizable: true },
     { timeoutMs: 600_000, signal: abort.signal },
   );
-  expect(await afterTurn(1)).toBe(second);
+  expect(await afterSwitch(1)).toBe(second);
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'CANCELLED' });
 
   // A late failure on the old connection says nothing about the new one.
-  link.turnFrom(first);
+  link.switchFrom(first);
   expect(link.connection).toBe(second);
 
-  expect(await afterTurn(0)).toBe(first);
+  expect(await afterSwitch(0)).toBe(first);
   // It connects anew, so that the balancer chooses again.
   expect([first.isUp, second.isUp]).toEqual([false, true]);
   // Calls that fail meanwhile leave it the time to do so.
-  link.turnFrom(first);
+  link.switchFrom(first);
   expect(link.connection).toBe(first);
 });
 
@@ -350,9 +350,9 @@ test('calls go back to the connection that stands if the balancer refuses a new 
   );
   const first = link.connection;
   await first.connects(600_000);
-  link.turnFrom(first);
+  link.switchFrom(first);
   const second = link.connection;
   await second.connects(600_000);
-  link.turnFrom(second);
+  link.switchFrom(second);
   expect([second === first, link.connection === first, first.isUp]).toEqual([false, true, true]);
 });

@@ -1,7 +1,7 @@
 /** A proposer and a learner that keep one log in memory, served over real gRPC on free ports; faults are planted one by one. */
 import { Metadata, Server, ServerCredentials, status as Status } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
-import { ANY_SESSION } from '../../../shared/client/lookout.ts';
+import { ANY_SESSION } from '../../../shared/client/leader-search.ts';
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
 import type { Reason } from '../../../shared/base/reasons.ts';

@@ -99,7 +99,7 @@ test('a member that answered during the silence of another is asked in place of 
   });
   const [leader, other] = routes.others(routes.pick('a')) as [Connection, Connection];
   routes.failed('a', leader, new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { silent: true }));
-  routes.turnTo(other);
+  routes.prefer(other);
   routes.leads('a', other, { leader: 2, leaderAddress: failed });
   expect(routes.pick('a')).toBe(other);
 });

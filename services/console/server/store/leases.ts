@@ -2,7 +2,7 @@
 import { messageOf } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { isTooLarge } from '../../../../shared/client/store/keys.ts';
-import { firstOf, lineOf } from '../../../../shared/client/store/line.ts';
+import { firstOf, lineOf } from '../../../../shared/client/store/lock-queue.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { leaseText, readLease } from '../../../../shared/ops/store/lease.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';

@@ -1,8 +1,7 @@
 /** The stores of the cluster, reached as synodctl reaches them. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
-import { storeUrlAt } from '../../../../shared/client/own-store.ts';
-import { readTls } from '../../../../shared/client/places.ts';
+import { storeUrlAt, readTls } from '../../../../shared/client/addresses.ts';
 import { listens } from '../../../../shared/rpc/listens.ts';
 import { StoreClient } from '../../../../shared/client/store/client.ts';
 import type { StorePlace } from '../../../../shared/client/store/client.ts';

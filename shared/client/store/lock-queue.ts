@@ -1,6 +1,6 @@
 /**
- * Locks and elections, as etcd has them: everybody writes the key `NAME/LEASE`, and it is the turn of the key that was made first. The client
- * waits by itself, without the Lock service, so that it keeps its place when a learner goes away.
+ * Locks and elections, as etcd has them: everybody writes the key `NAME/LEASE`, and the key that was made first holds
+ * the lock. The client waits by itself, without the Lock service, so that it keeps its place when a learner goes away.
  */
 import { hasReason } from '../../base/errors.ts';
 import { realClock } from '../../process/clock.ts';
@@ -24,12 +24,14 @@ import { nextChange } from './watching.ts';
 
 const SILENT = 'the store granted a lease, but gave no place in line before the time limit';
 
-export interface Turn {
+export interface Acquired {
   readonly lease: HeldLease;
   readonly key: Uint8Array;
   /** The revision that made the key. Each holder has a greater one than those before it. */
   readonly token: number;
-  /** A revision at which the turn had come. It grows from holder to holder, too, but cannot be compared with a token. */
+  /**
+   * A revision at which the lock was held. It grows from holder to holder, too, but cannot be compared with a token.
+   */
   readonly revision: number;
 }
 
@@ -47,19 +49,22 @@ export function lineOf(name: Uint8Array): Span {
   return spanOf(Buffer.concat([name, Buffer.from('/')]), true);
 }
 
-/** The request for the key whose turn it is. */
+/** The request for the key that holds the lock. */
 export function firstOf(name: Uint8Array): RangeRequest {
   return RangeRequest.fromPartial({ ...lineOf(name), limit: 1n, sortTarget: Target.CREATE, sortOrder: Order.ASCEND });
 }
 
-/** Waits for one's turn; without `timeoutMs` for ever, once the store has answered this client. If it rejects, the place in line is given back. */
-export async function takeTurn(client: StoreClient, wish: Wish, options: CallOptions): Promise<Turn> {
+/**
+ * Waits for the lock; without `timeoutMs` for ever, once the store has answered this client. If it rejects, the place
+ * in line is given back.
+ */
+export async function acquire(client: StoreClient, wish: Wish, options: CallOptions): Promise<Acquired> {
   const end = performance.now() + (options.timeoutMs ?? Infinity);
   const left = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, end - performance.now()) });
   for (let lease = await HeldLease.take(client, wish.ttl, client.hasAnswered ? left() : options); ;) {
     try {
-      const turn = await waitInLine(client, wish, lease, left());
-      if (turn !== undefined) return turn;
+      const acquired = await waitInQueue(client, wish, lease, left());
+      if (acquired !== undefined) return acquired;
     } catch (error) {
       void lease.release();
       // Whatever was written is deleted with the lease, now or at its end.
@@ -71,12 +76,12 @@ export async function takeTurn(client: StoreClient, wish: Wish, options: CallOpt
 }
 
 /** Undefined if the lease or the key was lost meanwhile. */
-async function waitInLine(
+async function waitInQueue(
   client: StoreClient,
   { name, value, taken }: Wish,
   lease: HeldLease,
   { signal, timeoutMs = Infinity }: CallOptions,
-): Promise<Turn | undefined> {
+): Promise<Acquired | undefined> {
   const key = Buffer.concat([lineOf(name).key, Buffer.from(lease.id.toString(16))]);
   const over = linkedTo(signal, lease.lost);
   const how: Persistence = { effect: 'none', signal: over.signal, timeoutMs: Infinity };
@@ -106,7 +111,10 @@ async function waitInLine(
   }
 }
 
-/** Writes the key, and returns the revision that made it. If an attempt that got no answer has written it, the next one finds it. */
+/**
+ * Writes the key, and returns the revision that made it. If an attempt that got no answer has written it, the next one
+ * finds it.
+ */
 async function enter(client: StoreClient, key: Uint8Array, put: RequestOp, how: Persistence): Promise<number> {
   const request = { compare: [compareOf({ key, createRevision: 0 })], success: [put], failure: [readOf({ key })] };
   const answer = await client.ask(KVService.txn, request, how);
@@ -117,7 +125,7 @@ async function enter(client: StoreClient, key: Uint8Array, put: RequestOp, how: 
 async function lookAhead(
   client: StoreClient,
   name: Uint8Array,
-  { key, token }: Pick<Turn, 'key' | 'token'>,
+  { key, token }: Pick<Acquired, 'key' | 'token'>,
   how: Persistence,
 ): Promise<{ readonly isInLine: boolean; readonly ahead: KeyValue | undefined; readonly revision: bigint }> {
   const before = { ...firstOf(name), sortOrder: Order.DESCEND, maxCreateRevision: BigInt(token - 1), keysOnly: true };

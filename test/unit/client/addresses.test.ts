@@ -2,7 +2,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import { connect } from '../../../shared/client/index.ts';
-import { defaultPlaces, localStores } from '../../../shared/client/places.ts';
+import { defaultAddresses, localStores } from '../../../shared/client/addresses.ts';
 
 const ENDPOINTS = 'acceptor=a:1,proposer=p:1,proposers=p:2,learner=dns:l:3,store=s:4,store=s:5';
 
@@ -11,21 +11,25 @@ afterEach(() => {
 });
 
 test('without variables it is the local cluster, whose store is looked for later', () => {
-  expect(defaultPlaces({})).toEqual({
+  expect(defaultAddresses({})).toEqual({
     proposers: ['127.0.0.1:7201', '127.0.0.1:7202'],
     learners: ['127.0.0.1:7301', '127.0.0.1:7302'],
     stores: [],
     findStores: expect.any(Function),
   });
-  expect(defaultPlaces({ SYNOD_PORT_BASE: '9000' }).learners).toEqual(['127.0.0.1:9301', '127.0.0.1:9302']);
+  expect(defaultAddresses({ SYNOD_PORT_BASE: '9000' }).learners).toEqual(['127.0.0.1:9301', '127.0.0.1:9302']);
 });
 
 test('named endpoints come before a port base, and never lead to the local store', () => {
   const members = { proposers: ['p:1', 'p:2'], learners: ['l:3'] };
   const env = { SYNOD_ENDPOINTS: ENDPOINTS, SYNOD_PORT_BASE: '9000' };
-  expect(defaultPlaces(env)).toEqual({ ...members, stores: ['s:4', 's:5'] });
-  expect(defaultPlaces({ ...env, SYNOD_ENDPOINT: 'https://e:6' })).toEqual({ ...members, stores: ['e:6'], tls: {} });
-  expect(defaultPlaces({ SYNOD_ENDPOINTS: 'learner=l:3' })).toEqual({ proposers: [], learners: ['l:3'], stores: [] });
+  expect(defaultAddresses(env)).toEqual({ ...members, stores: ['s:4', 's:5'] });
+  expect(defaultAddresses({ ...env, SYNOD_ENDPOINT: 'https://e:6' })).toEqual({ ...members, stores: ['e:6'], tls: {} });
+  expect(defaultAddresses({ SYNOD_ENDPOINTS: 'learner=l:3' })).toEqual({
+    proposers: [],
+    learners: ['l:3'],
+    stores: [],
+  });
 });
 
 test('synodctl takes a list with stores, too', () => {
@@ -34,7 +38,7 @@ test('synodctl takes a list with stores, too', () => {
 
 test('the files for TLS are those of the variables', () => {
   const env = { SYNOD_TLS_CA: 'a', SYNOD_TLS_CERT: 'c', SYNOD_TLS_KEY: 'k' };
-  expect(defaultPlaces(env).tls).toEqual({ ca: 'a', cert: 'c', key: 'k' });
+  expect(defaultAddresses(env).tls).toEqual({ ca: 'a', cert: 'c', key: 'k' });
 });
 
 test.each([
@@ -44,7 +48,7 @@ test.each([
   ['SYNOD_PORT_BASE', '80'],
   ['SYNOD_TLS_CERT', 'c'],
 ])('%s=%s is refused by its name', (name, value) => {
-  expect(() => defaultPlaces({ [name]: value })).toThrow(name);
+  expect(() => defaultAddresses({ [name]: value })).toThrow(name);
 });
 
 test('with any address, the environment is not read', async () => {

@@ -1,5 +1,13 @@
-/** Where a cluster is when nobody names it: in the environment, or on this machine. Programs and synodctl look in the same places. */
+/**
+ * Where a cluster is when nobody names it: in the environment, or on this machine. Programs and synodctl look in the
+ * same places.
+ */
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { parseDnsName, parseHostPort } from '../process/config/values.ts';
+import { connect } from '../rpc/connection.ts';
+import { listens } from '../rpc/listens.ts';
+import { writeHeader } from '../wire/codec/header.ts';
+import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { ClientError } from './errors.ts';
 import {
   DEFAULT_PORT_BASE,
@@ -12,9 +20,8 @@ import {
   USUAL_ETCD_PORTS,
 } from './local-ports.ts';
 import type { RoleName } from './local-ports.ts';
-import { storeUrlAt } from './own-store.ts';
+import { securedBy } from './tls.ts';
 import type { TlsFiles } from './tls.ts';
-import { listens } from '../rpc/listens.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -25,7 +32,7 @@ export interface Endpoint {
   readonly address: string;
 }
 
-export interface Places {
+export interface Addresses {
   readonly proposers: readonly string[];
   readonly learners: readonly string[];
   readonly stores: readonly string[];
@@ -38,7 +45,7 @@ export interface Places {
 const STORE_PORTS = 10;
 
 /** What `connect()` uses without addresses. Throws INVALID_ARGUMENT with the name of a variable that is wrong. */
-export function defaultPlaces(env: Env): Places {
+export function defaultAddresses(env: Env): Addresses {
   const { SYNOD_ENDPOINTS: endpoints = '', SYNOD_ENDPOINT: store = '', SYNOD_PORT_BASE: portBase = '' } = env;
   const named = store === '' ? undefined : readStore(store);
   if (store !== '' && named === undefined) throw wrong('SYNOD_ENDPOINT', 'HOST:PORT, or a list of such', store);
@@ -55,7 +62,7 @@ export function defaultPlaces(env: Env): Places {
   return { proposers, learners, stores: named.addresses, tls: tls ?? (named.isHttps ? {} : undefined) };
 }
 
-function namedMembers(given: string): Omit<Places, 'tls'> {
+function namedMembers(given: string): Omit<Addresses, 'tls'> {
   const all = given.split(',').map((part) => {
     const { role, address } = readEndpoint(part);
     // A program is content with one member of a role, and the name leads to one.
@@ -68,7 +75,7 @@ function namedMembers(given: string): Omit<Places, 'tls'> {
   return { proposers: of('proposer'), learners: of('learner'), stores: of('store') };
 }
 
-function localMembers(given: string, tls: TlsFiles | undefined): Omit<Places, 'tls'> {
+function localMembers(given: string, tls: TlsFiles | undefined): Omit<Addresses, 'tls'> {
   const base = given === '' ? DEFAULT_PORT_BASE : readPortBase(given);
   if (base === undefined) throw wrong('SYNOD_PORT_BASE', PORT_BASES, given);
   const of = (role: RoleName): string[] =>
@@ -107,7 +114,10 @@ export function readPortBase(given: string): number | undefined {
   return base >= 1024 && base <= 63_900 ? base : undefined;
 }
 
-/** The files that are given, or else those of the variables that the roles have, too. `half`: a certificate or a key without the other. */
+/**
+ * The files that are given, or else those of the variables that the roles have, too. `half`: a certificate or a key
+ * without the other.
+ */
 export function readTls(
   env: Env,
   given: { readonly [File in keyof TlsFiles]?: string | undefined } = {},
@@ -119,8 +129,8 @@ export function readTls(
 }
 
 /**
- * The learners of a local cluster that serve clients of etcd. Rejects with UNAVAILABLE, which names `settings`, if there is none.
- * `urlAt`: see `storeUrlAt`.
+ * The learners of a local cluster that serve clients of etcd. Rejects with UNAVAILABLE, which names `settings`, if
+ * there is none. `urlAt`: see `storeUrlAt`.
  */
 export async function localStores(
   base: number,
@@ -154,4 +164,21 @@ export async function localStores(
     'none',
     { unreachable: true },
   );
+}
+
+/**
+ * The URL of the default store at a learner; empty if it serves none. Undefined if it does not answer, or does not tell
+ * this caller.
+ */
+export async function storeUrlAt(learner: string, tls: TlsFiles | undefined): Promise<string | undefined> {
+  const header = writeHeader({ cluster: '', configuration: '', role: 'client', id: 0, incarnation: undefined });
+  const connection = connect(learner, { secured: securedBy(tls, 'learner') });
+  try {
+    return (await connection.unary(LearnerServiceService.status, { header }, { timeoutMs: 2 * DEFAULT_TIMING.tickMs }))
+      .etcdUrl;
+  } catch {
+    return undefined;
+  } finally {
+    connection.close();
+  }
 }

@@ -1,7 +1,9 @@
 /**
- * Finds the leader of a log for a stream or a call whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
- * proposer is silent too. So they stay where they are until another proposer leads the log. Asking proposes nothing.
+ * Finds the leader of a log for a stream or a call whose proposer has fallen silent. A host that vanishes closes no
+ * connection, and a busy proposer is silent too. So they stay where they are until another proposer leads the log.
+ * Asking proposes nothing.
  */
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { sleep } from '../base/retry.ts';
 import { realClock } from '../process/clock.ts';
 import type { Connection } from '../rpc/connection.ts';
@@ -14,13 +16,14 @@ import { ClientError, onEnd } from './errors.ts';
 import type { Routes } from './routes.ts';
 
 /** Interval at which streams and calls are checked for silence. Milliseconds. */
-export const WATCH_MS = 250;
+export const WATCH_MS = DEFAULT_TIMING.roundMs / 2;
 /** A stream or a call that has waited this long for an answer begins to ask, when it is next checked. Milliseconds. */
 export const ASK_AFTER_MS = 150;
-/** The pause after an answer without news. An election takes about so many short ones; after that, the cluster is only slow. */
-const PAUSES = { shortMs: 20, short: 30, longMs: 250 };
-/** The proposer that is asked may be gone as well. Milliseconds. */
-const ANSWER_MS = 500;
+/**
+ * The pause after an answer without news. An election takes about so many short ones; after that, the cluster is only
+ * slow.
+ */
+const PAUSES = { shortMs: 20, short: 30, longMs: WATCH_MS };
 /** A hello without a session would open one. A proposer looks at the number only when proposals follow. */
 export const ANY_SESSION = 2 ** 32;
 
@@ -47,7 +50,7 @@ interface Call {
   readonly reject: (error: ClientError) => void;
 }
 
-export class Lookout {
+export class LeaderSearch {
   readonly #routes: Routes;
   readonly #header: Header;
   /** One question at a time for each proposer: if the cluster is overloaded, all streams of a client are silent. */
@@ -65,8 +68,9 @@ export class Lookout {
   }
 
   /**
-   * Settles as `answer` does. Rejects earlier, with outcome unknown, if the proposer answers no call and another one leads the log. The call
-   * is not cancelled then, because a signal for that would cost every call. It ends with its time limit.
+   * Settles as `answer` does. Rejects earlier, with outcome unknown, if the proposer answers no call and another one
+   * leads the log. The call is not cancelled then, because a signal for that would cost every call. It ends with its
+   * time limit.
    */
   attend<T>(waiting: Waiting, answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -121,8 +125,8 @@ export class Lookout {
   }
 
   /**
-   * Asks the other proposers while the silence lasts. They are asked side by side, so that one that is gone too delays nothing. Does nothing
-   * if it asks for this `key` already. Never rejects.
+   * Asks the other proposers while the silence lasts. They are asked side by side, so that one that is gone too delays
+   * nothing. Does nothing if it asks for this `key` already. Never rejects.
    */
   async watch(key: object | string, silent: Silent): Promise<void> {
     if (this.#watched.has(key)) return;
@@ -151,7 +155,7 @@ export class Lookout {
       const welcome = await question;
       if (!isWanted()) return;
       if (welcome !== undefined && this.#isNews(other, welcome, silent.leader, hasLed)) {
-        routes.turnTo(other);
+        routes.prefer(other);
         routes.leads(log, other, welcome);
         // The new leader may be the silent proposer itself.
         if (routes.pick(log) !== connection) silent.onMoved();
@@ -164,7 +168,8 @@ export class Lookout {
   #isNews(other: Connection, welcome: ProposeStreamWelcome, leader: number | undefined, hasLed: boolean): boolean {
     if (welcome.leader === undefined) return false;
     if (leader !== undefined && welcome.leader !== leader) return true;
-    // The silent proposer may only forward, and wait for a leader that is gone or too slow. So the leader must speak for itself.
+    // The silent proposer may only forward, and wait for a leader that is gone or too slow. So the leader must speak
+    // for itself.
     return !hasLed && welcome.leaderAddress === '' && this.#routes.isUsable(other);
   }
 
@@ -172,7 +177,7 @@ export class Lookout {
   #welcomeOf(connection: Connection, { log, client }: Waiting): Promise<ProposeStreamWelcome | undefined> {
     const hello = { header: this.#header, log, protocol: Protocol.PROTOCOL_MULTI, client, session: ANY_SESSION };
     return new Promise((resolve) => {
-      const stream = connection.bidi(ProposerServiceService.proposeStream, { timeoutMs: ANSWER_MS });
+      const stream = connection.bidi(ProposerServiceService.proposeStream, { timeoutMs: DEFAULT_TIMING.roundMs });
       stream.on('data', ({ welcome }: ProposeStreamResponse) => {
         resolve(welcome);
       });
