@@ -10,11 +10,12 @@ import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { duration, durationText, integer, optional, text, yesNo } from '../../shared/process/config/values.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
 import { standardError, standardOutput } from '../../shared/process/telemetry/output.ts';
-import { isReady } from '../../shared/ops/away.ts';
 import { Endpoints } from '../../shared/ops/endpoints.ts';
 import { gather } from '../../shared/ops/gather.ts';
-import { KEEP_FOLDERS, missingValues } from '../../shared/ops/missing-values.ts';
 import { table } from '../../shared/ops/table.ts';
+import { KEEP_FOLDERS, lineOf } from '../../shared/ops/diagnosis/render.ts';
+import { missingValues } from '../../shared/ops/diagnosis/verdict.ts';
+import { isReady } from '../../shared/ops/member.ts';
 import { exportLine, withoutTlsLines } from './certificates.ts';
 import { startCluster } from './cluster.ts';
 import type { Cluster } from './cluster.ts';
@@ -173,8 +174,8 @@ async function sayMissingValues(
       .map(({ said }) => said);
     const isHeard = running.every((said) => typeof said !== 'string');
     const missing = isHeard ? missingValues(learners) : undefined;
-    if (missing !== undefined) say(`\nVALUES ARE MISSING: ${missing}. ${advice}.`);
-    if (missing !== undefined || (isHeard && running.every(isReady))) return;
+    if (missing !== undefined) say(`\nVALUES ARE MISSING: ${lineOf({ reason: missing })} ${advice}.`);
+    if (missing !== undefined || (isHeard && running.every((said) => isReady(said)))) return;
     await sleep(ASK_MS, undefined, { ref: false });
   }
 }

@@ -1,7 +1,7 @@
 /** Which members there should be, as those that answer are configured: one that has no address here is part of the answer, too. */
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
-import { ON_WIRE, isHeard } from './hearing.ts';
+import { ON_WIRE, isHeard } from './member.ts';
 import { laterOf } from './later.ts';
 import type { Member } from './member.ts';
 

@@ -12,9 +12,9 @@ import type { Reach } from './reach.ts';
 import { Endpoints } from './endpoints.ts';
 import type { Place } from './endpoints.ts';
 import { withConfigured } from './configured.ts';
-import { onceEach } from './identities.ts';
 import { laterOf, marked } from './later.ts';
 import type { Member, Said } from './member.ts';
+import { onceEach } from './member.ts';
 
 export type { Member, Said } from './member.ts';
 

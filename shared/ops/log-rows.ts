@@ -22,12 +22,11 @@ export interface LogRow {
   readonly floor: number | null;
   readonly inFlight: number;
   readonly queued: number;
+  /** At a learner or a proposer. */
+  readonly isStopped: boolean;
   /** Where the log is stopped, what keeps votes from being trimmed, and what learners wait for. */
   readonly notes: readonly string[];
 }
-
-/** The note of a stopped log begins with this. */
-export const STOPPED = 'STOPPED';
 
 type LogOf<R extends Said['role']> = Extract<Said, { role: R }>['logs'][number];
 
@@ -64,6 +63,11 @@ export function logRows(members: readonly Member[]): LogRow[] {
   }));
 }
 
+/** The slots below are known to be chosen. */
+export function chosenOf({ watermark, applied }: LogRow): number {
+  return Math.max(watermark ?? 0, ...Object.values(applied));
+}
+
 function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering: readonly number[]): LogRow {
   // One that is cut off may not know yet that another has taken over.
   const [leads] = proposers
@@ -90,6 +94,7 @@ function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering:
     floor: greatest(acceptors.map((each) => each.log.floor)),
     inFlight: sum(proposers.map((each) => each.log.inFlight)),
     queued: sum(proposers.map((each) => each.log.queued)),
+    isStopped: [...learners, ...proposers].some((each) => each.log.stopped !== ''),
     notes: [
       ...new Set([
         ...stops('learner', learners),
@@ -117,7 +122,7 @@ function stops(
   const by = new Map<string, string[]>();
   for (const { id, log } of members)
     if (log.stopped !== '') by.set(log.stopped, [...(by.get(log.stopped) ?? []), String(id)]);
-  return [...by].map(([reason, ids]) => `${STOPPED} at ${role} ${ids.join(' and ')}: ${reason}`);
+  return [...by].map(([reason, ids]) => `STOPPED at ${role} ${ids.join(' and ')}: ${reason}`);
 }
 
 function stateText(state: number | undefined): LogRow['state'] {

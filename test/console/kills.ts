@@ -21,7 +21,7 @@ export async function timeKills({ page, cluster, client, log, signal }: Stage, k
   const times: number[] = [];
   while (times.length < kills && !signal.aborted) {
     await page.locator('.ov-verdict').waitFor();
-    await page.locator('[data-kind="down"]').first().waitFor({ state: 'detached' });
+    await page.locator('[data-kind="unreachable"]').first().waitFor({ state: 'detached' });
     await sleep(Math.random() * SPREAD_MS);
     const { leader } = await client.propose(log, 'who leads?');
     const id = Number(leader);
@@ -29,7 +29,7 @@ export async function timeKills({ page, cluster, client, log, signal }: Stage, k
     await page.evaluate(`{
       globalThis.told = new Promise((resolve) => {
         const observer = new MutationObserver(() => {
-          const troubles = [...document.querySelectorAll('[data-kind="down"]')];
+          const troubles = [...document.querySelectorAll('[data-kind="unreachable"]')];
           if (!troubles.some(({ textContent }) => /proposer ${id}(?!\\d)/i.test(textContent))) return;
           observer.disconnect();
           resolve(Date.now());
@@ -40,7 +40,7 @@ export async function timeKills({ page, cluster, client, log, signal }: Stage, k
     }`);
     const killedAtMs = Date.now();
     if (!cluster.kill('proposer', id, 'SIGKILL')) throw new Error(`the leader, proposer ${id}, does not run`);
-    await page.locator('[data-kind="down"]', { hasText: `proposer ${id}` }).waitFor();
+    await page.locator('[data-kind="unreachable"]', { hasText: `proposer ${id}` }).waitFor();
     const ms = (await page.evaluate<number>('told')) - killedAtMs;
     process.stdout.write(`kill ${times.push(ms)}: the page told of proposer ${id} after ${ms} ms\n`);
     await cluster.restart('proposer', id);

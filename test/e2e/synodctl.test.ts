@@ -224,7 +224,7 @@ describe('bad input', () => {
     const said = await ctl('status', '--json');
     expect(said.code).toBe(1);
     const status = JSON.parse(said.out) as { summary: string; members: { role: string; id: number; state: string }[] };
-    expect(status.summary).toBe('NO QUORUM: 2 of 3 acceptors are silent; nothing can be chosen');
+    expect(status.summary).toMatch(/^NO QUORUM: 1 of 3 acceptors can vote, and it takes 2; /);
     const { members } = status;
     expect(members.filter(({ state }) => state === 'down').map(({ role, id }) => `${role} ${id}`)).toEqual([
       'acceptor 2',

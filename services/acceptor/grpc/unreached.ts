@@ -8,7 +8,7 @@ import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
-import { isHeard, ON_WIRE } from '../../../shared/ops/hearing.ts';
+import { isHeard, ON_WIRE } from '../../../shared/ops/member.ts';
 import type { Said } from '../../../shared/ops/member.ts';
 import { writeMember } from '../../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';

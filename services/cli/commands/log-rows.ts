@@ -1,6 +1,5 @@
 /** Logs as a table. */
 import type { Member } from '../../../shared/ops/gather.ts';
-import { STOPPED } from '../../../shared/ops/log-rows.ts';
 import type { LogRow } from '../../../shared/ops/log-rows.ts';
 import { countText, showName } from '../../../shared/ops/text.ts';
 import type { Row, Sheet } from '../sheet.ts';
@@ -19,7 +18,7 @@ export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[
   const [first, ...others] = new Set(stopped.flatMap(({ log }) => (shown.has(log) ? [] : log)));
   if (first === undefined) return undefined;
   const more = others.length > 0 ? ' and others' : '';
-  return `${STOPPED}: ${showName(first)}${more}, not shown here; see --all, --limit or --log`;
+  return `STOPPED: ${showName(first)}${more}, not shown here; see --all, --limit or --log`;
 }
 
 /** `isCertain`: acceptors of a working cluster have answered. In an outage, "no logs" would read as "all is lost". */
@@ -37,7 +36,7 @@ export function noLogsText(isCertain: boolean, wanted?: string): string {
 /** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these, and nothing is said of those. `hasLearner`: one has answered. */
 export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner = true): string {
   const all = `${countText(rows.length, 'log')}${isCut ? ' shown' : ''}`;
-  const stopped = rows.filter(({ notes }) => notes.some((note) => note.startsWith(STOPPED)));
+  const stopped = rows.filter(({ isStopped }) => isStopped);
   const [first] = stopped;
   const none = hasLearner ? `, none ${isCut ? 'of these ' : ''}stopped` : '; no learner tells which are stopped';
   const led = rows.every(({ watermark }) => watermark === null)
@@ -45,7 +44,7 @@ export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner =
     : `${rows.filter(({ state }) => state === 'led').length} with a leader`;
   if (first === undefined) return `${all}: ${led}${none}`;
   const more = stopped.length > 1 ? ' and others' : '';
-  return `${STOPPED}: ${stopped.length} of ${all} (${showName(first.log)}${more}); the notes say why`;
+  return `STOPPED: ${stopped.length} of ${all} (${showName(first.log)}${more}); the notes say why`;
 }
 
 /** A log without a leader gets one with its next proposal. */

@@ -1,11 +1,11 @@
 /** What `synodctl status` tells a person to do about a spare (R17). */
 import type { Context } from '../context.ts';
-import { canChange } from '../../../shared/ops/deciding.ts';
-import type { Deciding } from '../../../shared/ops/deciding.ts';
 import type { EndpointOptions } from '../../../shared/ops/endpoints.ts';
 import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
 import type { Member } from '../../../shared/ops/member.ts';
 import { shellText } from '../../../shared/ops/text.ts';
+import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
+import { STATUS_WORDS } from '../../../shared/ops/diagnosis/findings.ts';
 
 /** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
 export function spareNote({ spare }: Member): string {
@@ -17,12 +17,10 @@ export const SPARE_WITHOUT_QUORUM =
   'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "Losing a majority" in docs/operations.md.';
 
 /** Whether spares can be made members. Undefined: something else is wrong, and all that a spare says may matter. */
-export function prospectOfSpares(
-  members: readonly Member[],
-  { canDecide, code }: Pick<Deciding, 'canDecide' | 'code'>,
-): 'can join' | 'no quorum' | undefined {
-  if (canDecide !== true && code !== 'NO QUORUM' && code !== 'NO PROPOSER') return undefined;
-  return canChange(members) ? 'can join' : 'no quorum';
+export function prospectOfSpares({ canDecide, verdict, voters }: Diagnosis): 'can join' | 'no quorum' | undefined {
+  const word = STATUS_WORDS[verdict.reason.code];
+  if (canDecide !== true && word !== 'NO QUORUM' && word !== 'NO PROPOSER') return undefined;
+  return voters.canReconfigure ? 'can join' : 'no quorum';
 }
 
 /** What to do, and the command, with the flags that lead to this cluster. */

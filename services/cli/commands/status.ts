@@ -14,14 +14,17 @@ import type { CommonOptions, Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
-import { ageText, bytesText, shellName, shellText, showLine, showName } from '../../../shared/ops/text.ts';
-import { decidingOf } from '../../../shared/ops/deciding.ts';
+import { ageText, bytesText, showLine } from '../../../shared/ops/text.ts';
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
-import { isHeard } from '../../../shared/ops/hearing.ts';
 import { laterOf, numberOf, waitingSpares } from '../../../shared/ops/later.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
+import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
+import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
+import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
+import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
+import { answering, isReady, isSame, whoOf } from '../../../shared/ops/member.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { prospectOfSpares, SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
 
@@ -31,8 +34,6 @@ export interface StatusOptions extends CommonOptions {
   readonly limit?: string;
 }
 
-/** Stopped logs that the line of a learner names. */
-const STOPPED_MAX = 3;
 const FAULTS_ON = 'faults on';
 
 interface MemberRow {
@@ -58,16 +59,21 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
-  const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
-  const prospect = prospectOfSpares(members, { canDecide, code });
+  const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
+  const { canDecide } = diagnosis;
+  const { summary } = summaryOf(diagnosis);
+  const prospect = prospectOfSpares(diagnosis);
   const spares = prospect === 'can join' && !context.json ? waitingSpares(members) : [];
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
   const rows = members.map((member) =>
-    inConfiguration(memberRow(member, options.all ?? false), member, configuration, spares.includes(member)),
+    inConfiguration(memberRow(member, diagnosis, options.all ?? false), member, configuration, spares.includes(member)),
   );
   const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
-  if (context.json) context.io.out(JSON.stringify({ canDecide, summary, configuration, members: rows, logs }));
+  const findings = diagnosis.findings.map(({ reason, severity, member }) => ({ code: reason.code, severity, member }));
+  const verdict = diagnosis.verdict.reason.code;
+  if (context.json)
+    context.io.out(JSON.stringify({ canDecide, summary, verdict, findings, configuration, members: rows, logs }));
   else if (!nobody) {
     const sheet = new Sheet(context.io);
     sheet.say(summary);
@@ -103,13 +109,15 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   const rows = logRows(members).slice(0, logsMax);
   const isCut = rows.length === logsMax;
   const unseen = stoppedUnseen(rows, members);
-  const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
-  const isUnsound = canDecide === false || code === 'CLUSTERS DIFFER' || code === 'QUORUMS DIFFER';
+  const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax: 0 });
+  const { canDecide } = diagnosis;
+  const { code } = diagnosis.verdict.reason;
+  const isUnhealthy = canDecide === false || code === 'clusters-differ' || code === 'quorums-differ';
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
   else {
     const sheet = new Sheet(context.io);
     // Logs still show their leaders while nothing can be chosen.
-    if (isUnsound) sheet.say(summary);
+    if (isUnhealthy) sheet.say(summaryOf(diagnosis).summary);
     if (unseen !== undefined) sheet.say(unseen);
     else if (rows.length === 0) sheet.say(noLogs(undefined, members, canDecide));
     if (rows.length > 0) {
@@ -124,7 +132,7 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
     if (typeof said === 'string' && spare === undefined)
       context.io.err(showLine(`without ${place.role} ${id}: ${said}`));
   // A script must not take an outage for an empty cluster.
-  return rows.length === 0 && isUnsound ? EXIT.refused : OK;
+  return rows.length === 0 && isUnhealthy ? EXIT.refused : OK;
 }
 
 function noLogs(wanted: string | undefined, members: readonly Member[], canDecide: boolean | null): string {
@@ -132,7 +140,7 @@ function noLogs(wanted: string | undefined, members: readonly Member[], canDecid
 }
 
 function hasAnswered(role: Said['role'], members: readonly Member[]): boolean {
-  return members.some(({ said }) => typeof said !== 'string' && said.role === role);
+  return answering(role, members).length > 0;
 }
 
 /** The end of a command that got no status from any member. */
@@ -159,7 +167,8 @@ function wantedOf(options: StatusOptions, logsMax: number): { all: boolean; logs
   return { all: options.all ?? false, logsMax, ...(options.log === undefined ? {} : { log: options.log }) };
 }
 
-function memberRow({ place, id, said, absent }: Member, all: boolean): MemberRow {
+function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRow {
+  const { place, id, said, absent } = member;
   const { role, address } = place;
   const nothing = {
     uptimeMs: null,
@@ -173,12 +182,11 @@ function memberRow({ place, id, said, absent }: Member, all: boolean): MemberRow
   };
   if (typeof said === 'string') return { role, id, address, state: absent ?? 'down', ...nothing, notes: [said] };
   const process: Process | undefined = said.status.process;
-  const missing = process?.notReady ?? [];
   return {
     role,
     id,
     address,
-    state: missing.length === 0 && !isSilent(said) ? 'ready' : 'not ready',
+    state: isReady(said) ? 'ready' : 'not ready',
     uptimeMs: process?.uptimeMs ?? null,
     version: process?.version ?? null,
     quorum: process?.quorum === undefined || process.quorum === '' ? null : process.quorum,
@@ -192,11 +200,9 @@ function memberRow({ place, id, said, absent }: Member, all: boolean): MemberRow
           ? said.status.storeBytes
           : null,
     bytesMax: said.role === 'acceptor' ? (said.status.journal?.bytesMax ?? null) : null,
-    notes: [
-      ...missing.filter((why) => !repeatsSilence(said, why)),
-      ...faultNotes(process),
-      ...notesOf(said, all),
-    ].filter((note, at, every) => note !== '' && every.indexOf(note) === at),
+    notes: [...problemNotes(member, said, diagnosis), ...faultNotes(process), factNote(said, all)].filter(
+      (note) => note !== '',
+    ),
   };
 }
 
@@ -296,88 +302,31 @@ function faultNotes(process: Process | undefined): string[] {
   return process.faults.length === 0 ? [FAULTS_ON] : process.faults.map((fault) => `fault ${fault}`);
 }
 
-function isSilent(said: Said): boolean {
-  return said.role === 'acceptor' && !said.status.speaks;
-}
-
-/** A check of readiness, `NAME: WHY` and perhaps cut short, that gives the same reason as an acceptor gives for its silence. */
-function repeatsSilence(said: Said, check: string): boolean {
-  const why = check.replace(/^[\w-]+: | \[[a-z-]+\]$|…$/g, '');
-  return said.role === 'acceptor' && said.status.silentBecause.startsWith(why);
-}
-
 function queuesOf(said: Said): { name: string; length: number; limit: number }[] {
   return said.status.queues.map(({ name, length, limit }: Queue) => ({ name, length, limit }));
 }
 
+/** Findings are about one process of each id. Of a second one, there is only its own word. */
+function problemNotes(member: Member, said: Said, { findings, members }: Diagnosis): string[] {
+  if (!members.includes(member)) return [whyNotReady(said)];
+  return findings
+    .filter((finding) => isSame(finding.member, whoOf(member)))
+    .map((finding) => (finding.reason.code === 'not-ready' ? finding.reason.why : lineOf(finding)));
+}
+
 /** `all`: also of Synod's own logs. */
-function notesOf(said: Said, all: boolean): string[] {
-  const unheard = said.status.links
-    .filter((link) => !isHeard(said, link))
-    .map((link) => `does not hear ${['', 'proposer', 'acceptor', 'learner', 'client'][link.role] ?? ''} ${link.id}`);
+function factNote(said: Said, all: boolean): string {
   switch (said.role) {
     case 'acceptor': {
-      const { journal, silentBecause } = said.status;
-      const full = journal === undefined || journal.hasRoom ? '' : fullBecause(journal);
-      const keptBecause = journal?.keptBecause ?? '';
-      const isHidden = !all && full === '' && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
-      const kept = keptBecause === '' || isHidden ? '' : `kept: ${keptBecause}`;
-      const doubts = said.status.links.flatMap(({ id, doubt }) =>
-        doubt === undefined ? [] : `learner ${id} is NOT LISTED, so its disk does not count: ${showLine(doubt)}`,
-      );
-      return [silentBecause, full, ...doubts, kept, ...unheard];
+      const { keptBecause = '', hasRoom = true } = said.status.journal ?? {};
+      const isHidden = !all && hasRoom && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
+      return keptBecause === '' || isHidden ? '' : `kept: ${keptBecause}`;
     }
-    case 'proposer': {
-      const { led, inFlight } = said.status;
-      return [`leads ${led}, ${inFlight} in flight`, ...unheard];
-    }
-    case 'learner': {
-      const { stopped, stoppedLogs, stalled, stores, subscribers, lacksProposer } = said.status;
-      return [
-        logsNote(
-          'STOPPED',
-          stopped.map(({ log }) => log),
-          stoppedLogs,
-        ),
-        logsNote('STALLED', stalled, stalled.length),
-        alarmNote(stores.filter(({ isFull }) => isFull).map(({ url }) => url)),
-        unservedNote(stores.filter(({ failure }) => failure !== '').length),
-        lacksProposer ? 'can call NO PROPOSER (if one runs, check --proposers and firewalls)' : '',
-        subscribers === 0 ? '' : `${subscribers} subscribers`,
-        ...unheard,
-      ];
-    }
+    case 'proposer':
+      return `leads ${said.status.led}, ${said.status.inFlight} in flight`;
+    case 'learner':
+      return said.status.subscribers === 0 ? '' : `${said.status.subscribers} subscribers`;
   }
-}
-
-/** Names the first of the stores that have the alarm, by its address; empty if there are none. */
-function alarmNote([first, ...rest]: readonly string[]): string {
-  if (first === undefined) return '';
-  const where = first === '' ? 'a store' : `the store at ${showLine(first)}`;
-  const more = rest.length === 0 ? '' : ` and ${rest.length} more`;
-  const endpoint = first === '' ? 'HOST:PORT' : showLine(shellText(first.replace(/^https?:\/\//, '')));
-  return `NOSPACE in ${where}${more}: new data is refused (make room, then switch it off with synodctl kv alarm --off --endpoint ${endpoint})`;
-}
-
-function unservedNote(stores: number): string {
-  if (stores === 0) return '';
-  return `NOT SERVED here: ${stores === 1 ? 'a store' : `${stores} stores`} (synodctl store list says why)`;
-}
-
-/** Names the first of `count` logs that are in this state at a learner; empty if there are none. */
-function logsNote(state: string, logs: readonly string[], count: number): string {
-  const [first] = logs;
-  if (first === undefined) return '';
-  const names = logs.slice(0, STOPPED_MAX).map((log) => showName(log));
-  const more = count > names.length ? ` and ${count - names.length} more` : '';
-  return `${state} here: ${names.join(', ')}${more} (synodctl status --log ${shellName(first)} says why)`;
-}
-
-/** A journal without room that may still grow has found no place to do so. */
-function fullBecause({ bytes, bytesMax }: { readonly bytes: number; readonly bytesMax: number }): string {
-  return bytes >= bytesMax
-    ? 'its journal is full (journal.bytes.max)'
-    : 'its journal cannot grow: its disk is full, or it has too many files open (see its log)';
 }
 
 function shownMember(row: MemberRow): Row {

@@ -1,11 +1,13 @@
 /** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
 import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { Endpoints } from '../../../shared/ops/endpoints.ts';
-import { decidingOf } from '../../../shared/ops/deciding.ts';
-import type { Deciding } from '../../../shared/ops/deciding.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import type { LogRow } from '../../../shared/ops/log-rows.ts';
+import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
+import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
+import { summaryOf } from '../../../shared/ops/diagnosis/render.ts';
+import { isReady } from '../../../shared/ops/member.ts';
 
 /** What all members said at one moment. */
 export interface Sample {
@@ -41,7 +43,7 @@ export interface LogView extends LogRow {
 export interface View {
   /** Milliseconds between the two looks; null: nothing is known of before. */
   readonly overMs: number | null;
-  readonly deciding: Deciding;
+  readonly deciding: { readonly canDecide: boolean | null; readonly code: string; readonly summary: string };
   readonly proposers: readonly Row[];
   readonly acceptors: readonly Row[];
   readonly learners: readonly Row[];
@@ -68,9 +70,10 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   });
   // What moves comes first.
   logs.sort((a, b) => (b.chosenPerSecond ?? 0) - (a.chosenPerSecond ?? 0) || b.queued - a.queued);
+  const diagnosis = diagnose(now);
   return {
     overMs,
-    deciding: decidingOf(now.members, now.notFound),
+    deciding: { canDecide: diagnosis.canDecide, ...summaryOf(diagnosis) },
     logs,
     proposers: rows('proposer'),
     acceptors: rows('acceptor'),
@@ -81,7 +84,6 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
 function rowOf({ id, said, spare, absent }: Member, before: Member | undefined): Row {
   if (typeof said === 'string')
     return { id, state: absent === 'not asked' ? absent : 'down', why: said, perSecond: {}, ms: {}, now: {} };
-  const why = whyNot(said);
   const past = before === undefined || typeof before.said === 'string' ? undefined : before.said;
   const { tallies, times } = said.status.activity ?? { tallies: [], times: [] };
   // A member that started since then counts from zero again.
@@ -96,8 +98,8 @@ function rowOf({ id, said, spare, absent }: Member, before: Member | undefined):
   );
   return {
     id,
-    why,
-    state: spare !== undefined ? 'spare' : why === '' ? 'ready' : 'not ready',
+    why: whyNotReady(said),
+    state: spare !== undefined ? 'spare' : isReady(said) ? 'ready' : 'not ready',
     perSecond: said.role === 'proposer' ? { ...rates, ...endsOf(rates) } : rates,
     ms: Object.fromEntries(
       times.map(({ name, boundsUs, counts }) => {
@@ -136,13 +138,6 @@ function nowOf(said: Said): Record<string, number> {
       return { behind, bytes: said.status.storeBytes, subscribers: said.status.subscribers };
     }
   }
-}
-
-function whyNot(said: Said): string {
-  const why = said.status.process?.notReady ?? [];
-  if (said.role === 'acceptor' && !said.status.speaks)
-    return [said.status.silentBecause, ...why.filter((each) => !each.startsWith('member: '))].join('; ');
-  return why.join('; ');
 }
 
 function uptimeOf(said: Said): number {

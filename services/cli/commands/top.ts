@@ -5,7 +5,8 @@ import { OK, contextOf, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
 import { gather } from '../../../shared/ops/gather.ts';
-import { onceEach } from '../../../shared/ops/identities.ts';
+import { onceEach } from '../../../shared/ops/member.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';
@@ -17,7 +18,7 @@ export interface TopOptions extends CommonOptions {
   readonly interval?: string;
 }
 
-const INTERVAL_MS = 1_000;
+const INTERVAL_MS = DEFAULT_TIMING.tickMs;
 /** Logs that are looked at. */
 const LOGS_MAX = 1_000;
 /** Where there is no terminal to ask. */

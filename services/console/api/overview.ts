@@ -26,30 +26,17 @@ export interface Since {
   readonly orEarlier: boolean;
 }
 
-export type TroubleKind =
-  | 'down'
-  | 'denies'
-  | 'full'
-  | 'hung-disk'
-  | 'refuses'
-  | 'cut'
-  | 'slow-disk'
-  | 'slow-link'
-  | 'no-proposer'
-  | 'unserved'
-  | 'leaderless'
-  | 'lag'
-  | 'stopped'
-  | 'not-ready';
-
 export interface Trouble extends Since {
   /** The same for as long as the trouble lasts. */
   readonly key: string;
-  readonly kind: TroubleKind;
+  /** The code of its reason: see `Problem` in shared/ops/diagnosis/findings.ts. */
+  readonly kind: string;
   readonly health: 'warn' | 'bad';
   /** The member to look at, if one is to blame. */
-  readonly member?: Who;
-  readonly log?: string;
+  readonly member?: Who | undefined;
+  readonly log?: string | undefined;
+  /** Two or three words. */
+  readonly label: Text;
   /** Names the member. */
   readonly title: Text;
   readonly detail: Text;
@@ -80,10 +67,10 @@ export interface Hearing {
   readonly from: Who;
   readonly to: Who;
   /** `unknown`: `to` does not say. */
-  readonly state: 'heard' | 'slow' | 'silent' | 'unknown';
+  readonly state: 'heard' | 'slow' | 'unheard' | 'unknown';
   /** There and back, in milliseconds, where it is measured. */
-  readonly roundTripMs?: number;
-  /** Of a silence. */
+  readonly roundTripMs?: number | undefined;
+  /** Since when it is unheard. */
   readonly sinceMs?: number;
 }
 

@@ -8,7 +8,7 @@ import { SynodError, shortened } from '../../../shared/base/errors.ts';
 import { marksIn } from '../../../shared/base/json-marks.ts';
 import { sizeText } from '../../../shared/process/config/values.ts';
 import type { Log } from '../../../shared/base/log.ts';
-import { setBounded } from './bounded.ts';
+import { BoundedMap } from '../../../shared/base/bounded-map.ts';
 import { errorOf, sendError } from './failure.ts';
 import { Refusal } from './guard.ts';
 import type { User } from './login.ts';
@@ -50,7 +50,7 @@ export class Answers {
   readonly #log: Log;
   readonly #running: Readonly<Record<Kind, Set<Promise<void>>>> = { query: new Set(), feed: new Set(), act: new Set() };
   /** The outcomes of the latest acts, the oldest first. */
-  readonly #outcomes = new Map<string, Promise<unknown>>();
+  readonly #outcomes = new BoundedMap<string, Promise<unknown>>(REMEMBERED_MAX);
 
   constructor(limits: Limits, log: Log) {
     this.#limits = limits;
@@ -113,7 +113,7 @@ export class Answers {
     // A different act with a used key is not a repeat.
     const key = hash('sha256', JSON.stringify([asked.name, asked.user.name, given, input]));
     const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);
-    void setBounded(this.#outcomes, key, outcome, REMEMBERED_MAX);
+    this.#outcomes.set(key, outcome);
     return outcome;
   }
 

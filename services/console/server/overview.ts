@@ -1,14 +1,15 @@
 import { Readable } from 'node:stream';
 import { z } from 'zod';
 import type { OverviewApi } from '../api/overview.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { Asker } from './overview/asker.ts';
-import { Live, forPage } from './overview/live.ts';
+import { Live } from './overview/live.ts';
 import { recordedOverview } from './overview/recorded.ts';
+import { forPage } from './overview/draw.ts';
 import { changes, shared } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 
-/** Between two looks at the cluster. Milliseconds. */
-const LOOK_MS = 500;
+const LOOK_MS = DEFAULT_TIMING.tickMs / 2;
 
 /** One look at the cluster for all views and pages. */
 export function liveOverview(reached: Setting['reach']): Setting['overview'] {

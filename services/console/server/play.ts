@@ -4,6 +4,7 @@ import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../shared/ops/demo/demos.ts';
 import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
+import { text } from '../../../shared/ops/language.ts';
 import { keyOf } from '../api/overview.ts';
 import { LINK_HURTS, MEMBER_HURTS, TOURS } from '../api/play.ts';
 import type { PlayApi, TourOffer } from '../api/play.ts';
@@ -12,7 +13,6 @@ import { Audience } from './play/audience.ts';
 import { Ground } from './play/playground.ts';
 import { RunningTour } from './play/tour.ts';
 import { changes, shared } from './polled.ts';
-import { text } from './route.ts';
 import type { Call, Routes, Setting } from './route.ts';
 
 /** How often a page is told what is new. Members are asked less often. */

@@ -59,8 +59,3 @@ type Route<Of> =
 export type Routes<Part> = { readonly [Name in keyof Part]: Route<Part[Name]> };
 
 export type AnyRoute = Route<Query<unknown, unknown> | Feed<unknown, unknown> | Act<unknown, unknown>>;
-
-/** Without Chinese: a name, or what a member said. */
-export function text(en: string, zh = en): Text {
-  return { en, zh };
-}

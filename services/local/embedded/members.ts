@@ -12,7 +12,7 @@ import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import { announce } from '../../../shared/client/local-clusters.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { initialise } from '../../../shared/ops/init.ts';
-import { KEEP_FOLDERS } from '../../../shared/ops/missing-values.ts';
+import { KEEP_FOLDERS } from '../../../shared/ops/diagnosis/render.ts';
 import { identityIn, newIdentity, writeIdentity } from './folder.ts';
 import type { Identity } from './folder.ts';
 import { claimPortBase, layout } from './layout.ts';

@@ -90,7 +90,7 @@ afterAll(async () => {
 });
 
 test('a healthy cluster can decide, has leaders, and measures round trips', async () => {
-  await verdict('The cluster can decide').filter({ hasText: '3 of 3 acceptors can vote; a value needs 2' }).waitFor();
+  await verdict('The cluster can decide').filter({ hasText: '3 of 3 acceptors can vote, and it takes 2' }).waitFor();
   await shownLeader();
   await page.getByRole('link', { name: '<b>a name</b>' }).waitFor();
   for (const to of ['proposer-1', 'learner-2'])
@@ -116,11 +116,11 @@ test('one acceptor down is named and linked; with two down the cluster cannot de
 
 test('a one-way cut is shown in its direction, and a learner that hears nobody lags', async () => {
   const signs = [
-    cell('proposer-1', 'acceptor-3', 'silent'),
-    cell('acceptor-1', 'learner-2', 'silent'),
+    cell('proposer-1', 'acceptor-3', 'unheard'),
+    cell('acceptor-1', 'learner-2', 'unheard'),
     page.locator('[data-member="learner-2"]', { hasText: /\d+ slots? behind/ }),
     // By then an acceptor that only answers would have fallen silent, too.
-    trouble('acceptor 3 does not hear proposer 1').filter({ hasText: /for ([6-9]|\d\d) sA one-way cut/ }),
+    trouble('acceptor 3 does not hear proposer 1').filter({ hasText: /for ([6-9]|\d\d) sA one-way partition/ }),
   ];
   const mirrors = [cell('acceptor-3', 'proposer-1', 'heard'), cell('learner-2', 'acceptor-1', 'heard')];
   // A stream that breaks in a stall cannot be opened through the cut, which then goes both ways.
@@ -143,7 +143,7 @@ test('proposers whose connections stand while nothing gets through have no quoru
   await cluster.ready(PATIENT);
   await verdict('3 of 3 acceptors can vote').waitFor();
   await cluster.partition(['proposer-1', 'proposer-2'], ['acceptor-1', 'acceptor-2']);
-  await verdict('No proposer is connected to enough acceptors').waitFor();
+  await verdict('1 of 3 acceptors can vote, and it takes 2').waitFor();
 });
 
 test('a killed leader is named, and so is its successor; without one the log has no leader', async () => {
@@ -151,7 +151,7 @@ test('a killed leader is named, and so is its successor; without one the log has
   const killed = await shownLeader();
   await tells(`${spoken(killed)} does not answer`, () => cluster.kill(killed));
   const next = await shownLeader();
-  await tells(`no leader: ${spoken(next)} was the last`, () => cluster.kill(next));
+  await tells(`: ${spoken(next)} was the last`, () => cluster.kill(next));
   await logLine('no leader').waitFor();
   await verdict('The cluster cannot decide: no proposer').waitFor();
 });

@@ -82,7 +82,7 @@ test('a seed runs as it does without --open, and its recording has all roles and
   expect(overview.verdict.why.en).toContain('seed 3: nothing was broken');
   expect(
     overview.hearings.filter(
-      ({ from, to, state }) => state === 'silent' && from.role === 'learner' && to.role === 'proposer',
+      ({ from, to, state }) => state === 'unheard' && from.role === 'learner' && to.role === 'proposer',
     ),
   ).toEqual([]);
   expect(listing.featured?.row.outcome).toBe('chosen');

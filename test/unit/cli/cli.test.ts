@@ -836,10 +836,9 @@ describe('operating', () => {
     const server = await serve({ services, address: '127.0.0.1:0', facing: 'clients', log: silentLog });
     cleanups.push(() => void server.close(0));
     const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
-    expect(out.join()).toContain('STALLED here: synod.machine.store.1');
-    expect(out.join()).toContain('NOT SERVED here: a store');
-    expect(out.join()).toContain('NOSPACE in the store at http://s1: new data is refused');
-    expect(out.join()).toContain('kv alarm --off --endpoint s1)');
+    const { findings } = JSON.parse(out.join()) as { findings: { code: string }[] };
+    expect(findings.map(({ code }) => code)).toEqual(['store-full', 'log-stalled', 'store-unserved', 'not-asked']);
+    expect(out.join()).toContain('kv alarm --off --endpoint s1"');
   });
 
   test('status says who is down, and works as long as anybody answers', async () => {

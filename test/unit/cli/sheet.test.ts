@@ -63,7 +63,8 @@ test.each([
 });
 
 test('the first line of logs names a log that is stopped', () => {
-  const row = (log: string, ...notes: string[]) => ({ log, state: 'led', notes }) as unknown as LogRow;
+  const row = (log: string, ...notes: string[]) =>
+    ({ log, state: 'led', notes, isStopped: notes.join().includes('STOPPED') }) as unknown as LogRow;
   expect(logsSummary([row('a'), row('b', 'kept: 3 slots')])).toBe('2 logs: 2 with a leader, none stopped');
   expect(logsSummary([row('a')], false, false)).toBe('1 log: 1 with a leader; no learner tells which are stopped');
   expect(logsSummary([row('a')], true)).toBe('1 log shown: 1 with a leader, none of these stopped');

@@ -122,7 +122,7 @@ test('a full journal shows in its row and in the quorums, and members that diffe
   const look = lookAt(acceptor(1, true), acceptor(2, false), { ...acceptor(3, true), said: 'down' });
   const { members, remarks, verdict } = pictureOf(look);
   expect(members.map(({ journal }) => journal?.health)).toEqual(['warn', 'bad', undefined]);
-  expect(remarks.map(({ text }) => text.en)).toEqual(['Journals are nearly full: acceptor-1.']);
+  expect(remarks.map(({ text }) => text.en)).toEqual([expect.stringMatching(/^Acceptor 1 has a nearly full journal/)]);
   expect(verdict).toEqual({ health: 'bad', text: look.overview.verdict.title });
   expect(standingOf(look)).toMatchObject({ out: [3], full: [2] });
   expect(standingOf(lookAt(acceptor(1, true), acceptor(2, true), acceptor(3, true, 'sizes:3,1')))).toBeUndefined();
@@ -141,7 +141,7 @@ test('states and problems are those of the overview, and a slow disk shows its s
 });
 
 test.each([
-  ['a member that refuses the console is not called silent', true, 'acceptor 3 refuses the console'],
+  ['a member that refuses the console is not called unreachable', true, 'acceptor 3 denies access'],
   ['one that fails otherwise is (control)', false, 'acceptor 3 does not answer'],
 ])('%s', (_, deniesCaller, title) => {
   const look = lookAt(acceptor(1, true), acceptor(2, true), { ...acceptor(3, true), said: 'why', deniesCaller });
@@ -180,7 +180,7 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
 
 test('the headline is not green while a link is cut that the quorums do not count', () => {
   const look = lookAt(...[1, 2, 3].map((id) => acceptor(id, true)));
-  const cut = { kind: 'cut', health: 'bad', key: 'cut' } as Trouble;
+  const cut = { kind: 'partition', health: 'bad', key: 'cut' } as Trouble;
   const verdict = { ...look.overview.verdict, health: 'warn' } as const;
   const overview = { ...look.overview, verdict, troubles: { shown: [cut], total: 1 } };
   expect([look, { ...look, overview }].map((each) => pictureOf(each).verdict.health)).toEqual(['good', 'warn']);

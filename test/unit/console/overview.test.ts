@@ -8,24 +8,24 @@ import { rowOf } from '../../../services/console/server/members/rows.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
-import { verdictOf } from '../../../services/console/server/overview/verdict.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
 import { cutOffAmong } from '../../../shared/ops/configuration/examined.ts';
-import { areLearnersApart } from '../../../shared/ops/hearing.ts';
-import { decidingOf } from '../../../shared/ops/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { RoleName } from '../../../shared/ops/endpoints.ts';
 import { askPlace } from '../../../shared/ops/gather.ts';
-import { ON_WIRE } from '../../../shared/ops/hearing.ts';
+import { ON_WIRE } from '../../../shared/ops/member.ts';
 import type { Member, Said } from '../../../shared/ops/member.ts';
 import { readLine } from '../../../shared/ops/trace/recording.ts';
+import { areLearnersPartitioned } from '../../../shared/ops/diagnosis/links.ts';
+import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import {
   AcceptorServiceService,
   AcceptorServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { Leading } from '../../../shared/wire/gen/synod/v1/proposer.ts';
+import { codesOf } from '../../support/diagnosis.ts';
 
 const ROLES: Readonly<Record<string, RoleName>> = { p: 'proposer', a: 'acceptor', l: 'learner' };
 const NAMES = ['p1', 'p2', 'a1', 'a2', 'a3', 'l1', 'l2'];
@@ -56,7 +56,7 @@ function cluster(world: World): Member[] {
   return NAMES.map((name) => {
     const { role, id } = who(name);
     const place = { role, id, address: name, listening: true };
-    if (pending?.test(name)) return { place, id, said: 'no answer yet', absent: 'not asked' };
+    if (pending?.test(name)) return { place, id, said: 'no answer yet', absent: 'not asked', isPending: true };
     const links = NAMES.filter((other) => other !== name && !/^(l.p|a.a)/.test(name + other)).map((other) => ({
       role: ON_WIRE[who(other).role],
       id: who(other).id,
@@ -81,6 +81,7 @@ function cluster(world: World): Member[] {
       lost: [],
       lacking: [],
       stores: [],
+      stalled: [],
       stopped: [],
       ...world.says?.[name],
     };
@@ -99,85 +100,79 @@ function after(...worlds: World[]): Overview {
 }
 
 const titles = ({ troubles }: Overview): string[] => troubles.shown.map(({ title }) => title.en);
+const keys = ({ troubles }: Overview): string[] => troubles.shown.map(({ key }) => key);
 
 test('a plan counts an acceptor as cut off that answers, and that no proposer hears', () => {
   expect([/a2>p./, /a2>p1/].map((silent) => cutOffAmong(cluster({ silent })))).toEqual([[2], []]);
 });
 
 test('a learner that can call no proposer is a trouble', () => {
-  expect(titles(after({ says: { l2: { lacksProposer: true } } }))).toEqual(['learner 2 can call no proposer']);
+  expect(keys(after({ says: { l2: { lacksProposer: true } } }))).toEqual(['cannot-write learner-2']);
 });
 
 test.each([/l.>l./, /l1>l2/])('learners are apart in the silence %s, although their connections stand', (silent) => {
-  expect(decidingOf(cluster({ silent })).summary).toContain('too few learners can call one another');
-  expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
+  expect(codesOf(cluster({ silent }))).toEqual(['ok', 'learners-partitioned']);
+  expect(codesOf(cluster({}))).toEqual(['ok']);
 });
 
 test('learners that have only heard of their logs have nothing to say to one another', () => {
   const says = { l1: { unappliedLogs: 1 }, l2: { unappliedLogs: 1 } };
-  expect(areLearnersApart(cluster({ silent: /l.>l./, says }))).toBe(false);
+  expect(areLearnersPartitioned(cluster({ silent: /l.>l./, says }))).toBe(false);
 });
 
 test('learners are not apart because a second process with the id of one of them hears nobody', () => {
   const second = cluster({ silent: /l.>l./ }).findLast(({ place }) => place.role === 'learner')!;
-  expect(areLearnersApart([...cluster({}), second])).toBe(false);
-  expect(areLearnersApart([second, second])).toBe(false);
-  expect(areLearnersApart([...cluster({ silent: /l.>l./ }), second])).toBe(true);
+  expect(areLearnersPartitioned([...cluster({}), second])).toBe(false);
+  expect(areLearnersPartitioned([second, second])).toBe(false);
+  expect(areLearnersPartitioned([...cluster({ silent: /l.>l./ }), second])).toBe(true);
 });
 
 test('status names a proposer that reaches no quorum while another one does', () => {
-  expect(decidingOf(cluster({ silent: /a.>p1/ })).summary).toBe(
-    'OK: values can be chosen, although too few acceptors are connected to proposer 1',
-  );
+  expect(codesOf(cluster({ silent: /a.>p1/ }))).toEqual(['ok', 'lacks-quorum p1']);
 });
 
 test('a quorum of acceptors that count too few learners is not hidden by one that counts all', () => {
   const journal = { hasRoom: true, refusedLogs: [], holders: 2 };
   const short = { journal, links: [] };
-  const summaryOf = (a2: object): string => decidingOf(cluster({ says: { a1: short, a2, a3: { journal } } })).summary;
-  expect(summaryOf(short)).toContain('fewer learners than trim.holders');
-  expect(summaryOf({ journal })).toBe('OK: values can be chosen');
+  const codesWith = (a2: object): string[] => codesOf(cluster({ says: { a1: short, a2, a3: { journal } } }));
+  expect([codesWith(short), codesWith({ journal })]).toEqual([['ok', 'few-holders'], ['ok']]);
 });
 
 const HOLDERS = { journal: { hasRoom: true, refusedLogs: [], holders: 2 } };
-test.each<[string, World, RegExp]>([
-  ['proposers miss one acceptor and learners another', { silent: /p.>a1|a3>l/ }, /^OK: values can be chosen$/],
-  ['the acceptor still hears the proposers', { silent: /a1>p|a3>l/ }, /^OK: values can be chosen$/],
-  ['all miss the same acceptor', { silent: /a1>/ }, /^OK: values can be chosen$/],
-  ['proposers hear only a learner that is deaf', { silent: /l2>p|a.>l1/ }, /^NOT READY/],
+test.each<[string, World, string[]]>([
+  ['proposers miss one acceptor and learners another', { silent: /p.>a1|a3>l/ }, ['ok']],
+  ['the acceptor still hears the proposers', { silent: /a1>p|a3>l/ }, ['ok']],
+  ['all miss the same acceptor', { silent: /a1>/ }, ['ok']],
+  ['proposers hear only a learner that is deaf', { silent: /l2>p|a.>l1/ }, ['no-proposer-ready']],
   [
     'two acceptors each miss a learner',
     { silent: /l1>a1|l2>a2/, says: { a1: HOLDERS, a2: HOLDERS } },
-    /fewer learners than trim.holders/,
+    ['ok', 'few-holders'],
   ],
-  [
-    'one learner has no phase-1 quorum',
-    { silent: /a3>l2/, setting: 'sizes:3,1' },
-    /^OK: .*no phase-1 quorum is heard by learner 2$/,
-  ],
-  ['one proposer does not hear the other', { silent: /p1>p2/ }, /^OK: .*although not all proposers hear one another/],
+  ['one learner has no phase-1 quorum', { silent: /a3>l2/, setting: 'sizes:3,1' }, ['ok', 'lacks-quorum l2']],
+  ['one proposer does not hear the other', { silent: /p1>p2/ }, ['ok', 'proposers-partitioned']],
   [
     'proposers reach a phase-2 quorum only',
     { silent: /a3>p/, setting: 'sizes:3,1', says: { p1: { led: 1 } } },
-    /^NO ELECTIONS: no proposer is connected to a phase-1 quorum/,
+    ['no-elections', 'lacks-quorum p1', 'lacks-quorum p2'],
   ],
   [
     'one acceptor is full, and proposers miss another',
     { silent: /a3>p/, says: { a1: { journal: { hasRoom: false, refusedLogs: [] } } } },
-    /^NO ROOM: 1 of 3 acceptors is full, and no proposer reaches/,
+    ['no-room', 'disk-full a1'],
   ],
-])('the verdict looks at what the quorums of members have in common: %s', (_, world, summary) => {
-  expect(decidingOf(cluster(world)).summary).toMatch(summary);
+])('the verdict looks at what the quorums of members have in common: %s', (_, world, codes) => {
+  expect(codesOf(cluster(world))).toEqual(codes);
 });
 
 test('a proposer with another quorum system does not hide that the acceptors are no quorum', () => {
-  const p1 = { process: { quorumSetting: 'sizes:3,1', notReady: [] } };
+  const p1 = { process: { quorumSetting: 'sizes:3,1', notReady: [], failedChecks: [] } };
   const verdictWith = (speaks: boolean): object =>
-    decidingOf(cluster({ says: { p1, a1: { speaks }, a2: { speaks } } }));
-  expect(verdictWith(false)).toMatchObject({ code: 'QUORUMS DIFFER', canDecide: false });
-  expect(verdictWith(true)).toMatchObject({ code: 'QUORUMS DIFFER', canDecide: null });
+    diagnose({ members: cluster({ says: { p1, a1: { speaks }, a2: { speaks } } }) });
+  expect(verdictWith(false)).toMatchObject({ verdict: { reason: { code: 'quorums-differ' } }, canDecide: false });
+  expect(verdictWith(true)).toMatchObject({ verdict: { reason: { code: 'quorums-differ' } }, canDecide: null });
   // No proposer agrees with the acceptors.
-  expect(decidingOf(cluster({ says: { p1, p2: p1 } })).canDecide).toBe(false);
+  expect(diagnose({ members: cluster({ says: { p1, p2: p1 } }) }).canDecide).toBe(false);
 });
 
 test('a healthy cluster has no trouble', () => {
@@ -196,13 +191,21 @@ test.each([
 });
 
 test.each([/p.>a[12]/, /a[12]>p/])('status and the console see no quorum in the silence %s', (silent) => {
-  expect(decidingOf(cluster({ silent })).summary).toMatch(/^NO QUORUM/);
+  expect(codesOf(cluster({ silent }))[0]).toBe('no-quorum');
   expect(after({ silent })).toMatchObject({ verdict: { canDecide: false }, quorum: { voting: 1, needed: 2 } });
 });
 
+test.each<World>([{}, { silent: /a[12]/ }, { silent: /a.>l/ }, { silent: /l.>l./ }, { pending: /a1/ }])(
+  'the banner is whole in Chinese (%#)',
+  (world) => {
+    const { title, why } = after(world).verdict;
+    expect(title.zh + why.zh).toMatch(/^(?!.*[a-z]{2} [a-z]{2}).*。$/i);
+  },
+);
+
 test('it does not suffice that one proposer reaches the acceptors, and another the learners', () => {
-  expect(decidingOf(cluster({ silent: /l.>p1|a.>p2/ }))).toMatchObject({ canDecide: null, code: 'NOT READY' });
-  expect(decidingOf(cluster({ silent: /l.>p2|a.>p2/ })).code).toBe('OK');
+  expect(codesOf(cluster({ silent: /l.>p1|a.>p2/ }))[0]).toBe('no-proposer-ready');
+  expect(codesOf(cluster({ silent: /l.>p2|a.>p2/ }))[0]).toBe('ok');
 });
 
 test('a proposer that reaches fewer acceptors than another is named', () => {
@@ -210,13 +213,13 @@ test('a proposer that reaches fewer acceptors than another is named', () => {
 });
 
 test.each([
-  [2, 'good', 'values can be chosen'],
-  [3, 'warn', expect.stringContaining('although acceptors count fewer learners than trim.holders')],
-])('with two learners and trim.holders %i, the verdict is %s', (holders, health, reason) => {
+  [2, 'good', ['ok']],
+  [3, 'warn', ['ok', 'few-holders']],
+])('with two learners and trim.holders %i, the verdict is %s', (holders, health, codes) => {
   // Acceptor 3 is content, but it is no quorum.
   const journal = { hasRoom: true, refusedLogs: [], holders };
   const says = { a1: { journal }, a2: { journal } };
-  expect(decidingOf(cluster({ says })).reason).toEqual(reason);
+  expect(codesOf(cluster({ says }))).toEqual(codes);
   expect(after({ says }).verdict.health).toBe(health);
 });
 
@@ -233,20 +236,19 @@ test("a member's row has the name that outlasts its pod, which a change of accep
 });
 
 test('the verdict is not green if it holds only on a condition', () => {
-  const quorum = after({}).quorum;
-  const said = (members: Member[]) => verdictOf(decidingOf(members), quorum, []);
+  const said = (members: Member[]) => new Live().overview(members, new Map(), START_MS).verdict;
   expect(said(cluster({})).health).toBe('good');
   const { health, why } = said(cluster({}).filter(({ place }) => place.role !== 'proposer'));
-  expect([health, why.en]).toEqual(['warn', expect.stringContaining('only if a proposer runs')]);
+  expect([health, why.en]).toEqual(['warn', expect.stringContaining('No proposer was asked')]);
 });
 
 test.each([
-  [{ isFull: true, failure: '' }, ['learner 1 has a store that refuses new data']],
-  [{ isFull: false, failure: 'its port is in use' }, ['learner 1 does not serve a store']],
+  [{ isFull: true, failure: '' }, ['store-full learner-1']],
+  [{ isFull: false, failure: 'its port is in use' }, ['store-unserved learner-1']],
   [{ isFull: false, failure: '' }, []],
 ])('a store with %j has these troubles: %j', (store, expected) => {
-  const world = { says: { l1: { stores: [{ number: 1, ...store }] } } };
-  expect(titles(after(world, world, world))).toEqual(expected);
+  const world = { says: { l1: { stores: [{ number: 1, url: '', ...store }] } } };
+  expect(keys(after(world, world, world))).toEqual(expected);
 });
 
 test('an amber headline says that there are problems', () => {
@@ -347,7 +349,7 @@ test('acceptors at which a log has used its part are named, and the log is red i
     return { journal: { hasRoom: true, ...keptFor(machine as unknown as Acceptor, true) } };
   };
   const one = { ...LED, says: { a1: keptBy(true), a2: keptBy(false) } };
-  expect(titles(after(one, one))).toEqual(['acceptor 1 refuses new values for the log orders']);
+  expect(keys(after(one, one))).toEqual(['log-refused acceptor-1']);
   expect(after(one, one).logs.shown).toMatchObject([{ health: 'good' }]);
   const two = { ...LED, says: { a1: keptBy(true), a2: keptBy(true) } };
   expect(after(two, two).logs.shown).toMatchObject([{ health: 'bad', note: { en: 'no room' } }]);
@@ -366,7 +368,7 @@ test.each([
   const world = { claim: { leading: Leading.LEADING_CANDIDATE }, says: { a2: silent, a3: silent } };
   const { verdict, troubles } = after(world, world, world);
   expect(verdict.why.en).toMatch(/Look at acceptors 2, 3\.$/);
-  expect(troubles.shown).toMatchObject([{ health }, { health }, { kind: 'leaderless' }]);
+  expect(troubles.shown).toMatchObject([{ health }, { health }, { kind: 'not-elected' }]);
 });
 
 test('those that are not ready for lack of silent acceptors are not blamed', () => {
@@ -375,7 +377,7 @@ test('those that are not ready for lack of silent acceptors are not blamed', () 
     process: { quorumSetting: 'majority', notReady: ['acceptors: too few'], failedChecks: ['acceptors'] },
   };
   const says = { a2: silent, a3: silent, p1: lacking, l1: lacking };
-  expect(titles(after({ says }))).toEqual(['acceptor 2 is not ready', 'acceptor 3 is not ready']);
+  expect(keys(after({ says }))).toEqual(['not-ready acceptor-2', 'not-ready acceptor-3']);
 });
 
 test('something silent at the port of a further acceptor does not count in the quorum', () => {

@@ -11,7 +11,6 @@ import type { Seats } from '../../../services/console/server/play/task.ts';
 import { withHealing } from '../../../services/console/server/play/tour.ts';
 import { hurtOf, idOf, lineOfHurt } from '../../../services/console/server/play/words.ts';
 import { lastKnown } from '../../../services/console/server/polled.ts';
-import { text } from '../../../services/console/server/route.ts';
 import type { Processes, Setting } from '../../../services/console/server/route.ts';
 import { faults } from '../../../shared/client/faults.ts';
 import type { Fault } from '../../../shared/client/faults.ts';
@@ -20,6 +19,7 @@ import { Stage } from '../../../shared/ops/demo/stage.ts';
 import type { Teller } from '../../../shared/ops/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Member, Said } from '../../../shared/ops/member.ts';
+import { text } from '../../../shared/ops/language.ts';
 
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
 
@@ -86,6 +86,14 @@ describe('the first task', () => {
   test('does not blame the time to notice once the overview knows why the log is stuck', () => {
     const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), hindrance: text('no leader') });
     expect([health, said.en]).toEqual(['bad', expect.stringContaining('stuck: no leader')]);
+  });
+
+  test('blames the lack of a quorum, not that of a leader, when two of three acceptors are cut off', () => {
+    const hindrance = text('no leader');
+    expect(outcomeOf(STUCK, { ...seats([], 3, [2, 3]), hindrance }).health).toBe('warn');
+    expect(outcomeOf(STUCK, { ...seats([2, 3]), hindrance }).text.en).toBe(
+      'Value 7 is stuck: 1 of 3 acceptors can vote, and it takes 2.',
+    );
   });
 
   test('says that two quorums share an acceptor only where they do', () => {

@@ -20,7 +20,7 @@ interface MatrixProps {
 const HEALTHS: Readonly<Record<Hearing['state'], Health>> = {
   heard: 'good',
   slow: 'warn',
-  silent: 'bad',
+  unheard: 'bad',
   unknown: 'unknown',
 };
 
@@ -33,7 +33,7 @@ function wordsOf({ from, to, state, roundTripMs }: Hearing): string {
   const words = {
     heard: t(`${hearer} hears ${speaker}`, `${hearer} 听得到${speaker}`),
     slow: t(`${hearer} hears ${speaker} late`, `${hearer} 听到${speaker} 有延迟`),
-    silent: t(`${hearer} does not hear ${speaker}`, `${hearer} 听不到${speaker}`),
+    unheard: t(`${hearer} does not hear ${speaker}`, `${hearer} 听不到${speaker}`),
     unknown: t(`not known whether ${hearer} hears ${speaker}`, `不知道${hearer} 是否听得到${speaker}`),
   }[state];
   return roundTripMs === undefined ? words : `${words}, ${t('round trip', '往返')} ${duration(roundTripMs)}`;
@@ -77,7 +77,7 @@ function Cell({ hearing, onCell, isCut, isStop, onFocus }: CellProps): VNode {
   const { from, to, state, roundTripMs } = hearing;
   const cut = isCut?.(from, to) ?? false;
   const words = `${wordsOf(hearing)}${cut ? t(' (cut)', '（已切断）') : ''}`;
-  const figure = state === 'silent' ? t('silent', '无声') : roundTripMs === undefined ? '' : duration(roundTripMs);
+  const figure = state === 'unheard' ? t('unheard', '听不到') : roundTripMs === undefined ? '' : duration(roundTripMs);
   const shared = {
     class: `ov-cell ${HEALTHS[state]}${cut ? ' ov-cut' : ''}`,
     title: words,
@@ -161,7 +161,7 @@ export function MatrixLegend(): VNode {
   const words = [
     ['good', t('heard', '听得到')],
     ['warn', t('slow', '慢')],
-    ['bad', t('silent', '无声')],
+    ['bad', t('unheard', '听不到')],
     ['unknown', t('not known', '未知')],
   ] as const;
   return (

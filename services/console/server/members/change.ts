@@ -12,10 +12,10 @@ import type { Remark, Risk } from '../../../../shared/ops/configuration/words.ts
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
-import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
 import { shellText } from '../../../../shared/ops/text.ts';
+import { text } from '../../../../shared/ops/language.ts';
 
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;

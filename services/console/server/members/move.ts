@@ -1,21 +1,21 @@
 /** Previews and makes the move of a leader, with the code of `synodctl leader move`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { votersOf } from '../../../../shared/ops/deciding.ts';
 import { gather } from '../../../../shared/ops/gather.ts';
 import { laterOf } from '../../../../shared/ops/later.ts';
+import { text } from '../../../../shared/ops/language.ts';
 import { askToLead } from '../../../../shared/ops/leader.ts';
 import type { Member } from '../../../../shared/ops/member.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
 import { readClientLog } from '../../../../shared/wire/codec/client.ts';
 import type { MovePreview, MoveWish } from '../../api/members.ts';
 import type { Text, Told } from '../../api/protocol.ts';
-import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { answersOf, leadersOf, rowOf } from './rows.ts';
 import type { Heard } from './rows.ts';
 import { shellName } from '../../../../shared/ops/text.ts';
+import { Voters } from '../../../../shared/ops/diagnosis/voters.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
@@ -57,7 +57,7 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
 function learnerRisks(members: readonly Member[], to: number): Told[] {
   const learners = members.filter(({ place, absent }) => place.role === 'learner' && absent !== 'not asked');
   const areSilent = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
-  if (!areSilent && !votersOf(members).proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
+  if (!areSilent && !new Voters(members).proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
   return [
     verdict(
       'bad',

@@ -7,7 +7,9 @@ import { legalSystems } from '../../../../shared/ops/configuration/operator.ts';
 import { progressOf } from '../../../../shared/ops/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/ops/configuration/progress.ts';
 import { mayLackFirst } from '../../../../shared/ops/configuration/words.ts';
-import { votersOf } from '../../../../shared/ops/deciding.ts';
+import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import { Voters } from '../../../../shared/ops/diagnosis/voters.ts';
+import type { Problem as Reason } from '../../../../shared/ops/diagnosis/findings.ts';
 import type {
   Certificate,
   ChangeProgress,
@@ -19,9 +21,8 @@ import type {
 } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { TroubleKind } from '../../api/overview.ts';
-import { SHOWN } from '../overview/live.ts';
-import { firstOf } from '../overview/words.ts';
+import type { Trouble } from '../../api/overview.ts';
+import { firstOf, SHOWN, toldOf } from '../overview/draw.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
 import { LOGS_MAX, detailOf, leadersOf, ledUnseen, rowOf } from './rows.ts';
@@ -44,15 +45,15 @@ export function pictureOf(look: Look): Members {
   const progress = view === undefined || view.present.number === 1 ? undefined : changeOf(view);
   const { canDecide, health, title } = overview.verdict;
   const leaders = leadersOf(members);
-  const has = (kind: TroubleKind): boolean => overview.troubles.shown.some((each) => each.kind === kind);
+  const has = (...codes: Reason['code'][]): boolean => troublesOf(look, codes).length > 0;
   // The quorums say nothing of single logs, nor of the links to learners.
-  const isTooGood = has('refuses') || (has('cut') && quorums?.verdict.health === 'good');
+  const isTooGood = has('log-refused', 'store-full') || (has('partition') && quorums?.verdict.health === 'good');
   return {
     verdict: canDecide === true && !isTooGood && quorums !== undefined ? quorums.verdict : { health, text: title },
     problems: firstOf(problemsOf(look), SHOWN.troubles),
     remarks: [
       ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),
-      ...remarksOf(rows, view),
+      ...remarksOf(rows, look),
     ],
     quorums,
     losses: standing === undefined ? [] : lossesNow(standing),
@@ -101,24 +102,24 @@ export function memberIn(look: Look, name: string, at?: string): MemberDetail | 
 }
 
 /** Takes the voting acceptors from the overview. Undefined until it knows them, and if the members report no quorum system, or several. */
-export function standingOf({ members, overview }: Heard): Standing | undefined {
-  const { ids, quorum: system } = votersOf(members);
+export function standingOf(heard: Heard): Standing | undefined {
+  const { members, overview } = heard;
+  const { ids, quorum: system } = new Voters(members);
   const isOpen = overview.members.some(
     ({ role, counts, health }) => role === 'acceptor' && !counts && health === 'unknown',
   );
   if (system === undefined || (isOpen && overview.verdict.canDecide === null)) return undefined;
   const voting = overview.members.filter(({ counts }) => counts).map(({ id }) => id);
-  const full = overview.troubles.shown.flatMap(({ kind, member }) => (kind === 'full' ? (member?.id ?? []) : []));
+  const full = troublesOf(heard, ['journal-full', 'disk-full']).flatMap(({ member }) => member?.id ?? []);
   return { system, ids, out: ids.filter((id) => !voting.includes(id) && !full.includes(id)), full };
 }
 
+function troublesOf({ overview }: Heard, codes: readonly Reason['code'][]): Trouble[] {
+  return overview.troubles.shown.filter(({ kind }) => codes.some((code) => code === kind));
+}
+
 function problemsOf({ overview }: Heard): Problem[] {
-  return overview.troubles.shown.map(({ key, health, title, member }) => ({
-    key,
-    health,
-    title,
-    ...(member === undefined ? {} : { member }),
-  }));
+  return overview.troubles.shown.map(({ key, health, title, member }) => ({ key, health, title, member }));
 }
 
 const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };
@@ -165,14 +166,12 @@ function copyingOf({ state, copied, logs }: MemberProgress): Told {
   return verdict('warn', `has copied ${copied} of ${logs} logs`, `已复制 ${logs} 个日志中的 ${copied} 个`);
 }
 
-function remarksOf(rows: readonly MemberRow[], view: View | undefined): Told[] {
-  const versions = [...new Set(rows.flatMap(({ version }) => version ?? []))].sort().join(', ');
+function remarksOf(rows: readonly MemberRow[], { members, view }: Look): Told[] {
+  const noticed = diagnose({ members, logsMax: 0 })
+    .findings.filter(({ reason }) => reason.code === 'versions-differ' || reason.code === 'journal-filling')
+    .map((finding): Told => ({ health: 'warn', text: toldOf(finding) }));
   const expiring = rows
     .filter(({ certificate }) => certificate !== undefined && certificate.verdict.health !== 'good')
-    .map(({ name }) => name)
-    .join(', ');
-  const filling = rows
-    .filter(({ journal }) => journal?.health === 'warn')
     .map(({ name }) => name)
     .join(', ');
   const proposed = view?.proposed && changeText(view.history, view.proposed);
@@ -183,9 +182,7 @@ function remarksOf(rows: readonly MemberRow[], view: View | undefined): Told[] {
         `A further change has votes, and is not known to be agreed: ${proposed}.`,
         `另一项变更已有投票，尚不确定是否已达成一致：${proposed}。`,
       ),
-    versions.includes(', ') &&
-      verdict('warn', `Members run different versions: ${versions}.`, `成员的版本不同：${versions}。`),
-    filling !== '' && verdict('warn', `Journals are nearly full: ${filling}.`, `journal 将满：${filling}。`),
+    ...noticed,
     expiring !== '' && verdict('warn', `Renew the certificates of ${expiring}.`, `请更新这些成员的证书：${expiring}。`),
   ].filter((remark) => remark !== false);
 }

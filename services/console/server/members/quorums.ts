@@ -1,9 +1,9 @@
 /** Quorums and losses, given who is out. A cluster has at most 7 acceptors, so there are at most 128 sets to look at. */
 import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
 import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
+import { text } from '../../../../shared/ops/language.ts';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
 import type { Health, Text, Told } from '../../api/protocol.ts';
-import { text } from '../route.ts';
 
 /** The acceptors of the configuration at one moment. */
 export interface Standing {

@@ -1,25 +1,22 @@
 /** What is shown of each member. */
 import { shortened } from '../../../../shared/base/errors.ts';
-import type { Member, Said } from '../../../../shared/ops/member.ts';
+import type { Member, Said, SaidBy } from '../../../../shared/ops/member.ts';
+import { answering, linksTo } from '../../../../shared/ops/member.ts';
+import { NEARLY_FULL, whyNotReady } from '../../../../shared/ops/diagnosis/members.ts';
+import { ROLES } from '../../../../shared/ops/endpoints.ts';
+import { chosenOf, logRows } from '../../../../shared/ops/log-rows.ts';
 import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/acceptor.ts';
-import { Role as OnWire } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import type { Certificate, MemberDetail, MemberRow, QueueRow } from '../../api/members.ts';
 import type { Overview } from '../../api/overview.ts';
-import type { Role, Told } from '../../api/protocol.ts';
+import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 
 /** The logs that are asked of each member, the first by name. */
 export const LOGS_MAX = 200;
-const NEARLY_FULL = 0.8;
 const NOTES_MAX = 8;
 /** Of links, and of queues. */
 const LISTED_MAX = 64;
-const ROLES = new Map<OnWire, Role>([
-  [OnWire.ROLE_ACCEPTOR, 'acceptor'],
-  [OnWire.ROLE_PROPOSER, 'proposer'],
-  [OnWire.ROLE_LEARNER, 'learner'],
-]);
 
 export function answersOf(members: readonly Member[]): Said[] {
   return members.flatMap(({ said }) => (typeof said === 'string' ? [] : [said]));
@@ -57,22 +54,25 @@ export function rowOf(member: Member, heard: Heard, certificate?: Certificate): 
 
 export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, 'problems'> {
   if (typeof said === 'string') return { ...row, queues: [], links: [] };
-  const links = said.status.links.slice(0, LISTED_MAX).flatMap(({ role: onWire, id, address, connected }) => {
-    const role = ROLES.get(onWire);
-    return role === undefined ? [] : [{ role, id, address: shortened(address), isConnected: connected }];
-  });
-  links.sort((a, b) => a.role.localeCompare(b.role) || a.id - b.id);
+  const links = ROLES.flatMap((role) =>
+    linksTo(role, said).map(({ id, address, connected }) => ({
+      role,
+      id,
+      address: shortened(address),
+      isConnected: connected,
+    })),
+  )
+    .sort((a, b) => a.role.localeCompare(b.role) || a.id - b.id)
+    .slice(0, LISTED_MAX);
   return { ...row, queues: queuesOf(said), links };
 }
 
 /** By log. Of two that take themselves for the leader, it is the one in the higher round. */
 export function leadersOf(members: readonly Member[]): Map<string, number> {
-  const claims = members.flatMap(({ id, said }) =>
-    typeof said === 'string' || said.role !== 'proposer'
-      ? []
-      : said.logs
-          .filter(({ leading }) => leading === Leading.LEADING_LEADS)
-          .map(({ log, ballot }) => ({ log, id, round: ballot?.round ?? 0 })),
+  const claims = answering('proposer', members).flatMap(({ id, said }) =>
+    said.logs
+      .filter(({ leading }) => leading === Leading.LEADING_LEADS)
+      .map(({ log, ballot }) => ({ log, id, round: ballot?.round ?? 0 })),
   );
   return new Map(claims.sort((a, b) => a.round - b.round || a.id - b.id).map(({ log, id }) => [log, id]));
 }
@@ -87,11 +87,11 @@ export function ledUnseen(members: readonly Member[]): number {
 
 /** The overview has one state for each id, and none for spares. */
 function stateOf({ place: { role }, id, said, spare }: Member, { members, overview }: Heard): Told {
-  const isSilent = typeof said === 'string';
-  if (spare !== undefined && isSilent) return verdict('unknown', 'not a member', '不是成员');
+  const isDown = typeof said === 'string';
+  if (spare !== undefined && isDown) return verdict('unknown', 'not a member', '不是成员');
   if (spare === 'lost') return verdict('bad', 'lost its disk', '磁盘已丢失');
   if (spare === 'unlisted') return verdict('unknown', 'spare', '备用');
-  if (isSilent && members.some((other) => other.place.role === role && other.id === id && other.spare === 'lost'))
+  if (isDown && members.some((other) => other.place.role === role && other.id === id && other.spare === 'lost'))
     return verdict('bad', 'does not answer', '没有应答');
   const state = overview.members.find((each) => each.role === role && each.id === id);
   return state === undefined ? verdict('unknown', 'not known', '未知') : { health: state.health, text: state.word };
@@ -120,23 +120,16 @@ function journalOf(journal: JournalStatus | undefined): MemberRow['journal'] {
   return { bytes, bytesMax, health, keptBecause: shortened(keptBecause) };
 }
 
-/** Behind what a proposer knows to be chosen, or another learner has applied. */
-function lagOf({ logs }: Extract<Said, { role: 'learner' }>, all: readonly Member[]): MemberRow['lag'] {
+/** In the log in which it is furthest behind what is known to be chosen. */
+function lagOf({ logs }: SaidBy<'learner'>, all: readonly Member[]): MemberRow['lag'] {
   const own = new Map(logs.map((each) => [each.log, each]));
-  const ends = answersOf(all).flatMap((other) => {
-    if (other.role === 'learner') return other.logs.map(({ log, applied }) => ({ log, end: applied }));
-    return other.role === 'proposer' ? other.logs.map(({ log, watermark }) => ({ log, end: watermark })) : [];
-  });
-  // A proposer may still list a log that has ended, and that all learners have dropped.
-  const kept = new Set(
-    answersOf(all).flatMap((other) => (other.role === 'learner' ? other.logs.map(({ log }) => log) : [])),
-  );
   let worst = { slots: 0, log: '', waitsFor: '' };
-  for (const { log, end } of ends) {
-    // A log that a full page does not name may be on the next.
-    if (!kept.has(log) || (!own.has(log) && logs.length >= LOGS_MAX)) continue;
-    const { applied = 0, waitsFor = '' } = own.get(log) ?? {};
-    if (end - applied > worst.slots) worst = { slots: end - applied, log, waitsFor: shortened(waitsFor) };
+  for (const row of logRows(all)) {
+    // A log that no learner lists may have ended, and one that a full page does not name may be on the next.
+    if (Object.keys(row.applied).length === 0 || (!own.has(row.log) && logs.length >= LOGS_MAX)) continue;
+    const { applied = 0, waitsFor = '' } = own.get(row.log) ?? {};
+    const slots = chosenOf(row) - applied;
+    if (slots > worst.slots) worst = { slots, log: row.log, waitsFor: shortened(waitsFor) };
   }
   return worst;
 }
@@ -148,12 +141,9 @@ function queuesOf({ status }: Said): QueueRow[] {
 }
 
 function notesOf(said: Said): string[] {
-  const { notReady = [] } = said.status.process ?? {};
-  const silent = said.role === 'acceptor' ? said.status.silentBecause : '';
-  const own = [
-    // Why it is not ready then says the same again.
-    ...(silent === '' ? notReady : [silent]),
-    ...(said.role === 'learner' ? said.status.stopped.map(({ log, reason }) => `${log}: ${reason}`) : []),
-  ];
-  return own.slice(0, NOTES_MAX).map((note) => shortened(note));
+  const stopped = said.role === 'learner' ? said.status.stopped.map(({ log, reason }) => `${log}: ${reason}`) : [];
+  return [whyNotReady(said), ...stopped]
+    .filter((note) => note !== '')
+    .slice(0, NOTES_MAX)
+    .map((note) => shortened(note));
 }

@@ -3,20 +3,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { askPlace, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
+import { UNHEARD_MS } from '../../../../shared/ops/member.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 
 /** Logs that are looked at: the first by name. */
 export const LOGS_MAX = 100;
-/** How long a look waits for a request that it began. Milliseconds. */
-const WAIT_MS = 300;
-/** An older answer is not shown while a new one is awaited. Milliseconds. */
-const KEPT_MS = 4_000;
-
-const NO_ANSWER_YET = 'no answer yet';
-
-/** A request is under way and there is no recent answer, so it is neither up nor down. */
-export function isPending({ said }: Member): boolean {
-  return said === NO_ANSWER_YET;
-}
+/** How long a look waits for a request that it began. */
+const WAIT_MS = 3 * DEFAULT_TIMING.heartbeatMs;
 
 export class Asker {
   readonly #ask: typeof askPlace;
@@ -30,8 +23,8 @@ export class Asker {
 
   async gather(reach: Reach): Promise<Member[]> {
     for (const [key, { at }] of this.#answers)
-      if (!this.#asking.has(key) && performance.now() - at > KEPT_MS) this.#answers.delete(key);
-    const members = await gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
+      if (!this.#asking.has(key) && performance.now() - at > UNHEARD_MS) this.#answers.delete(key);
+    return gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
       const key = `${place.role} ${place.address}`;
       if (!this.#asking.has(key)) {
         this.#asking.add(key);
@@ -41,8 +34,15 @@ export class Asker {
         });
         await Promise.race([answered, sleep(WAIT_MS)]);
       }
-      return this.#answers.get(key)?.member ?? { place, id: place.id, said: NO_ANSWER_YET, absent: 'not asked' };
+      return (
+        this.#answers.get(key)?.member ?? {
+          place,
+          id: place.id,
+          said: 'no answer yet',
+          absent: 'not asked',
+          isPending: true,
+        }
+      );
     });
-    return members;
   }
 }

@@ -1,125 +1,183 @@
-/** The overview of a running cluster, from what its members say now and said a moment ago. */
-import { decidingOf, votersOf } from '../../../../shared/ops/deciding.ts';
-import { failsCheck } from '../../../../shared/ops/paths.ts';
+/** The overview of a running cluster: a diagnosis, and what only a series of looks can tell, such as how long things last. */
+import { isProbeLog } from '../../../../shared/base/limits.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { diagnose } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import { LAG_MS, POLICIES } from '../../../../shared/ops/diagnosis/findings.ts';
+import type { LogHealth } from '../../../../shared/ops/diagnosis/logs.ts';
 import type { RoleName } from '../../../../shared/ops/endpoints.ts';
-import type { Member } from '../../../../shared/ops/member.ts';
+import { msText, quoted, text } from '../../../../shared/ops/language.ts';
+import { isReady, isSame, whoOf } from '../../../../shared/ops/member.ts';
+import type { Member, Said } from '../../../../shared/ops/member.ts';
 import { countText } from '../../../../shared/ops/text.ts';
+import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { MemberState, Overview, Trouble, Who } from '../../api/overview.ts';
+import type { LogLine, MemberState, Overview, Since, Trouble, Wait } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
-import { text } from '../route.ts';
-import { LOGS_MAX, isPending } from './asker.ts';
-import { memberFindings, stateOf, troublesOf } from './findings.ts';
-import { hearingsOf, linkFindings, whoOf } from './hearings.ts';
-import { Lasting } from './lasting.ts';
-import { LogWatch, waitsOf } from './logs.ts';
-import { pendingVerdict, quorumOf, verdictOf } from './verdict.ts';
-import { NOTHING, NO_ANSWER, byRoleAndId, firstOf, isSame, msText } from './words.ts';
+import { LOGS_MAX } from './asker.ts';
+import {
+  bannerOf,
+  byRoleAndId,
+  findingKey,
+  firstOf,
+  hearingOf,
+  LOG_STATES,
+  NO_ANSWER,
+  NOTHING,
+  quorumOf,
+  SHOWN,
+  sortedLines,
+  tookOver,
+  troubleOf,
+  worstOf,
+} from './draw.ts';
 
-export const SHOWN = { troubles: 6, logs: 12, waits: 8 } as const;
-/** After so long without a look, what the last one saw says nothing of what lasts. Milliseconds. */
-const GAP_MS = 10_000;
-
-/** `Live` gives all troubles, and a page gets the first ones. */
-export function forPage(overview: Overview): Overview {
-  return { ...overview, troubles: firstOf(overview.troubles.shown, SHOWN.troubles) };
+/** What one look leaves for the next. Nothing is kept of what it did not see. */
+interface Memory {
+  readonly atMs: number;
+  /** Of findings and waits, by their keys. */
+  readonly since: Map<string, Since>;
+  /** By log: its last leader, and the one before that. */
+  readonly leaders: Map<string, number>;
+  readonly predecessors: Map<string, number | undefined>;
+  /** How far each log was chosen at recent looks, the oldest first. */
+  readonly chosen: readonly { readonly atMs: number; readonly slots: ReadonlyMap<string, number> }[];
 }
 
 export class Live {
-  #lasting = new Lasting();
-  #logs = new LogWatch();
+  #last: Memory | undefined;
 
-  overview(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, nowMs: number): Overview {
-    if (nowMs - this.#lasting.nowMs > GAP_MS) [this.#lasting, this.#logs] = [new Lasting(), new LogWatch()];
-    this.#lasting.next(nowMs);
-    const members = membersOf(all);
-    const hearings = hearingsOf(members, nowMs);
-    const pending = members.filter(isPending).map(whoOf);
-    // Only acceptors that have answered count.
-    const voters = votersOf(all.map((member) => (isPending(member) ? { ...member, absent: 'missing' } : member)));
-    const quorum = quorumOf(voters, pending);
-    const logs = this.#logs.look(members, nowMs, quorum.health === 'unknown' ? undefined : voters);
-    const away = members.filter(isAway).map(whoOf);
-    const findings = [
-      ...members.flatMap((member) => memberFindings(member, hearings, nowMs)),
-      ...linkFindings(hearings, away, nowMs),
-      ...logs.findings,
-    ];
-    const troubles = troublesOf(findings, this.#lasting, quorum.health !== 'bad');
-    const lacking = voters.isEnough ? [] : members.filter(lacksAcceptors).map(whoOf);
-    // Those that are not ready may only wait for those that have not answered.
-    const causes = troubles.filter(
-      (trouble) => trouble.kind !== 'not-ready' || (pending.length === 0 && !isEffect(trouble, troubles, lacking)),
-    );
-    const stateFor = (member: Member): MemberState => ({
-      ...whoOf(member),
-      ...(stateOf(whoOf(member), causes) ?? untroubled(member)),
-      fact: factOf(member, logs.lags.get(member.id)),
-      counts: member.place.role === 'acceptor' && voters.voting.includes(member.id),
+  overview(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, atMs: number): Overview {
+    // After a pause, what the last look saw says nothing of what lasts.
+    const last = this.#last && atMs - this.#last.atMs <= 2 * DEFAULT_TIMING.callMs ? this.#last : undefined;
+    const then = last?.chosen.findLast((look) => look.atMs <= atMs - LAG_MS);
+    const past = { leaders: last?.leaders ?? new Map(), chosen: then?.slots ?? new Map() };
+    const diagnosis = diagnose({ members: all, notFound, logsMax: LOGS_MAX, past });
+    const { members, logs, hearings, findings } = diagnosis;
+    const slots = new Map(logs.map(({ row, chosen }) => [row.log, chosen]));
+    const chosen = [...(last?.chosen ?? []).filter((look) => look.atMs >= (then?.atMs ?? 0)), { atMs, slots }];
+    const next: Memory = { atMs, since: new Map(), leaders: new Map(), predecessors: new Map(), chosen };
+    this.#last = next;
+
+    /** `forMs`: how long already, if a member knows. */
+    const since = (key: string, forMs?: number): Since => {
+      const fresh = { sinceMs: atMs - (forMs ?? 0), orEarlier: forMs === undefined && last === undefined };
+      next.since.set(key, last?.since.get(key) ?? fresh);
+      return last?.since.get(key) ?? fresh;
+    };
+    const troubles = findings.flatMap((finding) => {
+      if (finding.severity === 'info') return [];
+      const trouble = troubleOf(finding, since(findingKey(finding), finding.forMs));
+      return atMs - trouble.sinceMs >= (POLICIES[finding.reason.code].graceMs ?? 0) ? trouble : [];
     });
+    const waits = members
+      .flatMap((member) => waitsOf(member, since))
+      .filter(({ sinceMs }) => atMs - sinceMs >= DEFAULT_TIMING.tickMs)
+      .sort((a, b) => a.sinceMs - b.sinceMs);
+    const lines = sortedLines(logs.map((log) => lineOf(log, last, next)));
+    const quorum = quorumOf(diagnosis);
     return {
-      atMs: nowMs,
-      verdict: pending.length > 0 ? pendingVerdict(pending) : verdictOf(decidingOf(all, notFound), quorum, causes),
-      troubles: { shown: causes, total: causes.length },
-      members: members.map(stateFor),
+      atMs,
+      verdict: bannerOf(diagnosis, quorum, troubles),
+      troubles: { shown: troubles, total: troubles.length },
+      members: members.map((member) => stateOf(member, diagnosis, troubles)).sort(byRoleAndId),
       quorum,
-      hearings,
-      logs: firstOf(logs.lines, SHOWN.logs, Math.max(logs.lines.length, ...members.map(logsBeyond))),
-      waits: firstOf(waitsOf(members, this.#lasting), SHOWN.waits),
+      hearings: hearings.map((hearing) => hearingOf(hearing, atMs)),
+      logs: firstOf(lines, SHOWN.logs, Math.max(lines.length, ...members.map(logsBeyond))),
+      waits: firstOf(waits, SHOWN.waits),
     };
   }
 }
 
-/** One for each role and id. Spares that are not members are left to the view "members". */
-function membersOf(all: readonly Member[]): Member[] {
-  const rank = ({ said, spare }: Member): number => (typeof said === 'string' ? 0 : spare === undefined ? 2 : 1);
-  const listed = all.filter(({ spare }) => spare !== 'unlisted').sort((a, b) => rank(a) - rank(b));
-  const byKey = new Map(listed.map((member) => [keyOf(whoOf(member)), member]));
-  return [...byKey.values()].sort((a, b) => byRoleAndId(whoOf(a), whoOf(b)));
+/** Notes the log's leader in `next`. */
+function lineOf(
+  { row: { log, ballot }, state, leader, chosen }: LogHealth,
+  last: Memory | undefined,
+  next: Memory,
+): LogLine {
+  const known = last?.leaders.get(log);
+  const current = leader ?? known;
+  const predecessor = current === known ? last?.predecessors.get(log) : known;
+  if (current !== undefined) next.leaders.set(log, current);
+  next.predecessors.set(log, predecessor);
+  const [health, note] = LOG_STATES[state];
+  return { log, ballot, chosen, leader, health, note: state === 'led' ? tookOver(predecessor) : note };
 }
 
-function isAway({ said }: Member): boolean {
-  return typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks);
+function stateOf(member: Member, { findings, voters }: Diagnosis, troubles: readonly Trouble[]): MemberState {
+  const who = whoOf(member);
+  const worst = worstOf(who, troubles);
+  const [lag] = findings.flatMap((each) =>
+    each.reason.code === 'lag' && isSame(each.member, who) ? each.reason.slots : [],
+  );
+  return {
+    ...who,
+    ...(worst === undefined ? untroubled(member) : { health: worst.health, word: worst.label }),
+    fact: factOf(member, lag),
+    counts: who.role === 'acceptor' && voters.voting.includes(who.id),
+  };
 }
 
-function lacksAcceptors({ said }: Member): boolean {
-  return typeof said !== 'string' && failsCheck(said, 'acceptors');
-}
-
-/** A member is not ready because of another trouble of its own, or because it is among those `lacking` a quorum. */
-function isEffect({ member }: Trouble, troubles: readonly Trouble[], lacking: readonly Who[]): boolean {
-  if (member === undefined) return false;
-  const causes = troubles.filter((other) => other.kind !== 'not-ready');
-  if (causes.some((other) => isSame(other.member, member))) return true;
-  const hasCause = causes.length > 0 || troubles.some((other) => other.member?.role === 'acceptor');
-  return hasCause && lacking.some((each) => isSame(each, member));
-}
-
-function untroubled(member: Member): Pick<MemberState, 'health' | 'word'> {
-  const { said } = member;
-  if (isPending(member)) return { health: 'unknown', word: NO_ANSWER };
-  if (typeof said === 'string') return { health: 'unknown', word: text('not known', '未知') };
-  // It is not to blame, so it must not catch the eye.
-  return (said.status.process?.notReady.length ?? 0) > 0
-    ? { health: 'unknown', word: text('waiting', '等待中') }
-    : { health: 'good', word: text('ready', '就绪') };
+function untroubled({ said, isPending }: Member): Pick<MemberState, 'health' | 'word'> {
+  if (typeof said === 'string') return { health: 'unknown', word: isPending ? NO_ANSWER : text('not known', '未知') };
+  // One that only waits for others must not catch the eye.
+  return isReady(said)
+    ? { health: 'good', word: text('ready', '就绪') }
+    : { health: 'unknown', word: text('waiting', '等待中') };
 }
 
 function factOf({ said }: Member, lag: number | undefined): Text {
   if (typeof said === 'string') return NOTHING;
-  if (said.role === 'proposer')
-    return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
-  if (said.role === 'learner' && lag === undefined && said.logs.length >= LOGS_MAX)
-    return text(`keeps up in the first ${LOGS_MAX} logs`, `前 ${LOGS_MAX} 个日志没有落后`);
-  if (said.role === 'learner')
-    return lag === undefined
-      ? text('keeps up', '没有落后')
-      : text(`${countText(lag, 'slot')} behind`, `落后 ${lag} 个槽位`);
-  const us = said.status.journal?.syncUs;
-  return us === undefined ? NOTHING : text(`fsync ${msText(us / 1_000)}`);
+  switch (said.role) {
+    case 'proposer':
+      return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
+    case 'acceptor': {
+      const us = said.status.journal?.syncUs;
+      return us === undefined ? NOTHING : text(`fsync ${msText(us / 1_000)}`);
+    }
+    case 'learner':
+      if (lag !== undefined) return text(`${countText(lag, 'slot')} behind`, `落后 ${lag} 个槽位`);
+      return said.logs.length < LOGS_MAX
+        ? text('keeps up', '没有落后')
+        : text(`keeps up in the first ${LOGS_MAX} logs`, `前 ${LOGS_MAX} 个日志没有落后`);
+  }
 }
 
 /** How many logs a member has, if it has more than it was asked for. */
 function logsBeyond({ said }: Member): number {
   return typeof said !== 'string' && said.logs.length >= LOGS_MAX ? said.status.logs : 0;
+}
+
+function waitsOf(member: Member, since: (key: string) => Since): Wait[] {
+  return (typeof member.said === 'string' ? [] : waiting(member.said)).map(({ at, ...wait }) => {
+    const key = `${keyOf(whoOf(member))} ${at} ${wait.log}`;
+    return { ...wait, key, member: whoOf(member), ...since(`wait ${key}`) };
+  });
+}
+
+/** `at`: changes when the log moves on. */
+function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Text }[] {
+  if (said.role === 'acceptor') return [];
+  if (said.role === 'learner')
+    return said.logs
+      .filter(({ log, waitsFor }) => waitsFor !== '' && !isProbeLog(log))
+      .map(({ log, applied, waitsFor }) => ({
+        log,
+        at: String(applied),
+        what: text(`slot ${applied}`, `槽位 ${applied}`),
+        forWhat: text(quoted(waitsFor)),
+      }));
+  return said.logs
+    .filter(({ inFlight, queued }) => inFlight + queued > 0)
+    .map(({ log, leading, watermark, inFlight, queued }) => ({
+      log,
+      at: `${leading === Leading.LEADING_LEADS} ${watermark}`,
+      what: text(countText(inFlight + queued, 'proposal'), `${inFlight + queued} 个提案`),
+      forWhat:
+        leading !== Leading.LEADING_LEADS
+          ? text('a leader', '领导者')
+          : inFlight > 0
+            ? text('the votes of a quorum', '法定人数的投票')
+            : text('the leader to send them', '领导者发出它们'),
+    }));
 }

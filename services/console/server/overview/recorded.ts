@@ -2,19 +2,19 @@
 import type { Traced } from '../../../../shared/client/trace-merge.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
+import { msText, quoted, text } from '../../../../shared/ops/language.ts';
+import { isSame } from '../../../../shared/ops/member.ts';
+import { linkFindings, talk } from '../../../../shared/ops/diagnosis/links.ts';
+import type { Hearing } from '../../../../shared/ops/diagnosis/links.ts';
+import { isProbeLog } from '../../../../shared/base/limits.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { Hearing, LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
+import type { LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
-import { text } from '../route.ts';
-import { stateOf, troublesOf } from './findings.ts';
-import { linkFindings, talk } from './hearings.ts';
-import { SHOWN } from './live.ts';
-import { PROBES, sortedLines, tookOver } from './logs.ts';
-import { NOTHING, byRoleAndId, firstOf, isSame, msText, quoted } from './words.ts';
+import { byRoleAndId, firstOf, hearingOf, NOTHING, SHOWN, sortedLines, tookOver, troubleOf, worstOf } from './draw.ts';
 
-/** So many messages in a row that do not arrive within so long are a silence. */
+/** So many messages in a row that do not arrive within a tick are a partition. */
 const LOST_MIN = 3;
-const LOST_MS = 1_000;
 /** A file may name any number of members. */
 const MEMBERS_MAX = 50;
 
@@ -43,11 +43,8 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
     .slice(0, MEMBERS_MAX)
     .sort(byRoleAndId);
   const hearings = hearingsOf(events, members, atMs);
-  const troubles = troublesOf(linkFindings(hearings, [], atMs), {
-    since: (_key, forMs = 0) => ({ sinceMs: atMs - forMs, orEarlier: false }),
-    hasLasted: () => true,
-  }).map((trouble) => ({
-    ...trouble,
+  const troubles = linkFindings(hearings, []).map((finding) => ({
+    ...troubleOf(finding, { sinceMs: atMs - (finding.forMs ?? 0), orEarlier: false }),
     detail: text(
       'Messages were sent, and the recording does not show them arrive: a link is cut, or a member is down.',
       '消息已发出，但记录中没有它们到达：链路中断，或者有成员停止了。',
@@ -56,13 +53,13 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
   const lastSeen = new Map(events.map(({ member, wallMs }) => [keyOf(member), wallMs]));
   const states = members.map((member): MemberState => {
     const seenAt = lastSeen.get(keyOf(member));
-    const trouble = stateOf(member, troubles);
+    const trouble = worstOf(member, troubles);
     const ago = seenAt === undefined ? undefined : agoText(atMs - seenAt);
     return {
       ...member,
       health: trouble?.health ?? (ago === undefined ? 'unknown' : 'good'),
       word: trouble
-        ? text('silent link', '链路无声')
+        ? text('not heard', '听不到')
         : ago === undefined
           ? text('not seen', '未出现')
           : text('seen', '已出现'),
@@ -78,7 +75,7 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
     troubles: firstOf(troubles, SHOWN.troubles),
     members: states,
     quorum: quorumOf(states),
-    hearings,
+    hearings: hearings.map((hearing) => hearingOf(hearing, atMs)),
     logs: firstOf(sortedLines(linesOf(events)), SHOWN.logs),
     waits: firstOf([], 0),
     span: { firstAtMs, lastAtMs },
@@ -110,7 +107,7 @@ function quorumOf(states: readonly MemberState[]): Quorum {
   const acceptors = states.filter(({ role }) => role === 'acceptor').length;
   const voting = states.filter(({ counts }) => counts).length;
   const words = text(
-    `${voting} of ${acceptors} acceptors are seen and not silent. A recording does not name the quorum system.`,
+    `${voting} of ${acceptors} acceptors are seen and heard. A recording does not name the quorum system.`,
     `${acceptors} 个接受者中有 ${voting} 个已出现且未失去联系。记录中没有法定人数的设置。`,
   );
   return { health: 'unknown', acceptors, voting, needed: null, words };
@@ -136,12 +133,13 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
       if (way.lost++ === 0) way.lostAtMs = wallMs;
     }
   }
-  const hearingOf = (from: Who, to: Who): Hearing => {
+  const between = (from: Who, to: Who): Hearing => {
     const { isHeard, lost, lostAtMs } = wayOf(from, to);
-    if (lost >= LOST_MIN && atMs - lostAtMs >= LOST_MS) return { from, to, state: 'silent', sinceMs: lostAtMs };
+    if (lost >= LOST_MIN && atMs - lostAtMs >= DEFAULT_TIMING.tickMs)
+      return { from, to, state: 'unheard', forMs: atMs - lostAtMs };
     return { from, to, state: isHeard ? 'heard' : 'unknown' };
   };
-  return members.flatMap((from) => members.filter((to) => talk(from, to)).map((to) => hearingOf(from, to)));
+  return members.flatMap((from) => members.filter((to) => talk(from, to)).map((to) => between(from, to)));
 }
 
 function linesOf(events: readonly Event[]): LogLine[] {
@@ -149,7 +147,7 @@ function linesOf(events: readonly Event[]): LogLine[] {
   const lastLeaders = new Map<string, number>();
   const none = { health: 'unknown', leader: null, note: text('none seen', '未见领导者') } as const;
   for (const { kind, log, member, word, protocol, ballot, first = 0, count } of events) {
-    if (!['leader', 'chosen', 'learned'].includes(kind) || log.startsWith(PROBES)) continue;
+    if (!['leader', 'chosen', 'learned'].includes(kind) || isProbeLog(log)) continue;
     let line = lines.get(log) ?? { log, ...none, ballot: null, chosen: 0 };
     if (kind !== 'leader') line = { ...line, chosen: Math.max(line.chosen, first + count) };
     // A recording may begin after the election.

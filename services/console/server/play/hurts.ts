@@ -9,13 +9,12 @@ import { askPlace, gather } from '../../../../shared/ops/gather.ts';
 import type { Member } from '../../../../shared/ops/gather.ts';
 import { isDown } from '../../../../shared/ops/reach.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
+import { nameOf, text } from '../../../../shared/ops/language.ts';
 import { actionText, peersText } from '../../../../shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, FAULT_MINUTES } from '../../api/play.ts';
 import type { FaultLine, Hurt, MemberHurt } from '../../api/play.ts';
-import { nameOf } from '../overview/words.ts';
-import { text } from '../route.ts';
 import type { Processes, Setting } from '../route.ts';
 import { hurtOf, idOf, lineOfHurt } from './words.ts';
 

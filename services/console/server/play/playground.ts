@@ -1,13 +1,12 @@
 /** The one playground that all pages share: the probe, the task, and the story of what was done and what came of it. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
+import { nameOf, text } from '../../../../shared/ops/language.ts';
 import { BEATS_MAX } from '../../api/play.ts';
 import type { Beat, Hurt, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
-import { forPage } from '../overview/live.ts';
-import { nameOf } from '../overview/words.ts';
+import { forPage } from '../overview/draw.ts';
 import { lastKnown, shared } from '../polled.ts';
-import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { Hurts } from './hurts.ts';
 import type { Look } from './hurts.ts';
@@ -159,7 +158,10 @@ export class Ground {
     const outcome = outcomeOf(beat, this.#seats);
     // A value that was proposed before the act says nothing about it.
     const isAnswer = this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + LOOK_MS / 2;
-    if (isAnswer || outcome.health !== this.#outcome.health) {
+    // A value that stays stuck may turn out to have another cause.
+    const isNews =
+      outcome.health === 'bad' ? outcome.text.en !== this.#outcome.text.en : outcome.health !== this.#outcome.health;
+    if (isAnswer || isNews) {
       this.#tell(outcome);
       this.#actedAtMs = undefined;
     }

@@ -3,7 +3,8 @@ import type { Overview } from '../../api/overview.ts';
 import { PROBE_LOG } from '../../api/play.ts';
 import type { Beat, FaultLine, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
-import { text } from '../route.ts';
+import { text } from '../../../../shared/ops/language.ts';
+import { votesText } from '../../../../shared/ops/diagnosis/render.ts';
 import { has } from './hurts.ts';
 
 /** The quorum is the overview's, so that the task and the banner below it agree. */
@@ -103,28 +104,16 @@ function chosenText({ value, voters, waitedMs }: Beat, { quorum: { needed } }: S
   };
 }
 
-function stuckText(
-  { value }: Beat,
-  { quorum: { health, voting, acceptors, needed }, verdict, hindrance }: Seats,
-): Told {
+function stuckText({ value }: Beat, { quorum, verdict, hindrance, untouched }: Seats): Told {
   const stuck = ({ en, zh }: Text): Told => ({
     health: 'bad',
     text: text(`Value ${value} is stuck${en}.`, `值 ${value} 卡住了${zh}。`),
   });
-  const takes =
-    needed === null
-      ? text('that is not a quorum', '不构成法定人数')
-      : text(`it takes ${needed}`, `而需要 ${needed} 个`);
-  if (health === 'bad')
-    return stuck(
-      text(
-        `: ${voting} of ${acceptors} acceptors can vote, and ${takes.en}`,
-        `：${acceptors} 个接受者中有 ${voting} 个能投票，${takes.zh}`,
-      ),
-    );
+  const because = ({ en, zh }: Text): Told => stuck(text(`: ${en}`, `：${zh}`));
+  if (quorum.health === 'bad') return because(votesText(quorum, false));
   if (verdict.canDecide === false) return stuck(text(`. ${verdict.title.en}`, `。${verdict.title.zh}`));
-  if (hindrance !== undefined)
-    return stuck(text(`: ${hindrance.en}. ${verdict.title.en}`, `：${hindrance.zh}。${verdict.title.zh}`));
+  // The log loses its leader before the members notice that too few acceptors are left, and that is not the cause.
+  if (hindrance !== undefined && untouched >= (quorum.needed ?? 0)) return because(hindrance);
   return {
     health: 'warn',
     text: text(

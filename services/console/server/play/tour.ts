@@ -5,13 +5,12 @@ import type { Demo } from '../../../../shared/ops/demo/demos.ts';
 import type { Stage } from '../../../../shared/ops/demo/stage.ts';
 import type { Teller } from '../../../../shared/ops/demo/teller.ts';
 import type { Reach } from '../../../../shared/ops/reach.ts';
+import { nameOf, text } from '../../../../shared/ops/language.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';
 import type { ChartRow, Tour, TourName, TourScene } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
-import { nameOf } from '../overview/words.ts';
-import { text } from '../route.ts';
 
 const ROWS_MAX = 40;
 const WAIT_MS_MAX = FAULT_MINUTES * 60_000;

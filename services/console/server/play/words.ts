@@ -4,8 +4,7 @@ import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, LINK_HURTS, MEMBER_HURTS } from '../../api/play.ts';
 import type { FaultLine, Hurt } from '../../api/play.ts';
 import type { Role, Text } from '../../api/protocol.ts';
-import { nameOf } from '../overview/words.ts';
-import { text } from '../route.ts';
+import { nameOf, text } from '../../../../shared/ops/language.ts';
 
 /** `console.isolate.acceptor-2`, `console.cut.proposer-1.acceptor-2` */
 export function idOf(hurt: Hurt): string {

@@ -4,13 +4,13 @@
  * that directly follow it. While events are dropped, order proves nothing, and such steps are left out.
  */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
+import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { compareBallots, formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Health, Text } from '../../api/protocol.ts';
-import { setBounded } from '../bounded.ts';
 import { Stories } from './stories.ts';
 import { Steps, ballotOf, find, refusalOf, sameMember, stepOf } from './story.ts';
 import type { Recorded, StepKind, Story } from './story.ts';
@@ -66,14 +66,14 @@ export class Joiner {
   /** The oldest first. */
   readonly notices: Told[] = [];
   /** By their short names. `isFollowed`: its events arrive now. */
-  readonly members = new Map<string, TraceMember & { readonly isFollowed: boolean }>();
-  readonly #threads = new Map<string, Thread>();
+  readonly members = new BoundedMap<string, TraceMember & { readonly isFollowed: boolean }>(WAITING_MAX);
+  readonly #threads = new BoundedMap<string, Thread>(WAITING_MAX);
   /** Phase 1, by log and ballot. */
-  readonly #rounds = new Map<string, Steps>();
+  readonly #rounds = new BoundedMap<string, Steps>(WAITING_MAX);
   /** Those at whose ballot a value has been chosen: later proposals have not waited for them. */
   readonly #over = new WeakSet<Steps>();
   /** By number. The leader that was left behind may still send them. */
-  readonly #overtaken = new Map<number, Story>();
+  readonly #overtaken = new BoundedMap<number, Story>(WAITING_MAX);
   #gapUntilMs = -Infinity;
   #told = 0;
 
@@ -86,8 +86,11 @@ export class Joiner {
     const { log, first, member } = event;
     const name = memberShort(member);
     if (!this.members.has(name)) this.follows(member, true);
-    const thread: Thread = this.#threads.get(name) ?? { arrivals: new Map(), forwards: new Map() };
-    setBounded(this.#threads, name, thread, WAITING_MAX);
+    const thread: Thread = this.#threads.get(name) ?? {
+      arrivals: new BoundedMap(WAITING_MAX),
+      forwards: new BoundedMap(WAITING_MAX),
+    };
+    this.#threads.set(name, thread);
     const sync = syncBefore(event, thread);
     if (!isShown(log)) return;
     const notice = noticeOf(event);
@@ -95,7 +98,7 @@ export class Joiner {
     const kind = stepOf(event);
     if (kind === undefined || log === '') return;
     if (kind === 'propose') this.#arrived(event, thread);
-    else if (kind === 'forward') setBounded(thread.forwards, forwardKey(event), event, WAITING_MAX);
+    else if (kind === 'forward') thread.forwards.set(forwardKey(event), event);
     else if (PHASE_1.has(kind) || (kind === 'reject' && first === undefined)) this.#inRound(event, sync);
     else if (first !== undefined) this.#inSlots(event, kind, thread, sync);
     else if (event.kind === 'answered') this.#refused(event, thread);
@@ -135,7 +138,7 @@ export class Joiner {
   /** A member's events arrive from now on, or no longer. Nobody will see the answers to what it had taken. */
   follows({ role, id }: TraceMember, isFollowed: boolean): void {
     const name = memberShort({ role, id });
-    setBounded(this.members, name, { role, id, isFollowed }, WAITING_MAX);
+    this.members.set(name, { role, id, isFollowed });
     for (const arrivals of this.#threads.get(name)?.arrivals.values() ?? [])
       for (const { story } of arrivals) if (story !== undefined) story.hasGap = true;
     this.#threads.delete(name);
@@ -163,14 +166,14 @@ export class Joiner {
   #arrived(event: Traced, { arrivals }: Thread): void {
     if (event.wallMs < this.#gapUntilMs) return;
     const ofLog = arrivals.get(event.log) ?? [];
-    setBounded(arrivals, event.log, ofLog, WAITING_MAX);
+    arrivals.set(event.log, ofLog);
     if (ofLog.push({ event, left: event.count }) > WAITING_MAX) this.gap(event.wallMs);
   }
 
   #inRound(event: Traced, sync: Traced | undefined): void {
     const key = roundKey(event);
     const round = this.#rounds.get(key) ?? new Steps();
-    setBounded(this.#rounds, key, round, WAITING_MAX);
+    this.#rounds.set(key, round);
     if (sync !== undefined && event.message === 'promise') round.add(sync);
     round.add(event);
   }
@@ -199,7 +202,7 @@ export class Joiner {
       : found.filter((story) => isProof && !story.isChosen && orderOf(story) < 0);
     for (const story of overtaken) {
       this.stories.overtake(story);
-      setBounded(this.#overtaken, story.number, story, WAITING_MAX);
+      this.#overtaken.set(story.number, story);
     }
     if (isLate) return overtaken;
     return BEGINS.has(kind) ? this.stories.cover(about) : this.stories.within(log, first, count);

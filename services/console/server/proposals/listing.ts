@@ -1,8 +1,8 @@
 /** The stories that a filter selects, as one page of the list. */
 import { parseProposalId } from '../../../../shared/client/proposal-id.ts';
+import { text } from '../../../../shared/ops/language.ts';
 import type { Filter, Listing, Proposal } from '../../api/proposals.ts';
 import type { Text } from '../../api/protocol.ts';
-import { text } from '../route.ts';
 import { inOrder, isOf, proposalOf, rowOf } from './shown.ts';
 import type { Source } from './source.ts';
 import { find, idsOf, isPartial, outcomeOf, roleOf, tookOf } from './story.ts';

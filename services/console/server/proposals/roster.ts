@@ -2,8 +2,9 @@
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { TraceMember } from '../../../../shared/client/trace.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
+import { sentence } from '../../../../shared/ops/language.ts';
 import type { Joiner } from './joiner.ts';
-import { memberNameOf, sentence } from './words.ts';
+import { memberNameOf } from './words.ts';
 
 /** A clock's lead is forgotten after one to two of these. Milliseconds. */
 const WINDOW_MS = 5_000;

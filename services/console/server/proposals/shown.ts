@@ -6,9 +6,9 @@ import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { sameBallot } from '../../../../shared/paxos/ballot.ts';
 import { countText, showText } from '../../../../shared/ops/text.ts';
+import { sentence, text } from '../../../../shared/ops/language.ts';
 import type { Lane, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Role, Text } from '../../api/protocol.ts';
-import { text } from '../route.ts';
 import type { Joiner } from './joiner.ts';
 import {
   eventsOf,
@@ -26,7 +26,7 @@ import {
 import type { StepKind, Story } from './story.ts';
 import { timelineOf } from './timeline.ts';
 import type { Timed } from './timeline.ts';
-import { STEP_NAMES, logNameOf, msText, memberNameOf, placeOf, sentence, toldOf } from './words.ts';
+import { STEP_NAMES, logNameOf, msText, memberNameOf, placeOf, toldOf } from './words.ts';
 
 const ROLES: readonly Role[] = ['proposer', 'acceptor', 'learner'];
 /** A difference of clocks below so many milliseconds is not worth a word. */

@@ -1,7 +1,7 @@
 /** Where stories come from: a running cluster, or a recording. */
 import type { Recording } from '../../../../shared/ops/trace/recording.ts';
+import { text } from '../../../../shared/ops/language.ts';
 import type { Listing } from '../../api/proposals.ts';
-import { text } from '../route.ts';
 import { Joiner } from './joiner.ts';
 
 export interface Source {

@@ -1,22 +1,21 @@
 /** The stories that the server holds: the newest ones, and those that somebody has stopped at. */
 import { Steps } from './story.ts';
 import type { Story } from './story.ts';
-import { setBounded } from '../bounded.ts';
+import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
 
 /** Limit for stories that outlast the newest ones because a link may name them. */
 const KEPT_MAX = 300;
 
 export class Stories {
-  readonly #max: number;
   /** By number, the oldest first. */
-  readonly #newest = new Map<number, Story>();
-  readonly #kept = new Map<number, Story>();
+  readonly #newest: BoundedMap<number, Story>;
+  readonly #kept = new BoundedMap<number, Story>(KEPT_MAX);
   /** Those of the newest that have slots, by log and in the order of their slots. */
   readonly #slots = new Map<string, Story[]>();
   #last = 0;
 
   constructor(max: number) {
-    this.#max = max;
+    this.#newest = new BoundedMap(max, (oldest) => this.#unlist(oldest));
   }
 
   /** The number of the newest story; 0 before the first. */
@@ -43,13 +42,12 @@ export class Stories {
 
   keep(story: Story): void {
     this.#kept.delete(story.number);
-    setBounded(this.#kept, story.number, story, KEPT_MAX);
+    this.#kept.set(story.number, story);
   }
 
   add(about: Pick<Story, 'log' | 'first' | 'count' | 'atMs' | 'hasGap' | 'isOvertaken'>): Story {
     const story = { ...about, number: ++this.#last, steps: new Steps(), rounds: [], records: [], isChosen: false };
-    const oldest = setBounded(this.#newest, story.number, story, this.#max);
-    if (oldest !== undefined) this.#unlist(oldest);
+    this.#newest.set(story.number, story);
     if (story.first === undefined || story.isOvertaken === true) return story;
     const ofLog = this.#slots.get(story.log) ?? [];
     ofLog.splice(indexOf(ofLog, story.first), 0, story);

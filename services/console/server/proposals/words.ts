@@ -3,15 +3,12 @@ import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/machine/stores.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import { showName } from '../../../../shared/ops/text.ts';
+import { ROLES_ZH, sentence, text } from '../../../../shared/ops/language.ts';
 import type { Health, Text } from '../../api/protocol.ts';
-import { ROLES_ZH } from '../overview/words.ts';
-import { text } from '../route.ts';
 import type { StepKind } from './story.ts';
 
-const ROLES = { ...ROLES_ZH, client: '客户端' } as const;
-
 export function memberNameOf({ role, id }: TraceMember): Text {
-  return id === 0 ? text(`the ${role}s`, `各${ROLES[role]}`) : text(`${role} ${id}`, `${ROLES[role]} ${id} `);
+  return id === 0 ? text(`the ${role}s`, `各${ROLES_ZH[role]}`) : text(`${role} ${id}`, `${ROLES_ZH[role]} ${id} `);
 }
 
 export function logNameOf(log: string): Text {
@@ -26,12 +23,6 @@ export function logNameOf(log: string): Text {
 export function placeOf(log: string): Text {
   const { en, zh } = logNameOf(log);
   return isStoreLog(log) ? text(en, zh) : text(`log ${en}`, `日志 ${zh} `);
-}
-
-/** With a capital letter and a full stop, and without the spaces that names leave before Chinese punctuation. */
-export function sentence(en: string, zh: string): Text {
-  const end = en.endsWith('.') ? '' : '.';
-  return text(`${en.charAt(0).toUpperCase()}${en.slice(1)}${end}`, `${zh}。`.replaceAll(/ +(?=[，。；：、）])/g, ''));
 }
 
 export function msText(ms: number): string {

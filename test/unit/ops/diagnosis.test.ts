@@ -6,16 +6,18 @@ import { describe, expect, test } from '@jest/globals';
 import { prospectOfSpares } from '../../../services/cli/commands/spares.ts';
 import { namedInStatus } from '../../../services/learner/grpc/status.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
-import { decidingOf } from '../../../shared/ops/deciding.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
 import { marked } from '../../../shared/ops/later.ts';
 import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/ops/endpoints.ts';
+import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
+import { summaryOf } from '../../../shared/ops/diagnosis/render.ts';
 import { explain, standbyRefusal } from '../../../shared/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
+import { codesOf } from '../../support/diagnosis.ts';
 import { diskOf, firstOf, memberOf } from '../acceptor/reconfiguration/support.ts';
 
 /** What a learner names of 2,001 lost logs. */
@@ -125,6 +127,8 @@ function cluster({
             speaks: true,
             lacksProposer: cutOff.includes(each.name),
             journal,
+            stalled: [],
+            stores: [],
             lost: lost[each.name] ?? [],
             lacking: lacking[each.name] ?? [],
             stopped: (stopped[each.name] ?? []).map((log) => ({ log })),
@@ -137,283 +141,252 @@ function cluster({
 }
 
 describe('the first line of status', () => {
-  test.each<[string, World, boolean | null, string]>([
-    ['all are there', {}, true, 'OK: values can be chosen'],
-    ['a learner is not asked', { unnamed: ['l2'] }, true, 'OK: values can be chosen, although not all learners'],
+  test.each<[string, World, boolean | null, string[]]>([
+    ['all are there', {}, true, ['ok']],
+    ['a learner is not asked', { unnamed: ['l2'] }, true, ['ok', 'not-asked']],
+    ['only acceptors are asked', { unnamed: ['p1', 'p2', 'l1', 'l2'] }, true, ['ok', 'not-asked']],
     [
-      'only acceptors are asked',
-      { unnamed: ['p1', 'p2', 'l1', 'l2'] },
-      true,
-      'OK: values can be chosen, although no proposer',
-    ],
-    [
-      'only acceptors are asked, and one is silent',
+      'only acceptors are asked, and one is down',
       { unnamed: ['p1', 'p2', 'l1', 'l2'], down: ['a3'] },
       true,
-      'OK: values can be chosen, although 1 of 3 acceptors is silent and no proposer was asked',
+      ['ok', 'unreachable a3', 'not-asked'],
     ],
     [
       'only one acceptor is asked',
       { unnamed: ['a2', 'a3', 'p1', 'p2', 'l1', 'l2'] },
       null,
-      'UNKNOWN: not all acceptors were asked',
+      ['too-few-asked', 'not-asked'],
     ],
+    ['a minority is down', { down: ['a3'] }, true, ['ok', 'unreachable a3']],
+    ['a majority is down', { down: ['a2', 'a3'], led: 1 }, false, ['no-quorum', 'unreachable a2', 'unreachable a3']],
     [
-      'the list of stores is lost',
-      { lost: { l1: ['synod.machine.stores'], l2: ['synod.machine.stores'] } },
-      true,
-      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, so those values cannot be read, and nothing can be written there. Put back the data folder of a learner that had it, or see docs/salvage.md. Also, the list of stores is stopped or lost at learner 1 and 2',
-    ],
-    ['a minority is silent', { down: ['a3'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is silent'],
-    [
-      'a majority is silent',
-      { down: ['a2', 'a3'], led: 1 },
+      'a majority would be too few',
+      { acceptors: 4, down: ['a1', 'a2'], led: 1 },
       false,
-      'NO QUORUM: 2 of 3 acceptors are silent; nothing can be chosen',
+      ['no-quorum', 'unreachable a1', 'unreachable a2'],
     ],
-    [
-      'no proposer answers',
-      { down: ['p1', 'p2'] },
-      false,
-      'NO PROPOSER: 2 of 2 proposers are silent; nothing can be proposed',
-    ],
-    [
-      'no learner answers',
-      { down: ['l1', 'l2'] },
-      false,
-      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and a log that has values may take no more',
-    ],
-    [
-      'no learner has space on its disk',
-      { waiting: ['l1', 'l2'] },
-      true,
-      'OK: values can be chosen, although 2 of 2 learners are not ready',
-    ],
+    ['no proposer answers', { down: ['p1', 'p2'] }, false, ['no-proposer', 'unreachable p1', 'unreachable p2']],
+    ['no learner answers', { down: ['l1', 'l2'] }, false, ['no-learner', 'unreachable l1', 'unreachable l2']],
+    ['no learner has space on its disk', { waiting: ['l1', 'l2'] }, true, ['ok', 'not-ready l1', 'not-ready l2']],
     [
       'one learner hears no acceptor and one is gone',
       { waiting: ['l1'], deaf: true, down: ['l2'] },
       false,
-      'NO LEARNER: 1 of 2 learners is silent and 1 of 2 learners is not ready',
+      ['no-learner', 'unreachable l2', 'not-ready l1'],
     ],
-    [
-      'learners are ready, and hear no acceptor',
-      { deaf: true },
-      false,
-      'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a log that has values may take no more',
-    ],
+    ['learners are ready, and hear no acceptor', { deaf: true }, false, ['no-learner']],
     [
       'leaders were elected while no learner ran',
       { down: ['l1', 'l2'], led: 1, ledWithTable: 0 },
       false,
-      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and no leader has the session table that it needs to take values',
+      ['no-learner', 'unreachable l1', 'unreachable l2'],
     ],
     [
       'some leaders are from before the learners stopped',
       { down: ['l1', 'l2'], led: 3, ledWithTable: 1 },
       true,
-      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and only 2 of 6 logs with a leader take values',
+      ['no-learner', 'unreachable l1', 'unreachable l2'],
     ],
+    ['learners are partitioned', { apart: true }, true, ['ok', 'learners-partitioned']],
     [
-      'a leader that nobody can follow waits for a learner',
-      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2', 'l1', 'l2'], led: 1, ledWithTable: 0 },
-      false,
-      'NO LEARNER',
-    ],
-    [
-      'one journal is full, and no learner serves a log',
-      { waiting: ['a1'], stopped: { l1: ['x'], l2: ['x'] } },
-      true,
-      'OK: values can be chosen, although no learner serves log x and 1 of 3 acceptors is full',
-    ],
-    [
-      'learners are cut off from one another',
-      { apart: true },
-      true,
-      'OK: values can be chosen, although too few learners can call one another',
-    ],
-    [
-      'learners are cut off from one another, and a proposer is down',
+      'learners are partitioned, and a proposer is down',
       { apart: true, down: ['p2'] },
       true,
-      'OK: values can be chosen, although 1 of 2 proposers is silent and too few learners can call one another',
+      ['ok', 'unreachable p2', 'learners-partitioned'],
     ],
-    [
-      'a log is stopped at a learner, and a proposer is down',
-      { stopped: { l1: ['x'] }, down: ['p2'] },
-      true,
-      'OK: values can be chosen, although 1 of 2 proposers is silent and learner 1 does not serve log x',
-    ],
-    [
-      'one proposer reaches no learner',
-      { notReady: { p1: 'learners: none answers' } },
-      true,
-      'OK: values can be chosen, although 1 of 2 proposers is not ready',
-    ],
+    ['one proposer reaches no learner', { notReady: { p1: 'learners: none answers' } }, true, ['ok', 'not-ready p1']],
     [
       'the only proposer that is asked is cut off',
       { cut: true, unnamed: ['p2'] },
       null,
-      'UNKNOWN: no proposer that was asked',
+      ['too-few-asked', 'lacks-quorum p1'],
     ],
+    ['a learner can call no proposer', { cutOff: ['l2'] }, true, ['ok', 'cannot-write l2']],
+    ['one acceptor is full', { waiting: ['a1'] }, true, ['ok', 'disk-full a1', 'not-ready a1']],
     [
-      'a learner can call no proposer',
-      { cutOff: ['l2'] },
-      true,
-      'OK: values can be chosen, although learner 2 can call no proposer',
-    ],
-    ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is full'],
-    [
-      'one journal is full and another acceptor is down',
+      'one acceptor is full and another is down',
       { waiting: ['a3'], down: ['a1'] },
       false,
-      'NO ROOM: 1 of 3 acceptors is full and 1 of 3 acceptors is silent; nothing can be chosen',
+      ['no-room', 'unreachable a1', 'disk-full a3', 'not-ready a3'],
     ],
     [
-      'too many journals are full',
+      'too many acceptors are full',
       { waiting: ['a1', 'a3'], led: 1 },
       false,
-      'NO ROOM: 2 of 3 acceptors are full; nothing can be chosen',
+      ['no-room', 'disk-full a1', 'disk-full a3', 'not-ready a1', 'not-ready a3'],
     ],
     [
       'too many acceptors refuse a log',
       { refused: { a1: ['x', 'y'], a2: ['y'] } },
       true,
-      'LOGS REFUSED: log y has used its part of too many journals',
-    ],
-    ['one that a quorum needs refuses a log', { refused: { a1: ['x'] }, down: ['a2'] }, true, 'LOGS REFUSED: log x'],
-    [
-      'the others take a log that one refuses',
-      { refused: { a1: ['x'] } },
-      true,
-      'OK: values can be chosen, although acceptor 1 refuses new values for log x',
+      ['logs-refused', 'log-refused a1', 'log-refused a2'],
     ],
     [
-      'more logs are lost than a status names',
-      { lost: { l1: MANY, l2: MANY } },
+      'one that a quorum needs refuses a log',
+      { refused: { a1: ['x'] }, down: ['a2'] },
       true,
-      'VALUES MISSING: no learner has what was dropped or damaged in at least 1000 logs (among them synod.machine.store.1)',
+      ['logs-refused', 'unreachable a2', 'log-refused a1'],
+    ],
+    ['the others take a log that one refuses', { refused: { a1: ['x'] } }, true, ['ok', 'log-refused a1']],
+    [
+      'no learner has what was dropped',
+      { lost: { l1: ['x'], l2: ['x'] } },
+      true,
+      ['values-missing', 'log-unavailable', 'log-incomplete l1', 'log-incomplete l2'],
     ],
     [
       'only probes are lost',
       { lost: { l1: ['synod.probe.1'], l2: ['synod.probe.1'] } },
       true,
-      'OK: values can be chosen',
+      ['ok', 'log-unavailable', 'log-incomplete l1', 'log-incomplete l2'],
     ],
-    ['no learner has what was dropped', { lost: { l1: ['x'], l2: ['x'] } }, true, 'VALUES MISSING: no learner has'],
     [
       'one learner has not noticed that the other has it again',
       { lost: { l1: ['x'] } },
       true,
-      'OK: values can be chosen, although learner 1 does not serve log x',
+      ['ok', 'log-incomplete l1'],
     ],
     [
-      'the learner that may have it is away',
+      'the learner that may have it is down',
       { lacking: { l1: ['x'] }, down: ['l2'] },
       true,
-      'VALUES MISSING: no learner that answers has what was dropped or damaged in log x, so those values cannot be read, and nothing can be written there. Start learner 2 with its data folder',
+      ['values-missing', 'unreachable l2', 'log-incomplete l1'],
     ],
     [
-      'a learner names it only as lost, and the other is away',
+      'a learner names it only as lost, and the other is down',
       { lost: { l1: ['x'] }, down: ['l2'] },
       true,
-      'VALUES MISSING: no learner that answers',
+      ['values-missing', 'unreachable l2', 'log-incomplete l1'],
     ],
     [
       'all lack it, and wait for a learner that is not listed',
       { lacking: { l1: ['x'], l2: ['x'] } },
       true,
-      'VALUES MISSING: no learner that answers',
+      ['values-missing', 'log-unavailable', 'log-incomplete l1', 'log-incomplete l2'],
+    ],
+    [
+      'one learner has lost a log that the other has stopped',
+      { lost: { l1: ['x'] }, stopped: { l2: ['x'] } },
+      true,
+      ['values-missing', 'log-unavailable', 'log-stopped l2', 'log-incomplete l1'],
     ],
     [
       'each learner copies another log',
       { lacking: { l1: ['x'], l2: ['y'] } },
       true,
-      'OK: values can be chosen, although learner 1 does not serve log x, and learner 2 does not serve log y',
+      ['ok', 'log-incomplete l1', 'log-incomplete l2'],
     ],
     [
       'a log is stopped at all learners',
       { stopped: { l1: ['x', 'y'], l2: ['y'] } },
       true,
-      'OK: values can be chosen, although no learner serves log y, and learner 1 does not serve log x',
+      ['ok', 'log-unavailable', 'log-stopped l1', 'log-stopped l2'],
     ],
     [
       'one learner lacks a log that the other has, and has stopped',
       { stopped: { l1: ['x'] }, lacking: { l2: ['x'] } },
       true,
-      'OK: values can be chosen, although no learner serves log x',
+      ['ok', 'log-unavailable', 'log-stopped l1', 'log-incomplete l2'],
     ],
+    ['a log is stopped at one learner', { stopped: { l1: ['x'] } }, true, ['ok', 'log-stopped l1']],
     [
-      'a log is stopped at one learner',
-      { stopped: { l1: ['x'] } },
+      'the list of stores is stopped at one learner',
+      { stopped: { l1: ['synod.machine.stores'] } },
       true,
-      'OK: values can be chosen, although learner 1 does not serve log x',
+      ['ok', 'store-list-stopped l1', 'log-stopped l1'],
     ],
     [
-      'it is copied from a learner that was not asked',
+      'the list of stores is lost at one learner',
+      { lost: { l1: ['synod.machine.stores'] } },
+      true,
+      ['ok', 'store-list-stopped l1', 'log-incomplete l1'],
+    ],
+    [
+      'a log is copied from a learner that was not asked',
       { lacking: { l1: ['x'] }, unnamed: ['l2'] },
       true,
-      'OK: values can be chosen',
+      ['ok', 'log-incomplete l1', 'not-asked'],
     ],
-    ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
+    ['proposers hear no acceptor', { cut: true }, false, ['no-quorum', 'lacks-quorum p1', 'lacks-quorum p2']],
     [
       'connected acceptors answer no proposer',
       { notReady: { p1: UNANSWERED, p2: UNANSWERED }, led: 1 },
       false,
-      'NO QUORUM: no proposer gets answers',
+      ['no-votes', 'not-ready p1', 'not-ready p2'],
     ],
     [
       'they do not answer the proposer that is left',
       { notReady: { p1: UNANSWERED }, down: ['p2'] },
       false,
-      'NO QUORUM: no proposer gets answers',
+      ['no-votes', 'unreachable p2', 'not-ready p1'],
     ],
-    [
-      'they answer one of two proposers',
-      { notReady: { p1: UNANSWERED } },
-      true,
-      'OK: values can be chosen, although 1 of 2 proposers is not ready',
-    ],
+    ['they answer one of two proposers', { notReady: { p1: UNANSWERED } }, true, ['ok', 'not-ready p1']],
     [
       'no proposer is ready, for other reasons',
       { notReady: { p1: 'learners: no learner answers', p2: 'running: it is stopping' } },
       null,
-      'NOT READY: no proposer is ready',
+      ['no-proposer-ready', 'not-ready p1', 'not-ready p2'],
     ],
-    // Two choose, three elect: with two lost a leader goes on, and nobody can follow it.
+  ])('%s', (_, world, canDecide, codes) => {
+    const members = cluster(world);
+    expect([diagnose({ members }).canDecide, codesOf(members)]).toEqual([canDecide, codes]);
+  });
+
+  test.each<[string, World, boolean, string]>([
+    ['a leader goes on', { led: 1 }, true, 'no-elections'],
+    ['nobody leads', {}, false, 'no-leaders'],
     [
-      'a leader goes on',
-      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 },
-      true,
-      'NO ELECTIONS: 2 of 4 acceptors are silent',
-    ],
-    [
-      'nobody leads',
-      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'] },
+      'the leader waits for a learner',
+      { down: ['a1', 'a2', 'l1', 'l2'], led: 1, ledWithTable: 0 },
       false,
-      'NO QUORUM: 2 of 4 acceptors are silent, and no log has a leader',
+      'no-learner',
     ],
-    ['a majority would be too few', { acceptors: 4, down: ['a1', 'a2'], led: 1 }, false, 'NO QUORUM: 2 of 4'],
-  ])('%s', (_, world, canDecide, summary) => {
-    const deciding = decidingOf(cluster(world));
-    expect([deciding.canDecide, deciding.summary.slice(0, summary.length)]).toEqual([canDecide, summary]);
+  ])('two acceptors choose, three elect, and two are left: %s', (_, world, canDecide, code) => {
+    const members = cluster({ acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], ...world });
+    expect(diagnose({ members })).toMatchObject({ canDecide, verdict: { reason: { code } } });
+  });
+
+  test.each<[World, object]>([
+    [{ down: ['a2', 'a3'] }, { voting: 1, acceptors: 3, needed: 2 }],
+    [
+      { down: ['l1', 'l2'], led: 3, ledWithTable: 1 },
+      { led: 6, writable: 2 },
+    ],
+    [{ refused: { a1: ['x', 'y'], a2: ['y'] } }, { logs: ['y'] }],
+    [
+      { lacking: { l1: ['x'] }, down: ['l2'] },
+      { logs: ['x'], isCut: false, holders: [{ role: 'learner', id: 2 }] },
+    ],
+    [{ lost: { l1: MANY, l2: MANY } }, { isCut: true, logs: expect.arrayContaining(['synod.machine.store.1']) }],
+  ])('has the facts of its verdict (%#)', (world, facts) => {
+    expect(diagnose({ members: cluster(world) }).verdict.reason).toMatchObject(facts);
+  });
+
+  test.each<[World, RegExp]>([
+    [{}, /^OK: values can be chosen$/],
+    [{ down: ['a3'] }, /^OK: values can be chosen, although acceptor 3 /],
+    [{ down: ['a2', 'a3'] }, /^NO QUORUM: 1 of 3 .*; acceptor 2 .*; acceptor 3 /],
+    [{ acceptors: 13, down: ['a1', 'a2', 'a3', 'a4', 'a5', 'a6'] }, /; acceptor 5 [^;]*; and 1 more$/],
+  ])('begins with a fixed word, and names the members in trouble: %j', (world, line) => {
+    expect(summaryOf(diagnose({ members: cluster(world) })).summary).toMatch(line);
   });
 
   test.each([
-    [[], '', '3 of 3 acceptors have empty disks'],
-    [['a2', 'a3'], '2, 3', '2 of 3 acceptors are silent and 1 of 3 acceptors has an empty disk'],
-  ])('tells acceptors with empty disks from silent ones: %j are down', (down, others, text) => {
+    [[], '', ['disk-empty a1', 'disk-empty a2', 'disk-empty a3']],
+    [['a2', 'a3'], '2, 3', ['unreachable a2', 'unreachable a3', 'disk-empty a1']],
+  ])('tells acceptors with empty disks from unreachable ones: %j are down', (down, others, codes) => {
     const members = cluster({ down }).map((member): Member => {
       const { said } = member;
       if (typeof said === 'string' || said.role !== 'acceptor') return member;
       const status = { ...said.status, speaks: false, refusal: others === '' ? 'all-disks-empty' : 'empty-disk' };
       return { ...member, said: { ...said, status } };
     });
-    expect(decidingOf(members).summary).toBe(`NO QUORUM: ${text}; nothing can be chosen`);
+    expect(codesOf(members)).toEqual(['no-quorum', ...codes]);
   });
 
-  test('tells an acceptor that has lost its disk from a silent one', () => {
-    const summary = (world: World): string =>
-      decidingOf(
+  test('tells an acceptor that has lost its disk from an unreachable one', () => {
+    const summary = (world: World): string[] =>
+      codesOf(
         cluster(world).map((member): Member => {
           if (member.place.address !== 'acceptor-3:7000') return member;
           const said = member.said as Said;
@@ -423,16 +396,14 @@ describe('the first line of status', () => {
             said: { ...said, status: { ...said.status, refusal: 'lost-disk' } } as Said,
           };
         }),
-      ).summary;
-    expect(summary({})).toBe('OK: values can be chosen, although acceptor 3 has lost its disk');
-    expect(summary({ down: ['a1'] })).toMatch(
-      /^NO QUORUM: 1 of 3 acceptors is silent and acceptor 3 has lost its disk;/,
-    );
+      );
+    expect(summary({})).toEqual(['ok', 'disk-lost a3']);
+    expect(summary({ down: ['a1'] })).toEqual(['no-quorum', 'unreachable a1', 'disk-lost a3']);
   });
 
   test.each([
-    ['a retired acceptor whose id is used elsewhere is no lost disk', 'elsewhere:1', '1 of 3 acceptors is silent', 4],
-    ['control: another disk at the address of the member is one', 'acceptor-3:7000', 'acceptor 3 has lost its disk', 3],
+    ['a retired acceptor whose id is used elsewhere is no lost disk', 'elsewhere:1', 'unreachable a3', 4],
+    ['control: another disk at the address of the member is one', 'acceptor-3:7000', 'disk-lost a3', 3],
   ])('%s', (_, address, trouble, rows) => {
     const members = [memberOf(1), memberOf(2), { ...memberOf(3, 33), address, isPinned: true }];
     const later = successorOf(firstOf(), { ...firstOf(), members });
@@ -444,7 +415,7 @@ describe('the first line of status', () => {
         ...(said as Said).status,
         links: [],
         introduction: { disk: Buffer.from(diskOf(id), 'hex') },
-        process: { notReady: [], configuration: writeConfiguration(later) },
+        process: { notReady: [], failedChecks: [], configuration: writeConfiguration(later) },
         speaks: id !== 3,
         silentBecause: id === 3 ? explain(third, refusal) : '',
         refusal: id === 3 ? refusal.kind : undefined,
@@ -452,7 +423,7 @@ describe('the first line of status', () => {
       return marked({ place, id, said: { role: 'acceptor', status, logs: [] } as unknown as Said }, later);
     });
     const all = withConfigured(asked, { roles: ['acceptor'], source: '--endpoints' });
-    expect(decidingOf(all).summary).toContain(trouble);
+    expect(codesOf(all)).toContain(trouble);
     expect(all).toHaveLength(rows);
     expect(all.at(-1)?.place.address).toBe(address);
     expect(JSON.stringify(all).includes('acceptor replace 3')).toBe(rows === 3);
@@ -467,7 +438,7 @@ describe('the first line of status', () => {
         ...(acceptors[place.id - 1]!.said as Said).status,
         links: [],
         introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
-        process: { notReady: [], configuration: writeConfiguration(later) },
+        process: { notReady: [], failedChecks: [], configuration: writeConfiguration(later) },
       };
       return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
     };
@@ -487,7 +458,7 @@ describe('the first line of status', () => {
         links: [],
         introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
         // Acceptor 3 is not among the endpoints, so it is asked later.
-        process: { notReady: [], configuration: writeConfiguration(place.id === 3 ? after : before) },
+        process: { notReady: [], failedChecks: [], configuration: writeConfiguration(place.id === 3 ? after : before) },
       };
       return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
     };
@@ -501,8 +472,8 @@ describe('the first line of status', () => {
   });
 
   test('says that it is not known where nobody tells of quorums', () => {
-    expect(decidingOf(cluster({ setting: '' }))).toMatchObject({ canDecide: null });
-    expect(decidingOf([])).toMatchObject({ canDecide: null, summary: 'UNKNOWN: no member answers' });
+    expect(diagnose({ members: cluster({ setting: '' }) })).toMatchObject({ canDecide: null });
+    expect(codesOf([])[0]).toBe('no-answer');
   });
 });
 
@@ -512,16 +483,16 @@ describe('members that others are configured with', () => {
       .filter(({ place }) => place.role === 'acceptor')
       .map(({ id, said, absent }) => `${id} ${absent ?? (typeof said === 'string' ? 'down' : 'answers')}`);
 
-  test('have a row where no address leads to them, and count as silent', () => {
+  test('have a row where no address leads to them, and count as unreachable', () => {
     const members = cluster({ unnamed: ['a2'], down: ['a2', 'a3'] });
     expect(states(members)).toEqual(['1 answers', '2 missing', '3 down']);
-    expect(decidingOf(members).summary).toContain('2 of 3 acceptors are silent');
+    expect(codesOf(members)).toEqual(['no-quorum', 'unreachable a2', 'unreachable a3']);
   });
 
   test('are not called missing where another member hears them', () => {
     const members = cluster({ unnamed: ['a2'], down: ['a3'] });
     expect(states(members)).toEqual(['1 answers', '2 not asked', '3 down']);
-    expect(decidingOf(members).canDecide).toBe(true);
+    expect(diagnose({ members }).canDecide).toBe(true);
   });
 
   test.each([
@@ -568,33 +539,41 @@ test.each([
     said: { ...said, status: { ...said.status, ...identity(byte) } } as unknown as Said,
   });
   const others = members.filter((member) => member !== first);
-  expect(decidingOf([...others, at('a:1', 1), at('b:1', 2)])).toMatchObject({
+  const twice = diagnose({ members: [...others, at('a:1', 1), at('b:1', 2)] });
+  expect(twice).toMatchObject({
     canDecide: true,
-    code: 'SAME ID',
-    summary: `SAME ID: ${role} 1 runs at a:1 and at b:1; stop the second, or give it its own --id. OK: values can be chosen`,
+    findings: [{ reason: { code: 'duplicate-id', addresses: ['a:1', 'b:1'] } }],
   });
-  expect(decidingOf([...others, at('a:1', 1), at('b:1', 1)]).summary).toBe('OK: values can be chosen');
+  expect(summaryOf(twice).summary).toMatch(/^SAME ID: .* OK: values can be chosen$/);
+  expect(diagnose({ members: [...others, at('a:1', 1), at('b:1', 1)] }).findings).toEqual([]);
 });
 
 test.each([
-  ['proposer', false, 'NO PROPOSER: its name has no record'],
-  ['learner', null, 'NO LEARNER: its name has no record'],
-] as const)('all is not well if the name of the %ss leads to none', (role, canDecide, summary) => {
+  ['proposer', false, 'no-proposer'],
+  ['learner', null, 'no-learner'],
+] as const)('all is not well if the name of the %ss leads to none', (role, canDecide, code) => {
   const members = cluster({}).filter(({ place }) => place.role !== role);
-  expect(decidingOf(members, new Map([[role, new Error('its name has no record')]]))).toMatchObject({
+  const notFound = new Map([[role, new Error('no record')]]);
+  expect(diagnose({ members, notFound })).toMatchObject({
     canDecide,
-    summary,
+    verdict: { reason: { code, error: 'no record' } },
   });
-  expect(decidingOf(members).canDecide).toBe(true);
+  expect(diagnose({ members }).canDecide).toBe(true);
 });
 
-test.each(['proposer', 'learner'] as const)('a silent DNS does not show that there is no %s', async (role) => {
-  const members = cluster({}).filter(({ place }) => place.role !== role);
-  const lookup = { find: () => Promise.reject(new NoAnswer('UNAVAILABLE', 'DNS is silent')) };
-  const io = { env: {}, listens: () => Promise.resolve(false), lookup };
-  const { notFound } = await findEndpoints({ endpoints: `${role}=dns:members.test:1` }, io);
-  expect(decidingOf(members, notFound)).toMatchObject({ canDecide: null, code: 'UNKNOWN' });
-});
+test.each(['proposer', 'learner'] as const)(
+  'a DNS that does not answer does not show that there is no %s',
+  async (role) => {
+    const members = cluster({}).filter(({ place }) => place.role !== role);
+    const lookup = { find: () => Promise.reject(new NoAnswer('UNAVAILABLE', 'DNS is silent')) };
+    const io = { env: {}, listens: () => Promise.resolve(false), lookup };
+    const { notFound } = await findEndpoints({ endpoints: `${role}=dns:members.test:1` }, io);
+    expect(diagnose({ members, notFound })).toMatchObject({
+      canDecide: null,
+      verdict: { reason: { code: 'dns-unreachable' } },
+    });
+  },
+);
 
 test('members of two clusters are not taken for one', () => {
   const members = cluster({}).map((member) => {
@@ -602,38 +581,34 @@ test('members of two clusters are not taken for one', () => {
     const header = { cluster: member.place.role === 'learner' ? 'b' : 'a' };
     return { ...member, said: { ...said, status: { ...said.status, header } } as Said };
   });
-  expect(decidingOf(members)).toMatchObject({
+  expect(diagnose({ members })).toMatchObject({
     canDecide: null,
-    summary: expect.stringMatching(
-      /^CLUSTERS DIFFER: cluster a answers at acceptor-1:7000, .*; cluster b answers at learner-1:7000, learner-2:7000\./,
-    ),
+    verdict: {
+      reason: {
+        code: 'clusters-differ',
+        clusters: [
+          ['a', expect.any(Array)],
+          ['b', ['learner-1:7000', 'learner-2:7000']],
+        ],
+      },
+    },
   });
-});
-
-test.each([
-  [
-    'synod.machine.stores',
-    /^OK: .*, although the list of stores is stopped or lost at learner 1, so created stores may not/,
-  ],
-  ['orders', /^OK: values can be chosen, although learner 1 does not serve log orders$/],
-])('the first line of status says whether other logs depend on the stopped log %s', (log, summary) => {
-  expect(decidingOf(cluster({ stopped: { l1: [log] } })).summary).toMatch(summary);
 });
 
 describe('a member that does not answer', () => {
   const ALL = { roles: ['acceptor', 'proposer', 'learner'], source: '--endpoints' } as const;
 
-  test.each<[World, string]>([
-    [{ down: ['a3'] }, ', although 1 of 3 acceptors is silent'],
-    [{ unnamed: ['a3'] }, ''],
-  ])('has not lost its disk just because a spare with its id runs at another address: %j', (world, flaw) => {
+  test.each<[World, string[]]>([
+    [{ down: ['a3'] }, ['ok', 'unreachable a3']],
+    [{ unnamed: ['a3'] }, ['ok']],
+  ])('has not lost its disk just because a spare with its id runs at another address: %j', (world, codes) => {
     const members = cluster(world).filter(({ absent }) => absent === undefined);
     const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
     const sound = members[0]!.said as Said;
     const status = { ...sound.status, speaks: false, refusal: 'lost-disk' };
     const all = withConfigured([...members, { place, id: 3, said: { ...sound, status } as Said, spare: 'lost' }], ALL);
     expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.spare).toBeUndefined();
-    expect(decidingOf(all).summary).toBe(`OK: values can be chosen${flaw}`);
+    expect(codesOf(all)).toEqual(codes);
   });
 
   test.each([
@@ -655,7 +630,12 @@ describe('a member that does not answer', () => {
 
 test('only acceptors know that they are full, so an OK says if none was asked', () => {
   const members = cluster({ waiting: ['a1', 'a2'] }).filter(({ place }) => place.role !== 'acceptor');
-  expect(decidingOf(members).summary).toMatch(/^OK: .*although no acceptor was asked/);
+  expect(codesOf(members)).toEqual(['ok', 'not-asked']);
+});
+
+test('an acceptor that is down is named also if none was asked', () => {
+  const members = cluster({ down: ['a3'] }).filter(({ place }) => place.role !== 'acceptor');
+  expect(codesOf(members)).toEqual(['ok', 'unreachable a3', 'not-asked']);
 });
 
 test.each([
@@ -665,7 +645,7 @@ test.each([
   const members = cluster({ unnamed: ['p2'], down: ['p1'] });
   const { links } = (members[0]!.said as Said).status;
   links.push({ ...links[0]!, role: ROLE_NUMBERS.proposer, id: 2, connected });
-  expect(decidingOf(members).code).toBe(code);
+  expect(summaryOf(diagnose({ members })).code).toBe(code);
 });
 
 test.each<[string, World, string, string | undefined]>([
@@ -681,6 +661,6 @@ test.each<[string, World, string, string | undefined]>([
   ['journals are full', { waiting: ['a1', 'a2'] }, 'NO ROOM', undefined],
 ])('what status says of spares if %s', (_, world, code, prospect) => {
   const members = cluster(world);
-  const deciding = decidingOf(members);
-  expect([deciding.code, prospectOfSpares(members, deciding)]).toEqual([code, prospect]);
+  const diagnosis = diagnose({ members });
+  expect([summaryOf(diagnosis).code, prospectOfSpares(diagnosis)]).toEqual([code, prospect]);
 });

@@ -1,0 +1,161 @@
+/** The parts of a diagnosis as the page takes them, for a running cluster and for a recording alike. */
+import type { Diagnosis } from '../../../../shared/ops/diagnosis/diagnose.ts';
+import type { Finding, Reason } from '../../../../shared/ops/diagnosis/findings.ts';
+import type { Hearing as Heard } from '../../../../shared/ops/diagnosis/links.ts';
+import type { LogState } from '../../../../shared/ops/diagnosis/logs.ts';
+import { render, votesText } from '../../../../shared/ops/diagnosis/render.ts';
+import type { Words } from '../../../../shared/ops/diagnosis/render.ts';
+import { inBoth, nameOf, quoted, ROLE_ORDER, sentence, text } from '../../../../shared/ops/language.ts';
+import { isSame, ofRole } from '../../../../shared/ops/member.ts';
+import { countText } from '../../../../shared/ops/text.ts';
+import { keyOf } from '../../api/overview.ts';
+import type { Hearing, LogLine, Overview, Quorum, Since, Some, Trouble, Verdict, Who } from '../../api/overview.ts';
+import type { Health, Text } from '../../api/protocol.ts';
+
+export const SHOWN = { troubles: 6, logs: 12, waits: 8 } as const;
+export const NOTHING = text('');
+export const NO_ANSWER = text('no answer yet', '尚未应答');
+
+export function firstOf<T>(all: readonly T[], max: number, total = all.length): Some<T> {
+  return { shown: all.slice(0, max), total };
+}
+
+/** The server keeps all troubles, and a page gets the first ones. */
+export function forPage(overview: Overview): Overview {
+  return { ...overview, troubles: firstOf(overview.troubles.shown, SHOWN.troubles) };
+}
+
+export function byRoleAndId(a: Who, b: Who): number {
+  return ROLE_ORDER.indexOf(a.role) - ROLE_ORDER.indexOf(b.role) || a.id - b.id;
+}
+
+export function wordsOf(finding: Finding<Reason>, part: keyof Words): Text {
+  return inBoth((language) => render(finding, language)[part]);
+}
+
+/** The title as a sentence, and the advice. */
+export function toldOf(finding: Finding<Reason>): Text {
+  const { en, zh } = wordsOf(finding, 'title');
+  return joined(sentence(en, zh), wordsOf(finding, 'advice'));
+}
+
+function joined(...sentences: readonly Text[]): Text {
+  const given = sentences.filter(({ en }) => en !== '');
+  return inBoth((language) => given.map((each) => each[language]).join(language === 'en' ? ' ' : ''));
+}
+
+/** The same for as long as a finding lasts. */
+export function findingKey({ reason, member }: Finding): string {
+  return [reason.code, member && keyOf(member), 'learner' in reason && reason.learner].filter(Boolean).join(' ');
+}
+
+export function troubleOf(finding: Finding, since: Since): Trouble {
+  const { reason, severity, member } = finding;
+  const said = quoted(render(finding, 'en').quote);
+  const isOfLog = reason.code === 'leader-lost' || reason.code === 'not-elected';
+  return {
+    key: findingKey(finding),
+    kind: reason.code,
+    health: severity === 'error' ? 'bad' : 'warn',
+    member,
+    log: isOfLog ? reason.logs[0] : undefined,
+    label: wordsOf(finding, 'label'),
+    title: wordsOf(finding, 'title'),
+    detail: joined(text(said.replace(/(?<=[^.…])$/, '.')), wordsOf(finding, 'advice')),
+    ...since,
+  };
+}
+
+/** That of a log does not count: the proposer that it names may be healthy. */
+export function worstOf(member: Who, troubles: readonly Trouble[]): Trouble | undefined {
+  return troubles.find((trouble) => trouble.log === undefined && isSame(trouble.member, member));
+}
+
+export function hearingOf({ forMs, ...hearing }: Heard, atMs: number): Hearing {
+  return forMs === undefined ? hearing : { ...hearing, sinceMs: atMs - forMs };
+}
+
+/** It quotes no member, so it is whole in both languages. */
+export function bannerOf(
+  { canDecide, verdict, findings }: Diagnosis,
+  quorum: Quorum,
+  troubles: readonly Trouble[],
+): Verdict {
+  const { code } = verdict.reason;
+  if (code === 'pending') {
+    const title = text('Checking whether the cluster can decide', '正在检查集群能否作出决定');
+    return { health: 'unknown', canDecide, title, why: toldOf(verdict) };
+  }
+  // No member is to blame for these, so they are not among the troubles.
+  const caveats = findings.filter(
+    ({ reason }) => reason.code === 'not-asked' || reason.code === 'learners-partitioned',
+  );
+  const { length } = troubles;
+  const problems = length === 0 ? undefined : text(`has ${countText(length, 'problem')}`, `有 ${length} 个问题`);
+  const rest = code === 'ok' ? problems : wordsOf(verdict, 'label');
+  const head =
+    canDecide === null
+      ? text('It is not known whether the cluster can decide', '不知道集群能否作出决定')
+      : canDecide
+        ? text('The cluster can decide', '集群可以作出决定')
+        : text('The cluster cannot decide', '集群无法作出决定');
+  const link = canDecide === true ? text(', but ', '，但') : text(': ', '：');
+  const isWell = rest === undefined && caveats.length === 0;
+  return {
+    health: canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad',
+    canDecide,
+    title: rest === undefined ? head : inBoth((language) => head[language] + link[language] + rest[language]),
+    why: joined(code === 'ok' ? quorum.words : toldOf(verdict), ...caveats.map(toldOf), lookAt(troubles)),
+  };
+}
+
+/** Those with the first kind of trouble: the others are often its effects. */
+function lookAt(troubles: readonly Trouble[]): Text {
+  const first = troubles.flatMap(({ kind, member }) => (kind === troubles[0]?.kind ? (member ?? []) : []));
+  const names = nameOf(...new Map(first.map((member) => [keyOf(member), member])).values());
+  return first.length === 0 ? NOTHING : sentence(`look at ${names.en}`, `请查看${names.zh}`);
+}
+
+export function quorumOf({ voters, members, verdict }: Diagnosis): Quorum {
+  const { votes } = voters;
+  if (ofRole('acceptor', members).some(({ isPending }) => isPending))
+    return { health: 'unknown', ...votes, words: toldOf(verdict) };
+  if (voters.quorum === undefined) {
+    const words = text('The members do not agree on a quorum system.', '成员没有给出一致的法定人数。');
+    return { health: 'unknown', ...votes, words };
+  }
+  const isQuorum = voters.canChoose(voters.voting);
+  const { en, zh } = votesText(votes, isQuorum);
+  const [fewest] = voters.proposers
+    .map(({ id, voting }) => ({ id, count: voting.length }))
+    .filter(({ count }) => count < votes.voting)
+    .sort((a, b) => a.count - b.count)
+    .map(({ id, count }) =>
+      sentence(`proposer ${id} reaches ${count} of them`, `提议者 ${id} 只能联系到其中 ${count} 个`),
+    );
+  const health = !isQuorum ? 'bad' : votes.voting === votes.acceptors ? 'good' : 'warn';
+  return { health, ...votes, words: joined(sentence(en, zh), fewest ?? NOTHING) };
+}
+
+export const LOG_STATES: Readonly<Record<LogState, readonly [Health, Text]>> = {
+  led: ['good', NOTHING],
+  idle: ['unknown', text('none needed now', '目前不需要')],
+  'fast-open': ['unknown', text('open for fast votes', '可快速投票')],
+  pending: ['unknown', NO_ANSWER],
+  unlearned: ['unknown', text('ended, or not learned', '已结束，或尚未学到')],
+  'no-learner': ['warn', text('no learner', '没有学习者')],
+  'no-session-table': ['bad', text('no learner', '没有学习者')],
+  'no-quorum': ['bad', text('no quorum', '达不到法定人数')],
+  'no-room': ['bad', text('no room', '没有空间')],
+  'no-leader': ['bad', text('no leader', '没有领导者')],
+};
+
+/** Those that are stuck first, each by name. */
+export function sortedLines(lines: readonly LogLine[]): LogLine[] {
+  const rank = ({ health }: LogLine): number => ['bad', 'warn', 'good', 'unknown'].indexOf(health);
+  return [...lines].sort((a, b) => rank(a) - rank(b) || (a.log < b.log ? -1 : 1));
+}
+
+export function tookOver(before: number | undefined): Text {
+  return before === undefined ? NOTHING : text(`took over from proposer ${before}`, `接替了提议者 ${before}`);
+}

@@ -1,0 +1,164 @@
+/** What is wrong with a cluster. `synodctl status`, `top` and the console only draw the result. */
+import type { RoleName } from '../endpoints.ts';
+import { answering, failsCheck, heardBy, isSame, isUnreachable, linkOf, ofRole, processOf, whoOf } from '../member.ts';
+import type { Member, Who } from '../member.ts';
+import { finding, POLICIES } from './findings.ts';
+import type { Finding, Problem, Verdict } from './findings.ts';
+import {
+  areLearnersPartitioned,
+  areProposersPartitioned,
+  hearingsOf,
+  lastHeard,
+  linkFindings,
+  otherLinkFindings,
+} from './links.ts';
+import type { Hearing } from './links.ts';
+import { examineLogs } from './logs.ts';
+import type { LogHealth, Past } from './logs.ts';
+import { problemsOf } from './members.ts';
+import { common, judge, unservedBy } from './verdict.ts';
+import { Voters, without } from './voters.ts';
+
+/** What all members said at one moment. */
+export interface Snapshot {
+  readonly members: readonly Member[];
+  /** Why the name of a role led to no member. */
+  readonly notFound?: ReadonlyMap<RoleName, Error> | undefined;
+  /** How many logs each member was asked for. */
+  readonly logsMax?: number;
+  readonly past?: Past;
+}
+
+export interface Diagnosis {
+  /** Null: the members that answer do not tell. */
+  readonly canDecide: boolean | null;
+  readonly verdict: Finding<Verdict>;
+  /** Causes come before their effects. */
+  readonly findings: readonly Finding[];
+  /** The process that stands for each role and id: the one that findings are about. */
+  readonly members: readonly Member[];
+  readonly voters: Voters;
+  readonly hearings: readonly Hearing[];
+  readonly logs: readonly LogHealth[];
+}
+
+const ORDER = Object.keys(POLICIES);
+
+export function diagnose({ members: all, notFound = new Map(), logsMax = Infinity, past }: Snapshot): Diagnosis {
+  const voters = new Voters(all);
+  const listed = all.filter(({ spare }) => spare !== 'unlisted');
+  const [canDecide, reason] = judge(all, voters, notFound);
+  const members = oneForEachId(listed);
+  const hearings = hearingsOf(members);
+  const away = members.filter(
+    ({ said }) => typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks),
+  );
+  const { logs, findings: ofLogs } = examineLogs(members, voters, logsMax, past);
+  const found = [
+    ...duplicates(listed),
+    ...members.flatMap((member) => memberFindings(member, voters, hearings)),
+    ...unheardAcceptors(members, voters),
+    ...linkFindings(hearings, away.map(whoOf)),
+    ...otherLinkFindings(members),
+    ...ofLogs,
+    ...[...clusterProblems(listed, voters)].map((problem) => finding(problem)),
+  ];
+  const findings = found
+    .map((each): Finding => (isEffect(each, found, members, voters) ? { ...each, severity: 'info' } : each))
+    .sort((a, b) => ORDER.indexOf(a.reason.code) - ORDER.indexOf(b.reason.code));
+  const severity = reason.code === 'ok' ? 'info' : canDecide === false ? 'error' : 'warning';
+  return { canDecide, verdict: { reason, severity }, findings, members, voters, hearings, logs };
+}
+
+/** A member that answers goes first. A standby under its id stands for it only if its own address is not known. */
+function oneForEachId(members: readonly Member[]): Member[] {
+  const rank = ({ said, spare }: Member): number => (spare !== undefined ? 0 : typeof said === 'string' ? 1 : 2);
+  const byId = new Map<string, Member>();
+  for (const member of members) {
+    const key = `${member.place.role} ${member.id}`;
+    if (rank(member) > rank(byId.get(key) ?? member) || !byId.has(key)) byId.set(key, member);
+  }
+  return [...byId.values()];
+}
+
+function memberFindings(member: Member, voters: Voters, hearings: readonly Hearing[]): Finding[] {
+  const who = whoOf(member);
+  const unheardMs = lastHeard(hearings.filter(({ from }) => isSame(from, who)));
+  return [...problemsOf(member, voters)].map((problem) =>
+    finding(problem, who, problem.code === 'unreachable' ? unheardMs : undefined),
+  );
+}
+
+/** Where no acceptor was asked, the other members still tell which are away. */
+function unheardAcceptors(members: readonly Member[], { ids, up }: Voters): Finding[] {
+  if (ofRole('acceptor', members).length > 0) return [];
+  return without(ids, up).map((id) => finding({ code: 'unreachable', why: '' }, { role: 'acceptor', id }));
+}
+
+/** Ids under which several processes answer. One process that answers at two addresses counts once. */
+function duplicates(members: readonly Member[]): Finding[] {
+  const byId = new Map<string, { readonly who: Who; readonly addresses: Map<string, string> }>();
+  for (const member of members) {
+    const { place, id, said, spare } = member;
+    const process = typeof said === 'string' || spare !== undefined ? undefined : processOf(said);
+    if (process === undefined) continue;
+    const known = byId.get(`${place.role} ${id}`) ?? { who: whoOf(member), addresses: new Map<string, string>() };
+    known.addresses.set(process, place.address);
+    byId.set(`${place.role} ${id}`, known);
+  }
+  return [...byId.values()]
+    .filter(({ addresses }) => addresses.size > 1)
+    .map(({ who, addresses }) => finding({ code: 'duplicate-id', addresses: [...addresses.values()] }, who));
+}
+
+/** What is no single member's fault. */
+function* clusterProblems(members: readonly Member[], voters: Voters): Generator<Problem> {
+  const learners = ofRole('learner', members);
+  const areLearnersAsked = learners.length > 0 && learners.every(({ absent }) => absent !== 'not asked');
+  // Operators take a plain OK as leave to replace a disk, so it needs an answer from every learner.
+  if (ofRole('proposer', members).length === 0) yield { code: 'not-asked', role: 'proposer' };
+  else if (ofRole('acceptor', members).length === 0) yield { code: 'not-asked', role: 'acceptor' };
+  else if (!areLearnersAsked) yield { code: 'not-asked', role: 'learner' };
+  if (areProposersPartitioned(members)) yield { code: 'proposers-partitioned' };
+  if (areLearnersPartitioned(members)) yield { code: 'learners-partitioned' };
+  // A learner that is unreachable is named already, and may have the logs that the others lack.
+  if (!learners.some(isUnreachable)) {
+    const logs = common(answering('learner', members).map(({ said }) => unservedBy(said)));
+    if (logs.length > 0 && areLearnersAsked) yield { code: 'log-unavailable', logs };
+    if (lacksHolders(members, voters)) yield { code: 'few-holders' };
+  }
+  const versions = members.flatMap(({ said }) =>
+    typeof said === 'string' ? [] : (said.status.process?.version ?? []),
+  );
+  if (new Set(versions).size > 1) yield { code: 'versions-differ', versions: [...new Set(versions)].sort() };
+}
+
+/** Whether no quorum of acceptors hears as many listed learners as `trim.holders`. Nothing else notices one that DNS has dropped. */
+function lacksHolders(members: readonly Member[], voters: Voters): boolean {
+  const lacking = answering('acceptor', members).flatMap(({ id, said, spare }) => {
+    const holders = heardBy(said, 'learner').filter((each) => linkOf(said, 'learner', each)?.doubt === undefined);
+    return spare === undefined && said.status.speaks && new Set(holders).size < (said.status.journal?.holders ?? 0)
+      ? id
+      : [];
+  });
+  return voters.quorum !== undefined && !voters.canChoose(without(voters.ids, lacking));
+}
+
+/** Whether a member is not ready only because of another problem of its own, or because it waits for other members. */
+function isEffect(
+  { reason, member }: Finding,
+  all: readonly Finding[],
+  members: readonly Member[],
+  voters: Voters,
+): boolean {
+  if (reason.code !== 'not-ready' || member === undefined) return false;
+  if (members.some(({ isPending }) => isPending)) return true;
+  const problems = all.filter(({ severity }) => severity !== 'info');
+  const causes = problems.filter((each) => each.reason.code !== 'not-ready');
+  if (causes.some((each) => isSame(each.member, member))) return true;
+  const lacksAcceptors = answering(member.role, members).some(
+    ({ id, said }) => id === member.id && failsCheck(said, 'acceptors'),
+  );
+  const isExplained = causes.length > 0 || problems.some((each) => each.member?.role === 'acceptor');
+  return lacksAcceptors && isExplained && !voters.canChoose(voters.voting);
+}

@@ -1,0 +1,177 @@
+/** Everything that can be wrong with a cluster, as data. `diagnose.ts` finds it, and `render.ts` puts it into words. */
+import { DEFAULT_TIMING } from '../../base/timing.ts';
+import type { RoleName } from '../endpoints.ts';
+import { UNHEARD_MS } from '../member.ts';
+import type { Who } from '../member.ts';
+
+/** How many acceptors can vote. `needed` is null where it matters which of them do. */
+export interface Votes {
+  readonly voting: number;
+  readonly acceptors: number;
+  readonly needed: number | null;
+}
+
+/** The answer to an operator's first question: can values be chosen, and if not, why? */
+export type Verdict =
+  | { readonly code: 'ok' }
+  | { readonly code: 'pending'; readonly members: readonly Who[] }
+  | { readonly code: 'no-answer' }
+  | { readonly code: 'no-access' }
+  | { readonly code: 'quorum-unknown' }
+  | { readonly code: 'too-few-asked'; readonly role: RoleName }
+  | { readonly code: 'dns-unreachable'; readonly role: RoleName; readonly error: string }
+  | { readonly code: 'clusters-differ'; readonly clusters: readonly (readonly [id: string, at: readonly string[]])[] }
+  | { readonly code: 'quorums-differ' }
+  | ({ readonly code: 'no-quorum' } & Votes)
+  | ({ readonly code: 'no-room' } & Votes)
+  | { readonly code: 'no-votes' }
+  | { readonly code: 'no-leaders' }
+  | { readonly code: 'no-elections' }
+  /** `error`: why the name of the role leads to no member. */
+  | { readonly code: 'no-proposer'; readonly error?: string }
+  /** `writable`: those of the `led` logs whose leaders have the session tables that learners send. */
+  | { readonly code: 'no-learner'; readonly led: number; readonly writable: number; readonly error?: string }
+  /** `holders`: the unreachable learners, which may have the values. `isCut`: there may be more logs. */
+  | {
+      readonly code: 'values-missing';
+      readonly logs: readonly string[];
+      readonly isCut: boolean;
+      readonly holders: readonly Who[];
+    }
+  | { readonly code: 'no-proposer-ready' }
+  | { readonly code: 'logs-refused'; readonly logs: readonly string[] };
+
+/** `why` is what a member said itself. It is shown, and never read. */
+export type Problem =
+  | { readonly code: 'duplicate-id'; readonly addresses: readonly string[] }
+  | { readonly code: 'unreachable'; readonly why: string }
+  | { readonly code: 'access-denied'; readonly why: string }
+  | { readonly code: 'disk-lost'; readonly why: string }
+  | { readonly code: 'disk-empty'; readonly why: string }
+  | { readonly code: 'disk-hangs'; readonly syncMs: number }
+  | { readonly code: 'disk-full' }
+  | { readonly code: 'journal-full'; readonly bytesMax: number }
+  | { readonly code: 'store-list-stopped' }
+  | { readonly code: 'log-stopped'; readonly logs: readonly string[]; readonly count: number; readonly why: string }
+  | {
+      readonly code: 'partition';
+      readonly peers: readonly Who[];
+      /** Of the messages that are lost, seen from the member. */
+      readonly direction: 'in' | 'out' | 'both';
+      /** Messages in the other direction are known to arrive. */
+      readonly isOneWay: boolean;
+    }
+  | { readonly code: 'cannot-write' }
+  | { readonly code: 'log-refused'; readonly logs: readonly string[] }
+  | { readonly code: 'store-full'; readonly log: string; readonly url: string }
+  | { readonly code: 'leader-lost'; readonly logs: readonly string[] }
+  | { readonly code: 'not-elected'; readonly logs: readonly string[] }
+  | { readonly code: 'log-unavailable'; readonly logs: readonly string[] }
+  | { readonly code: 'log-incomplete'; readonly logs: readonly string[] }
+  | { readonly code: 'log-stalled'; readonly logs: readonly string[] }
+  | { readonly code: 'store-unserved'; readonly why: string }
+  | { readonly code: 'slow-disk'; readonly syncMs: number }
+  | { readonly code: 'slow-link'; readonly peers: readonly Who[]; readonly roundTripMs: number }
+  | { readonly code: 'lag'; readonly slots: number; readonly log: string }
+  | { readonly code: 'lacks-quorum'; readonly phase: 1 | 2 }
+  | { readonly code: 'proposers-partitioned' }
+  | { readonly code: 'learners-partitioned' }
+  | { readonly code: 'few-holders' }
+  | { readonly code: 'not-ready'; readonly why: string }
+  | { readonly code: 'not-asked'; readonly role: RoleName }
+  | { readonly code: 'learner-unlisted'; readonly learner: number; readonly why: string }
+  | { readonly code: 'peers-unheard'; readonly peers: readonly Who[] }
+  | { readonly code: 'journal-filling' }
+  | { readonly code: 'versions-differ'; readonly versions: readonly string[] };
+
+export type Reason = Verdict | Problem;
+
+/** `info`: worth knowing, or only the effect of another finding. */
+export type Severity = 'error' | 'warning' | 'info';
+
+export interface Finding<R extends Reason = Problem> {
+  readonly reason: R;
+  readonly severity: Severity;
+  /** The one to look at, if one is to blame. */
+  readonly member?: Who | undefined;
+  /** How long it has lasted, if a member knows. */
+  readonly forMs?: number | undefined;
+}
+
+/** A learner lags if it lacks what was chosen this long ago. */
+export const LAG_MS = 3 * DEFAULT_TIMING.tickMs;
+
+interface Policy {
+  readonly severity: Severity;
+  /** It is named in the first line of `synodctl status`, which is then no plain OK. */
+  readonly isInSummary?: true;
+  /** A healthy cluster has it for a moment now and then. Whoever looks again and again shows it only after so long. */
+  readonly graceMs?: number;
+}
+
+const { tickMs } = DEFAULT_TIMING;
+
+/** Causes come before their effects. */
+export const POLICIES: Readonly<Record<Problem['code'], Policy>> = {
+  'duplicate-id': { severity: 'error' },
+  unreachable: { severity: 'error', isInSummary: true },
+  'access-denied': { severity: 'error', isInSummary: true },
+  'disk-lost': { severity: 'error', isInSummary: true },
+  'disk-empty': { severity: 'error', isInSummary: true },
+  'disk-hangs': { severity: 'error', isInSummary: true },
+  'disk-full': { severity: 'error', isInSummary: true },
+  'journal-full': { severity: 'error', isInSummary: true },
+  'store-list-stopped': { severity: 'error', isInSummary: true },
+  'log-unavailable': { severity: 'error', isInSummary: true, graceMs: 2 * tickMs },
+  'log-stopped': { severity: 'error', isInSummary: true },
+  // A member that hangs looks partitioned until the request to it has run out of time.
+  partition: { severity: 'error', graceMs: UNHEARD_MS },
+  'cannot-write': { severity: 'error', isInSummary: true },
+  'log-refused': { severity: 'error', isInSummary: true, graceMs: tickMs },
+  'store-full': { severity: 'error', graceMs: tickMs },
+  'log-incomplete': { severity: 'warning', isInSummary: true, graceMs: 2 * tickMs },
+  'log-stalled': { severity: 'warning' },
+  'store-unserved': { severity: 'warning', graceMs: 2 * tickMs },
+  'slow-disk': { severity: 'warning', graceMs: tickMs },
+  'slow-link': { severity: 'warning', graceMs: 2 * tickMs },
+  lag: { severity: 'warning' },
+  'learner-unlisted': { severity: 'warning' },
+  'few-holders': { severity: 'warning', isInSummary: true },
+  'not-ready': { severity: 'warning', isInSummary: true },
+  'leader-lost': { severity: 'error', graceMs: 1.5 * tickMs },
+  'not-elected': { severity: 'error', graceMs: 1.5 * tickMs },
+  'lacks-quorum': { severity: 'info', isInSummary: true },
+  'proposers-partitioned': { severity: 'info', isInSummary: true },
+  'learners-partitioned': { severity: 'info', isInSummary: true },
+  'not-asked': { severity: 'info', isInSummary: true },
+  'peers-unheard': { severity: 'info' },
+  'journal-filling': { severity: 'info' },
+  'versions-differ': { severity: 'info' },
+};
+
+export function finding(reason: Problem, member?: Who, forMs?: number): Finding {
+  return { reason, severity: POLICIES[reason.code].severity, member, forMs };
+}
+
+/** The word with which `synodctl status` begins. Scripts rely on these. */
+export const STATUS_WORDS = {
+  ok: 'OK',
+  pending: 'UNKNOWN',
+  'no-answer': 'UNKNOWN',
+  'no-access': 'UNKNOWN',
+  'quorum-unknown': 'UNKNOWN',
+  'too-few-asked': 'UNKNOWN',
+  'dns-unreachable': 'UNKNOWN',
+  'clusters-differ': 'CLUSTERS DIFFER',
+  'quorums-differ': 'QUORUMS DIFFER',
+  'no-quorum': 'NO QUORUM',
+  'no-votes': 'NO QUORUM',
+  'no-leaders': 'NO QUORUM',
+  'no-room': 'NO ROOM',
+  'no-elections': 'NO ELECTIONS',
+  'no-proposer': 'NO PROPOSER',
+  'no-learner': 'NO LEARNER',
+  'values-missing': 'VALUES MISSING',
+  'no-proposer-ready': 'NOT READY',
+  'logs-refused': 'LOGS REFUSED',
+} as const satisfies Record<Verdict['code'], string>;

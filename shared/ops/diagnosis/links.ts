@@ -1,0 +1,145 @@
+/** Who hears whom, and whom a partition or a delay is to be blamed on. */
+import { ROLES } from '../endpoints.ts';
+import { answering, isHeard, isSame, isUnreachable, linkOf, linksTo, ofRole, whoOf } from '../member.ts';
+import type { Member, Who } from '../member.ts';
+import { finding } from './findings.ts';
+import type { Finding } from './findings.ts';
+
+/** A link is slow if a round trip takes this long. */
+const SLOW_MS = 100;
+
+/** One direction between two members that talk to each other. */
+export interface Hearing {
+  readonly from: Who;
+  readonly to: Who;
+  /** `unknown`: `to` does not say. */
+  readonly state: 'heard' | 'slow' | 'unheard' | 'unknown';
+  readonly roundTripMs?: number | undefined;
+  /** Since the last message that arrived, if `unheard`. */
+  readonly forMs?: number | undefined;
+}
+
+/** Acceptors talk to one another only while one starts, or the configuration changes. */
+export function talk(from: Who, to: Who): boolean {
+  return !isSame(from, to) && (from.role !== 'acceptor' || to.role !== 'acceptor');
+}
+
+export function hearingsOf(members: readonly Member[]): Hearing[] {
+  return members.flatMap((from) => members.flatMap((to) => (talk(whoOf(from), whoOf(to)) ? hearingOf(from, to) : [])));
+}
+
+function linkAt({ said }: Member, { place, id }: Member) {
+  if (typeof said === 'string') return undefined;
+  const link = linkOf(said, place.role, id);
+  return link && { ...link, isHeard: isHeard(said, link) };
+}
+
+function hearingOf(speaker: Member, hearer: Member): Hearing {
+  const pair = { from: whoOf(speaker), to: whoOf(hearer) };
+  if (typeof hearer.said === 'string') return { ...pair, state: 'unknown' };
+  const back = linkAt(speaker, hearer);
+  // A learner keeps no record of proposers. If one gets its answers, the questions arrive.
+  const isAsked = pair.from.role === 'proposer' && pair.to.role === 'learner';
+  const link = isAsked ? back : linkAt(hearer, speaker);
+  // An acceptor lists only those that have a stream to it. One in another language may list nobody, and still answer.
+  const lacksStream = pair.to.role === 'acceptor' && back?.isHeard !== true && speaker.isPending !== true;
+  if (link === undefined) return { ...pair, state: lacksStream ? 'unheard' : 'unknown' };
+  if (!link.isHeard)
+    return isAsked ? { ...pair, state: 'unknown' } : { ...pair, state: 'unheard', forMs: link.heardMsAgo };
+  const us = link.roundTripUs ?? back?.roundTripUs;
+  // The last round trip says nothing of a link that has failed since.
+  if (us === undefined || back?.isHeard === false) return { ...pair, state: 'heard' };
+  return { ...pair, state: us >= SLOW_MS * 1_000 ? 'slow' : 'heard', roundTripMs: us / 1_000 };
+}
+
+/** `away`: members that are not heard for another reason. */
+export function linkFindings(all: readonly Hearing[], away: readonly Who[]): Finding[] {
+  const between = all.filter((hearing) => !away.some((member) => involves(hearing, member)));
+  const partitions = blame(between.filter(({ state }) => state === 'unheard')).map(({ member, peers, hearings }) => {
+    const inward = hearings.filter(({ to }) => isSame(to, member)).length;
+    const direction = inward === hearings.length ? 'in' : inward === 0 ? 'out' : 'both';
+    const isOneWay = hearings.every(({ from, to }) =>
+      all.some((back) => isSame(back.from, to) && isSame(back.to, from) && ['heard', 'slow'].includes(back.state)),
+    );
+    return finding({ code: 'partition', peers, direction, isOneWay }, member, lastHeard(hearings));
+  });
+  const delays = blame(between.filter(({ state }) => state === 'slow')).map(({ member, peers, hearings }) => {
+    const roundTripMs = Math.max(...hearings.map((each) => each.roundTripMs ?? 0));
+    return finding({ code: 'slow-link', peers, roundTripMs }, member);
+  });
+  return [...partitions, ...delays];
+}
+
+/** How long ago the last message arrived on any of these, if one tells. */
+export function lastHeard(hearings: readonly Hearing[]): number | undefined {
+  const times = hearings.flatMap(({ forMs }) => forMs ?? []);
+  return times.length === 0 ? undefined : Math.min(...times);
+}
+
+function involves({ from, to }: Hearing, member: Who): boolean {
+  return isSame(from, member) || isSame(to, member);
+}
+
+function distinct(all: readonly Who[]): Who[] {
+  return [...new Map(all.map((each) => [`${each.role} ${each.id}`, each])).values()];
+}
+
+/** Few members that explain all these: again and again the one that is part of most. Of two, the one that does not hear. */
+function blame(all: readonly Hearing[]): { member: Who; peers: Who[]; hearings: Hearing[] }[] {
+  const [most] = distinct([...all.map(({ to }) => to), ...all.map(({ from }) => from)])
+    .map((member) => ({ member, hearings: all.filter((each) => involves(each, member)) }))
+    .sort((a, b) => b.hearings.length - a.hearings.length);
+  if (most === undefined) return [];
+  const peers = distinct(most.hearings.map(({ from, to }) => (isSame(from, most.member) ? to : from)));
+  return [{ ...most, peers }, ...blame(all.filter((each) => !involves(each, most.member)))];
+}
+
+/** Links that fail and are in no hearing: those between acceptors, and those to members that were not asked. */
+export function otherLinkFindings(members: readonly Member[]): Finding[] {
+  return members.flatMap((member) => {
+    const { said } = member;
+    if (typeof said === 'string') return [];
+    const isCovered = (peer: Who): boolean =>
+      members.some(
+        (other) =>
+          isSame(whoOf(other), peer) &&
+          (typeof other.said === 'string' ? isUnreachable(other) : talk(peer, whoOf(member))),
+      );
+    const peers = ROLES.flatMap((role) =>
+      linksTo(role, said).flatMap((link) => (isHeard(said, link) ? [] : { role, id: link.id })),
+    ).filter((peer) => !isCovered(peer));
+    return peers.length === 0 ? [] : finding({ code: 'peers-unheard', peers }, whoOf(member));
+  });
+}
+
+/** Whether one member does not hear another of its role. Of two processes with the hearer's id, one that hears is enough. */
+function misses(role: Who['role'], members: readonly Member[], hearer: number, other: number): boolean {
+  const heard = answering(role, members).flatMap(({ id, said }) => {
+    const link = id === hearer ? linkOf(said, role, other) : undefined;
+    return link === undefined ? [] : isHeard(said, link);
+  });
+  return heard.length > 0 && !heard.includes(true);
+}
+
+export function areProposersPartitioned(members: readonly Member[]): boolean {
+  const ids = answering('proposer', members).map(({ id }) => id);
+  return ids.some((hearer) => ids.some((other) => misses('proposer', members, hearer, other)));
+}
+
+/** Whether too few learners hear each other for `trim.holders`, or none. They compare only if messages go both ways. */
+export function areLearnersPartitioned(members: readonly Member[]): boolean {
+  const learners = answering('learner', members);
+  const fails = (a: number, b: number): boolean => misses('learner', members, a, b);
+  const count = (some: readonly Member[]): number => new Set(some.map(({ id }) => id)).size;
+  const alone = count(
+    learners.filter(({ id, said }) =>
+      linksTo('learner', said).every((link) => fails(id, link.id) || fails(link.id, id)),
+    ),
+  );
+  const down = ofRole('learner', members).filter(
+    (each) => isUnreachable(each) && learners.every(({ id }) => fails(id, each.id)),
+  );
+  const running = learners.map(({ said }) => 1 + linksTo('learner', said).length - down.length);
+  const holders = answering('acceptor', members).map(({ said }) => said.status.journal?.holders ?? 0);
+  return count(learners) > 1 && alone > 0 && Math.max(count(learners), ...running) - alone < Math.max(2, ...holders);
+}

@@ -1,0 +1,128 @@
+/** Who leads each log, whether it goes on, and which learners lag. */
+import { isProbeLog } from '../../base/limits.ts';
+import { Leading } from '../../wire/gen/synod/v1/proposer.ts';
+import type { ProposerLog } from '../../wire/gen/synod/v1/proposer.ts';
+import { chosenOf, logRows } from '../log-rows.ts';
+import type { LogRow } from '../log-rows.ts';
+import { answering, isUnreachable, ofRole } from '../member.ts';
+import type { Member } from '../member.ts';
+import { finding, LAG_MS } from './findings.ts';
+import type { Finding } from './findings.ts';
+import type { Voters } from './voters.ts';
+
+export type LogState =
+  | 'led'
+  /** Nobody writes to it, so it needs no leader. */
+  | 'idle'
+  | 'fast-open'
+  /** Its leader has not answered yet. */
+  | 'pending'
+  /** A proposer lists it and no learner does: it may have ended. */
+  | 'unlearned'
+  /** Its leader hears no learner. That stops the log only while the leader lacks the session table. */
+  | 'no-learner'
+  | 'no-session-table'
+  | 'no-quorum'
+  | 'no-room'
+  | 'no-leader';
+
+export interface LogHealth {
+  readonly row: LogRow;
+  readonly state: LogState;
+  readonly leader: number | null;
+  /** The slots below are chosen. */
+  readonly chosen: number;
+}
+
+/** What earlier looks saw, by log. One look alone cannot tell lag from work in progress. */
+export interface Past {
+  readonly leaders: ReadonlyMap<string, number>;
+  /** As of `LAG_MS` ago. */
+  readonly chosen: ReadonlyMap<string, number>;
+}
+
+/** What a proposer says of a log. */
+type Claim = ProposerLog & { readonly id: number };
+
+/** A log that lacks a leader, and the proposer to look at. */
+interface Vacancy {
+  readonly code: 'leader-lost' | 'not-elected';
+  readonly id: number;
+}
+
+/** `logsMax`: beyond so many logs, a member's list may have ended. */
+export function examineLogs(
+  members: readonly Member[],
+  voters: Voters,
+  logsMax: number,
+  past: Past | undefined,
+): { logs: LogHealth[]; findings: Finding[] } {
+  const claims = new Map<string, Claim[]>();
+  for (const { id, said } of voters.proposers)
+    for (const claim of said.logs) claims.set(claim.log, [...(claims.get(claim.log) ?? []), { ...claim, id }]);
+  const vacancies = new Map<number, Vacancy & { readonly logs: string[] }>();
+  const rows = logRows(members).slice(0, logsMax);
+  const logs = rows
+    .filter(({ log }) => !isProbeLog(log))
+    .map((row): LogHealth => {
+      const own = claims.get(row.log) ?? [];
+      const { vacancy, ...lead } = leadOf(row, own, members, past?.leaders.get(row.log));
+      if (vacancy !== undefined)
+        vacancies.set(vacancy.id, { ...vacancy, logs: [...(vacancies.get(vacancy.id)?.logs ?? []), row.log] });
+      const health = { row, ...lead, chosen: chosenOf(row) };
+      return { ...health, state: obstacleOf(health, own, members, voters) ?? lead.state };
+    });
+  const leaderless = [...vacancies.values()].map(({ id, ...reason }) => finding(reason, { role: 'proposer', id }));
+  return { logs, findings: [...leaderless, ...(past === undefined ? [] : lagFindings(logs, members, past))] };
+}
+
+function leadOf(
+  row: LogRow,
+  claims: readonly Claim[],
+  members: readonly Member[],
+  before: number | undefined,
+): Pick<LogHealth, 'state' | 'leader'> & { readonly vacancy?: Vacancy } {
+  const named = row.state === 'led' ? row.leader : null;
+  const last = ofRole('proposer', members).find(({ id }) => id === (named ?? before));
+  if (last?.isPending === true) return { state: 'pending', leader: last.id };
+  // Acceptors go on naming a leader that is gone, so they are believed only if it cannot be asked.
+  const isAsked = last !== undefined && last.absent !== 'not asked';
+  if (named !== null && (!isAsked || claims.some(({ leading }) => leading === Leading.LEADING_LEADS)))
+    return { state: 'led', leader: named };
+  if (last !== undefined && isUnreachable(last))
+    return { state: 'no-leader', leader: null, vacancy: { code: 'leader-lost', id: last.id } };
+  const candidate = claims.find(({ leading, queued }) => leading === Leading.LEADING_CANDIDATE || queued > 0);
+  if (candidate !== undefined)
+    return { state: 'no-leader', leader: null, vacancy: { code: 'not-elected', id: candidate.id } };
+  return { state: row.state === 'fast-open' ? 'fast-open' : 'idle', leader: null };
+}
+
+/** Why a log does not go on, whatever its leader says. */
+function obstacleOf(
+  { row, state, leader: id, chosen }: LogHealth,
+  claims: readonly Claim[],
+  members: readonly Member[],
+  voters: Voters,
+): LogState | undefined {
+  if (voters.quorum === undefined || ofRole('acceptor', members).some(({ isPending }) => isPending)) return undefined;
+  const leader = voters.proposers.find((each) => each.id === id);
+  if (leader !== undefined && !voters.canChoose(leader.voting)) return 'no-quorum';
+  if (voters.lacksRoom(row.log, leader?.voting)) return 'no-room';
+  if (leader?.lacksLearner === true)
+    return claims.some((claim) => claim.id === id && claim.lacksTable) ? 'no-session-table' : 'no-learner';
+  const isUnknownToLearners = answering('learner', members).length > 0 && Object.keys(row.applied).length === 0;
+  return state === 'led' && chosen > 0 && isUnknownToLearners ? 'unlearned' : undefined;
+}
+
+function lagFindings(logs: readonly LogHealth[], members: readonly Member[], past: Past): Finding[] {
+  return answering('learner', members).flatMap(({ id }) => {
+    const late = logs
+      // A log that no learner has may have ended.
+      .filter(({ row }) => (row.applied[id] ?? Infinity) < (past.chosen.get(row.log) ?? 0))
+      .map(({ row, chosen }) => ({ log: row.log, slots: chosen - (row.applied[id] ?? 0) }))
+      .sort((a, b) => b.slots - a.slots);
+    if (late[0] === undefined) return [];
+    const slots = late.reduce((sum, each) => sum + each.slots, 0);
+    return finding({ code: 'lag', slots, log: late[0].log }, { role: 'learner', id }, LAG_MS);
+  });
+}

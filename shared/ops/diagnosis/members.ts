@@ -1,0 +1,85 @@
+/** What is wrong with a single member, by its own word or because it does not answer. */
+import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { storeLog } from '../../kv/log.ts';
+import { STORES_LOG } from '../../machine/machines.ts';
+import { isRefusal } from '../../membership/refusals.ts';
+import { heardBy, isReady, isUnreachable } from '../member.ts';
+import type { Member, Said, SaidBy } from '../member.ts';
+import type { Problem } from './findings.ts';
+import { unservedBy } from './verdict.ts';
+import { refusedLogs } from './voters.ts';
+import type { Voters } from './voters.ts';
+
+/** A disk is slow if a sync takes this long. */
+const SLOW_SYNC_MS = 100;
+/** Of `journal.bytes.max`. */
+export const NEARLY_FULL = 0.8;
+
+export function* problemsOf(member: Member, voters: Voters): Generator<Problem> {
+  const { said, spare, deniesCaller } = member;
+  if (typeof said === 'string') {
+    if (isUnreachable(member)) yield { code: deniesCaller === true ? 'access-denied' : 'unreachable', why: said };
+    return;
+  }
+  if (said.role === 'acceptor') {
+    const why = whyNotReady(said);
+    if (spare === 'lost') return yield { code: 'disk-lost', why };
+    if (isRefusal(said.status.refusal, 'empty-disk', 'all-disks-empty')) return yield { code: 'disk-empty', why };
+    yield* ofAcceptor(said);
+  } else {
+    yield* said.role === 'learner' ? ofLearner(said) : ofProposer(said);
+    const heard = heardBy(said, 'acceptor');
+    const proposer = voters.proposers.find((each) => each.said === said);
+    // With a flexible quorum, it may have enough acceptors to go on, but too few to be elected or to read.
+    if (voters.canChoose(heard) && !voters.canElect(heard)) yield { code: 'lacks-quorum', phase: 1 };
+    else if (proposer !== undefined && voters.canChoose(voters.up) && !voters.canChoose(proposer.reached))
+      yield { code: 'lacks-quorum', phase: 2 };
+  }
+  if (!isReady(said)) yield { code: 'not-ready', why: whyNotReady(said) };
+}
+
+/** In its own words; empty if it is ready. */
+export function whyNotReady(said: Said): string {
+  const { notReady = [], failedChecks = [] } = said.status.process ?? {};
+  if (said.role !== 'acceptor' || said.status.speaks) return notReady.join('; ');
+  // That check says the same again, cut short.
+  return [said.status.silentBecause, ...notReady.filter((_, at) => failedChecks[at] !== 'member')].join('; ');
+}
+
+function* ofAcceptor(said: SaidBy<'acceptor'>): Generator<Problem> {
+  const { journal, speaks, links } = said.status;
+  for (const { id, doubt } of links)
+    if (doubt !== undefined) yield { code: 'learner-unlisted', learner: id, why: doubt };
+  if (journal === undefined) return;
+  const { hasRoom, bytes, bytesMax, syncUs = 0 } = journal;
+  // A journal without room that may still grow has found no place to do so.
+  if (!hasRoom) yield bytes >= bytesMax ? { code: 'journal-full', bytesMax } : { code: 'disk-full' };
+  else if (bytesMax > 0 && bytes >= NEARLY_FULL * bytesMax) yield { code: 'journal-filling' };
+  const logs = refusedLogs(said);
+  if (logs.length > 0) yield { code: 'log-refused', logs };
+  const syncMs = syncUs / 1_000;
+  if (!speaks && syncMs >= DEFAULT_TIMING.tickMs) yield { code: 'disk-hangs', syncMs };
+  else if (syncMs >= SLOW_SYNC_MS) yield { code: 'slow-disk', syncMs };
+}
+
+function* ofProposer({ logs: all }: SaidBy<'proposer'>): Generator<Problem> {
+  const stopped = all.filter((each) => each.stopped !== '');
+  const logs = stopped.map(({ log }) => log);
+  if (stopped[0] !== undefined) yield { code: 'log-stopped', logs, count: logs.length, why: stopped[0].stopped };
+}
+
+function* ofLearner(said: SaidBy<'learner'>): Generator<Problem> {
+  const { stopped, stoppedLogs, lost, stalled, stores, lacksProposer } = said.status;
+  const logs = stopped.map(({ log }) => log);
+  // Without the list it serves only the default store, however healthy the logs of the others are.
+  if ([...lost, ...logs].includes(STORES_LOG)) yield { code: 'store-list-stopped' };
+  if (stopped[0] !== undefined) yield { code: 'log-stopped', logs, count: stoppedLogs, why: stopped[0].reason };
+  const incomplete = [...new Set(unservedBy(said))].filter((log) => !logs.includes(log));
+  if (incomplete.length > 0) yield { code: 'log-incomplete', logs: incomplete };
+  if (stalled.length > 0) yield { code: 'log-stalled', logs: stalled };
+  if (lacksProposer) yield { code: 'cannot-write' };
+  const full = stores.find(({ isFull }) => isFull);
+  if (full !== undefined) yield { code: 'store-full', log: storeLog(full.number), url: full.url };
+  const failed = stores.find(({ failure }) => failure !== '');
+  if (failed !== undefined) yield { code: 'store-unserved', why: failed.failure };
+}

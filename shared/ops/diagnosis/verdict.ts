@@ -1,0 +1,170 @@
+/** Whether the cluster can choose values now. The first obstacle on the way of a proposal is the verdict. */
+import { isProbeLog, LIMITS } from '../../base/limits.ts';
+import { NoAnswer } from '../../host/discovery/directory.ts';
+import { isAnotherHeard, unknownAcceptors } from '../configured.ts';
+import type { RoleName } from '../endpoints.ts';
+import { answering, failsCheck, heardBy, isReady, isUnreachable, ofRole, whoOf } from '../member.ts';
+import type { Member, Said, SaidBy } from '../member.ts';
+import type { Verdict } from './findings.ts';
+import { refusedLogs, without } from './voters.ts';
+import type { Proposer, Voters } from './voters.ts';
+
+/** `canDecide` is null if the members that answer do not tell. */
+type Judgment = readonly [canDecide: boolean | null, verdict: Verdict];
+
+/** `notFound`: why the name of a role led to no member. */
+export function judge(members: readonly Member[], voters: Voters, notFound: ReadonlyMap<RoleName, Error>): Judgment {
+  const basis = basisOf(members, voters);
+  if (basis !== undefined) return basis;
+  const judgment = choosing(members, voters) ?? electing(members, voters) ?? serving(members, voters);
+  const [canDecide, { code }] = judgment;
+  const lacking = code === 'no-proposer' ? 'proposer' : code === 'no-learner' ? 'learner' : undefined;
+  if (lacking !== undefined && isAnotherHeard(lacking, members)) return tooFewAsked(lacking);
+  // Acceptors that nobody has asked or heard were counted as voters, so a "yes" may be wrong.
+  if (canDecide !== false && unknownAcceptors(members).length > 0) return tooFewAsked('acceptor');
+  return (canDecide === true ? lookedForInVain(members, notFound) : undefined) ?? judgment;
+}
+
+/** The answers must be there, and be of one cluster with one quorum system. */
+function basisOf(members: readonly Member[], voters: Voters): Judgment | undefined {
+  const pending = members.filter(({ isPending }) => isPending).map(whoOf);
+  if (pending.length > 0) return [null, { code: 'pending', members: pending }];
+  if (members.every(({ said }) => typeof said === 'string'))
+    return [null, { code: members.some(({ deniesCaller }) => deniesCaller) ? 'no-access' : 'no-answer' }];
+  const clusters = new Map<string, string[]>();
+  for (const { place, said } of members) {
+    const cluster = typeof said === 'string' ? '' : (said.status.header?.cluster ?? '');
+    if (cluster !== '') clusters.set(cluster, [...(clusters.get(cluster) ?? []), place.address]);
+  }
+  if (clusters.size > 1) return [voters.hasWorkingSide && null, { code: 'clusters-differ', clusters: [...clusters] }];
+  if (voters.settings.length > 1) return [voters.hasWorkingSide && null, { code: 'quorums-differ' }];
+  return voters.quorum === undefined ? [null, { code: 'quorum-unknown' }] : undefined;
+}
+
+/** Phase 2: a proposer must reach a quorum that has room. */
+function choosing(members: readonly Member[], voters: Voters): Judgment | undefined {
+  const { up, full, proposers } = voters;
+  const isCutOff = proposers.length > 0 && connected(voters).length === 0;
+  const areAll = areAllProposersAsked(members);
+  if (!voters.canChoose(up) || (isCutOff && areAll)) return [false, { code: 'no-quorum', ...voters.votes }];
+  if (full.length > 0 && !voters.canChoose(areAll ? voters.voting : without(up, full)))
+    return [false, { code: 'no-room', ...voters.votes }];
+  if (noneIs('proposer', members, () => true)) return [false, { code: 'no-proposer' }];
+  return isCutOff ? tooFewAsked('proposer') : undefined;
+}
+
+/** Phase 1: with a flexible quorum, a log that has a leader may go on while nobody can be elected. */
+function electing(members: readonly Member[], voters: Voters): Judgment | undefined {
+  const isReached = !areAllProposersAsked(members) || voters.proposers.some(({ reached }) => voters.canElect(reached));
+  if (voters.canElect(voters.up) && isReached) return undefined;
+  if (answering('proposer', members).every(({ said }) => said.status.led === 0)) return [false, { code: 'no-leaders' }];
+  // No learner can hear a phase-1 quorum now, but one that runs still sends session tables.
+  const unlearned = withoutLearner(voters);
+  return unlearned[0] !== true && noneIs('learner', members, () => true) ? unlearned : [true, { code: 'no-elections' }];
+}
+
+/** Enough acceptors can vote. What is left to go wrong is with proposers, learners and single logs. */
+function serving(members: readonly Member[], voters: Voters): Judgment {
+  const areAll = areAllProposersAsked(members);
+  // Heartbeats may get through while votes do not. A proposer finds that out with its probes.
+  if (noneIs('proposer', members, (said) => !failsCheck(said, 'acceptors')))
+    return areAll ? [false, { code: 'no-votes' }] : tooFewAsked('proposer');
+  // A learner that is not ready, because its disk is full for example, still gives what it has.
+  if (noneIs('learner', members, (said) => voters.canElect(heardBy(said, 'acceptor')))) return withoutLearner(voters);
+  const isNoneReady = noneIs('proposer', members, isReady);
+  const missing = missingValues(members);
+  if (missing !== undefined) return [isNoneReady ? null : true, missing];
+  // Each of the checks before may have been passed by another proposer.
+  if (isNoneReady || (areAll && !connected(voters).some((each) => hasCurrentLearner(each, members))))
+    return [null, { code: 'no-proposer-ready' }];
+  const logs = [...new Set(members.flatMap(({ said }) => refusedLogs(said)))].filter((log) => voters.lacksRoom(log));
+  return [true, logs.length > 0 ? { code: 'logs-refused', logs: logs.sort() } : { code: 'ok' }];
+}
+
+/** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
+function lookedForInVain(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Judgment | undefined {
+  for (const role of ['proposer', 'learner'] as const) {
+    const failure = notFound.get(role);
+    if (failure === undefined || ofRole(role, members).length > 0) continue;
+    const error = failure.message;
+    if (failure.cause instanceof NoAnswer) return [null, { code: 'dns-unreachable', role, error }];
+    if (role === 'proposer') return [false, { code: 'no-proposer', error }];
+    return [null, { code: 'no-learner', led: 0, writable: 0, error }];
+  }
+  return undefined;
+}
+
+/** A leader takes values only with the session table of its log, which a learner sends. */
+function withoutLearner(voters: Voters): Judgment {
+  let [led, writable] = [0, 0];
+  for (const { said } of connected(voters)) {
+    led += said.status.led;
+    writable += said.status.ledWithTable ?? 0;
+  }
+  return [writable > 0, { code: 'no-learner', led, writable }];
+}
+
+/** The logs that no learner that answers can serve, because it lacks what acceptors have dropped. */
+export function missingValues(members: readonly Member[]): Extract<Verdict, { code: 'values-missing' }> | undefined {
+  const answers = answering('learner', members).map(({ said }) => said);
+  const away = ofRole('learner', members).filter(({ said }) => typeof said === 'string');
+  const heard = answers.flatMap((said) => heardBy(said, 'learner'));
+  // It runs, and may have them.
+  if (away.some(({ id, absent }) => absent === 'not asked' || heard.includes(id))) return undefined;
+  const statuses = answers.map(({ status }) => status);
+  const lost = new Set(away.length > 0 ? [] : statuses.flatMap((each) => each.lost));
+  // A learner that has only stopped a log may have all of it, unless another one has found that it cannot give it.
+  const logs = common(
+    statuses.map((status) => [
+      ...status.lost,
+      ...status.lacking,
+      ...status.stopped.map(({ log }) => log).filter((log) => lost.has(log)),
+    ]),
+  ).filter((log) => !isProbeLog(log));
+  if (logs.length === 0) return undefined;
+  const isCut = statuses.some((each) => Math.max(each.lost.length, each.lacking.length) >= LIMITS.statusLogsMax);
+  return { code: 'values-missing', logs, isCut, holders: away.map(whoOf) };
+}
+
+/** Each list of a status is cut off by itself, so `lost` may name logs that `lacking` leaves out. */
+export function unservedBy({ status }: SaidBy<'learner'>): string[] {
+  return [...status.lost, ...status.lacking, ...status.stopped.map(({ log }) => log)];
+}
+
+/** What is in every list. */
+export function common(lists: readonly (readonly string[])[]): string[] {
+  const [first = [], ...rest] = lists.map((list) => new Set(list));
+  return [...first].filter((each) => rest.every((set) => set.has(each)));
+}
+
+/** A learner that hears no acceptor may have no session table that is recent enough. */
+function hasCurrentLearner({ said, lacksLearner }: Proposer, members: readonly Member[]): boolean {
+  const heard = heardBy(said, 'learner');
+  const deaf = answering('learner', members).filter((each) => heardBy(each.said, 'acceptor').length === 0);
+  return heard.length === 0 ? !lacksLearner : heard.some((id) => !deaf.some((each) => each.id === id));
+}
+
+function connected(voters: Voters): Proposer[] {
+  return voters.proposers.filter(({ reached }) => voters.canChoose(reached));
+}
+
+/** Whether the role was asked for, and each of its members is unreachable or fails the test. */
+function noneIs(role: RoleName, members: readonly Member[], test: (said: Said) => boolean): boolean {
+  const all = ofRole(role, members);
+  return (
+    all.length > 0 && all.every((each) => (typeof each.said === 'string' ? isUnreachable(each) : !test(each.said)))
+  );
+}
+
+/** Whether a proposer answers, and no other one is known to run without having been asked. */
+function areAllProposersAsked(members: readonly Member[]): boolean {
+  return (
+    answering('proposer', members).length > 0 &&
+    ofRole('proposer', members).every(({ absent }) => absent !== 'not asked') &&
+    !isAnotherHeard('proposer', members)
+  );
+}
+
+function tooFewAsked(role: RoleName): Judgment {
+  return [null, { code: 'too-few-asked', role }];
+}
