@@ -5,17 +5,22 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { readPortBase } from '../../shared/client/addresses.ts';
-import { SynodError } from '../../shared/base/errors.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { readConfigurations } from '../../shared/journal/state-files.ts';
 import { readStamp } from '../../shared/journal/stamp.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
 import { readFolder } from '../../shared/process/disk.ts';
-import { clusterIdIn } from './folder.ts';
+import { keptIn } from './folder.ts';
 import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
 import type { Member } from './layout.ts';
+import { decidersOf } from './ready.ts';
+import type { Launcher } from './launcher.ts';
+import type { RoleProcess } from './role-process.ts';
 import { shellText } from '../../shared/ops/text.ts';
 
 export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [], elsewhere: [] };
@@ -36,7 +41,7 @@ export interface OnDisk {
 export async function acceptorsIn(data: string, first: number, portBase: number): Promise<OnDisk> {
   const names = await readdir(data);
   const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
-  const cluster = clusterIdIn(data);
+  const cluster = keptIn(data)?.cluster;
   const known = await Promise.all(
     folders.map((id) => knownIn(join(data, `acceptor-${id}`), cluster).catch(() => undefined)),
   );
@@ -69,7 +74,7 @@ async function knownIn(
   return stamp?.cluster === cluster ? { newest, disk: stamp.disk } : undefined;
 }
 
-/** Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it would run on as a spare. */
+/** Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it would run on as a standby. */
 export function isLeaving({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
   return role === 'acceptor' && id > first && !members.includes(id) && !existsSync(data);
 }
@@ -81,7 +86,7 @@ export function addressLines({ later, elsewhere }: OnDisk, first: number, portBa
     if ((acceptor <= first && !isPinned) || address === grpc) return [];
     const member = `acceptor ${acceptor} is a member at ${address}`;
     if (acceptor <= first && elsewhere.includes(acceptor))
-      return `${member}, and is not run here. The one at ${grpc} is a spare.`;
+      return `${member}, and is not run here. The one at ${grpc} is a standby.`;
     return elsewhere.includes(acceptor)
       ? `${member}, and is not run here. If it should be, start with the --port-base that gave it that address.`
       : `${member}, but its folder is in ${data}, so it is started at ${grpc}, where nobody calls it.`;
@@ -106,7 +111,7 @@ export function checkPortBase({ later, elsewhere }: OnDisk, first: number, portB
   }
 }
 
-export interface Advice {
+interface Advice {
   readonly data: string;
   readonly portBase: number;
   /** The number of acceptors that the cluster began with. */
@@ -116,7 +121,7 @@ export interface Advice {
 }
 
 /** What a person is told of an acceptor that runs and is no member. */
-export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, advice: Advice): string {
+function standbyLine({ id, data: folder = '' }: Member, isLost: boolean, advice: Advice): string {
   const { data, portBase, first, replaceAfter } = advice;
   const flags =
     (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`) +
@@ -124,7 +129,7 @@ export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, ad
   const command = (verb: string): string => `npx synodctl acceptor ${verb} ${id}${flags}`;
   if (!isLost)
     return (
-      `acceptor ${id} runs as a spare: it is no member. To make it one: ${command('add')}` +
+      `acceptor ${id} runs as a standby: it is no member. To make it one: ${command('add')}` +
       (id > first
         ? `\nTo stop it instead, delete ${folder}. If it was removed, keep that folder until the change is done.`
         : '')
@@ -136,4 +141,99 @@ export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, ad
       ? `To copy their data to it and make it a member again: ${command('replace')}`
       : `After ${replaceAfter}, they make it a member again and copy their data to it, once proposers and learners reach it, unless this disk was replaced before.`)
   );
+}
+
+export interface FollowerOptions extends Advice {
+  readonly launcher: Launcher<RoleProcess>;
+  readonly startAcceptor: (id: number) => Promise<unknown>;
+  readonly say: (line: string) => void;
+}
+
+/** Starts and stops further acceptors as their data directories come and go, and tells people about standbys. */
+export class AcceptorFollower {
+  readonly #options: FollowerOptions;
+  /** The last line on each subject. One that is the same is not said again. */
+  readonly #said = new Map<string, string>();
+  /** Of each acceptor, its pid and the configuration when it was last found ready. Only with one of them can it become a standby. */
+  readonly #readyAt = new Map<number, string>();
+  #isFollowing = false;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+  }
+
+  get isFollowing(): boolean {
+    return this.#isFollowing;
+  }
+
+  /** Tells the launcher who decides now. Resolves with the ids of the acceptors that should run. */
+  async read(): Promise<readonly number[]> {
+    const { data, first, portBase, launcher } = this.#options;
+    const onDisk = await acceptorsIn(data, first, portBase);
+    const { later, ids, elsewhere } = onDisk;
+    for (const line of addressLines(onDisk, first, portBase, data)) this.#sayOnce(line, line);
+    if (later !== undefined) launcher.deciders = { ...decidersOf(idsOf(later), later.quorum), elsewhere };
+    return ids;
+  }
+
+  /** Until the cluster stops. Never rejects. */
+  async follow(): Promise<void> {
+    if (this.#isFollowing) return;
+    this.#isFollowing = true;
+    const { launcher } = this.#options;
+    for (;;) {
+      await sleep(DEFAULT_TIMING.roundMs, undefined, { ref: false });
+      if (launcher.isStopping) return;
+      try {
+        await this.#startAndStop();
+        this.#said.delete('folders');
+      } catch (error) {
+        this.#sayOnce('folders', `The acceptors' folders cannot be read: ${messageOf(error)}. The cluster goes on.`);
+      }
+      for (const each of launcher.ofRole('acceptor')) await this.#tell(each);
+    }
+  }
+
+  async #startAndStop(): Promise<void> {
+    const { first, launcher, startAcceptor, say } = this.#options;
+    const wanted = (await this.read()).filter((id) => id > first);
+    const { ids: members, elsewhere = [] } = launcher.deciders;
+    const running = launcher.ofRole('acceptor').filter(({ member }) => member.id > first);
+    for (const each of running) {
+      const { id } = each.member;
+      // The configuration that was read last counts, also if no folder can be read now.
+      const isLeft = !wanted.includes(id) && !members.includes(id);
+      if (!isLeft && !elsewhere.includes(id)) continue;
+      await launcher.remove(each);
+      this.#said.delete(each.name);
+      if (isLeft) say(`${each.name} is stopped: it is no member, and its folder is gone.`);
+    }
+    for (const id of wanted.filter((each) => !running.some(({ member }) => member.id === each)))
+      await startAcceptor(id).then(
+        () => this.#said.delete(`start of ${id}`),
+        (error: unknown) =>
+          this.#sayOnce(`start of ${id}`, `acceptor ${id} cannot be started, and is tried again: ${messageOf(error)}`),
+      );
+  }
+
+  /** Says that an acceptor has become a standby, or a member. */
+  async #tell(each: RoleProcess): Promise<void> {
+    const { member, name } = each;
+    const { ids, elsewhere = [] } = this.#options.launcher.deciders;
+    const state = `${String(each.pid)} ${ids.join()}`;
+    if (this.#readyAt.get(member.id) === state) return;
+    if ((await each.whyNotReady()) === undefined) {
+      this.#readyAt.set(member.id, state);
+      if (this.#said.delete(name))
+        this.#options.say(`${name} is a member now. synodctl status shows whether it is still copying.`);
+    }
+    // If the member with this id runs elsewhere, `addressLines` has said so.
+    else if (each.standby !== undefined && !elsewhere.includes(member.id))
+      this.#sayOnce(name, standbyLine(member, each.standby.isLost, this.#options));
+  }
+
+  #sayOnce(subject: string, line: string): void {
+    if (this.#said.get(subject) !== line) this.#options.say(line);
+    this.#said.set(subject, line);
+  }
 }

@@ -1,7 +1,5 @@
 /** The console of `npm start`. It is a process of its own, and the cluster goes on whatever happens to it. */
-import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { closeSync, fstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { FromConsole, FromSupervisor, Hurt, Order } from '../console/supervisor.ts';
@@ -10,9 +8,10 @@ import type { TlsFiles } from '../../shared/client/index.ts';
 import { CONSOLE_PORT, HOST } from '../../shared/client/local-ports.ts';
 import { realClock, within } from '../../shared/process/clock.ts';
 import { tlsVariables } from './certificates.ts';
+import { startChild } from './child.ts';
+import type { Child, End } from './child.ts';
 import { isFree } from './layout.ts';
 import type { Role } from './layout.ts';
-import { lastWords, openLog } from './role-process.ts';
 
 /** What the console needs of a `Cluster`. */
 interface Supervised {
@@ -85,17 +84,12 @@ export class LocalConsole {
     const port = (await isFree(usual)) ? usual : 0;
     if (this.#isStopping) return undefined;
     if (port === 0) this.#options.say(`Port ${usual} is in use, so the console takes another one.`);
-    const { child, logBegin } = this.#spawn(cluster, port);
+    const { process: child, ended } = this.#spawn(cluster, port);
     this.#child = child;
-    this.#ended = new Promise<string>((resolve) => {
-      child.on('error', (error) => resolve(`could not be run (${error.message})`));
-      child.on('exit', (code, signal) =>
-        resolve(signal === null ? `ended with code ${String(code)}` : `was ended by ${signal}`),
-      );
-    }).then((how) => this.#onEnd(how, logBegin));
+    this.#ended = ended.then((end) => this.#onEnd(end));
     return new Promise((resolve) => {
       void this.#ended.then(() => resolve(undefined));
-      child.on('message', (message: FromConsole) => {
+      child?.on('message', (message: FromConsole) => {
         if ('url' in message) resolve(message.url);
         // With a callback, an answer to a console that is gone is no error.
         else
@@ -106,7 +100,7 @@ export class LocalConsole {
     });
   }
 
-  #spawn({ tls, portBase }: Supervised, port: number): { child: ChildProcess; logBegin: number } {
+  #spawn({ tls, portBase }: Supervised, port: number): Child {
     const rights = `write,operate${this.#options.faults ? ',faults' : ''}`;
     const flags = ['--listen', `${HOST}:${port}`, '--port-base', String(portBase), '--allow', rights];
     const env = {
@@ -114,21 +108,9 @@ export class LocalConsole {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
       // Without TLS, it finds the secret as synodctl does.
       ...(tls === undefined ? {} : tlsVariables(tls as Required<TlsFiles>)),
-      SYNOD_SUPERVISED: '1',
     };
-    const log = openLog(this.#logFile);
-    try {
-      const logBegin = log === undefined ? 0 : fstatSync(log).size;
-      // As with the roles: the pipe ends it with this process, and Ctrl-C does not reach it.
-      const child = spawn(process.execPath, [this.#options.main ?? MAIN, ...flags], {
-        stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'],
-        detached: true,
-        env,
-      });
-      return { child, logBegin };
-    } finally {
-      if (log !== undefined) closeSync(log);
-    }
+    const given = [this.#options.main ?? MAIN, ...flags];
+    return startChild({ command: process.execPath, arguments: given, env, logFile: this.#logFile, hasChannel: true });
   }
 
   async #obey(members: HurtMembers, order: Order | undefined): Promise<Omit<FromSupervisor, 'call'>> {
@@ -148,9 +130,9 @@ export class LocalConsole {
     }
   }
 
-  async #onEnd(how: string, logBegin: number): Promise<void> {
+  async #onEnd({ how, said: last }: End): Promise<void> {
     if (this.#isStopping) return;
-    const said = lastWords(this.#logFile, logBegin).replaceAll('\n', ' ').slice(0, 500);
+    const said = last.replaceAll('\n', ' ').slice(0, 500);
     this.#options.say(
       `The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`,
     );

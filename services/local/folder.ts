@@ -4,21 +4,22 @@
  *   cluster.json     the cluster's id and what must not change with it
  *   secret           what its members show one another
  *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
- *   supervisor.lock  the pid of the supervisor that runs, its start, the port base of its cluster, and the folder's inode
+ *   supervisor.lock  the pid of that supervisor, the port base of its cluster and its pid namespace, for people
  *   never-ready      the record of init; there until the cluster is first ready
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { z } from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { NEW_LEARNERS, START_WITH, USUAL } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/process/clock.ts';
 import {
-  holdsData,
   inodeOf,
   isThere,
   makeFolder,
@@ -28,14 +29,15 @@ import {
   replaceFile,
 } from '../../shared/process/files.ts';
 import { diskErrorText } from '../../shared/process/disk-error.ts';
-import { HeldError, lockFolder } from '../../shared/process/folder-lock.ts';
+import { HeldError, lockFolder, requireUnlocked } from '../../shared/process/folder-lock.ts';
 import { isSecret } from '../../shared/rpc/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { initRecord } from '../../shared/ops/init.ts';
 import type { InitRecord } from '../../shared/ops/init.ts';
 import { shellText } from '../../shared/ops/text.ts';
+import type { ClusterRecord } from './launcher.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts';
-import type { Member, Shape } from './layout.ts';
+import type { Shape } from './layout.ts';
 
 /** It marks the new cluster, not the old one, so that a lost file errs on the safe side. */
 const NEVER_READY = 'never-ready';
@@ -43,11 +45,17 @@ const NEVER_READY = 'never-ready';
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
 
-export interface ClaimedFolder {
-  /** The cluster id, generated with the folder. */
-  readonly cluster: string;
-  /** Generated when the cluster first starts. */
-  readonly secret: string;
+const KEPT = z.object({
+  format: z.literal(1),
+  cluster: z.string(),
+  acceptors: z.number(),
+  quorum: z.string().optional(),
+  /** Of the first start. A start may ask for another number. */
+  learners: z.int().positive().optional(),
+});
+type Kept = z.output<typeof KEPT>;
+
+export interface ClaimedFolder extends ClusterRecord {
   readonly logs: string;
   /** Releases the folder for other supervisors. */
   readonly release: () => Promise<void>;
@@ -82,13 +90,13 @@ async function claimOnce(folder: string, shape: Shape, portBase: number): Promis
 
 async function takeFolder(
   folder: string,
-  kept: Omit<Kept, 'cluster'>,
+  kept: Omit<Kept, 'format' | 'cluster'>,
   known: string | undefined,
   portBase: number,
 ): Promise<ClaimedFolder> {
   makeFolder(folder);
   // Checked first: the note names the pid.
-  refuseRunning(folder);
+  await refuseRunning(folder);
   const lock = await lockFolder(folder);
   try {
     const cluster = known ?? newId();
@@ -98,16 +106,25 @@ async function takeFolder(
       replaceFile(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
     }
     const secret = secretOf(folder);
-    const removeNote = noteOwner(folder, portBase);
+    replaceFile(noteIn(folder), `${process.pid} ${portBase} ${pidSpace()}\n`);
     const release = async (): Promise<void> => {
       try {
-        removeNote();
+        removeFile(noteIn(folder));
       } finally {
         await lock.release();
       }
     };
-    // It is made with the first log, and the roles also run without it.
-    return { cluster, secret, logs: join(folder, 'logs'), release };
+    return {
+      cluster,
+      secret,
+      hasRun: hasRun(folder),
+      readInit: () => initRecordIn(folder, cluster),
+      saveInit: (record) => replaceFile(join(folder, NEVER_READY), `${JSON.stringify(record)}\n`),
+      noteRun: () => noteRun(folder),
+      // It is made with the first log, and the roles also run without it.
+      logs: join(folder, 'logs'),
+      release,
+    };
   } catch (error) {
     await lock.release();
     throw error;
@@ -124,13 +141,20 @@ function secretOf(folder: string): string {
   return secret;
 }
 
-/** Throws FAILED_PRECONDITION, with advice, if the folder's cluster is running. */
-export function refuseRunning(folder: string): void {
-  const owner = liveOwner(lockOf(folder));
-  if (owner === undefined) return;
-  const { pid, portBase } = owner;
-  const flag = portBase === undefined || portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`;
-  const otherBase = otherPortBase(portBase ?? DEFAULT_PORT_BASE);
+/** Rejects with FAILED_PRECONDITION, and advice, if a supervisor holds the folder and has left its note. */
+export async function refuseRunning(folder: string): Promise<void> {
+  // What else is wrong with the folder is said when it is claimed.
+  const isHeld = await requireUnlocked(folder).then(
+    () => false,
+    (error: unknown) => error instanceof HeldError,
+  );
+  const note = isHeld ? await readFile(noteIn(folder), 'utf8').catch(() => '') : '';
+  const [, pid, base, space] = /^([1-9]\d*) (\d+) (.*)\n$/.exec(note) ?? [];
+  // In another container, that pid is somebody else's.
+  if (pid === undefined || space !== pidSpace()) return;
+  const portBase = Number(base);
+  const flag = portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${portBase}`;
+  const otherBase = otherPortBase(portBase);
   throw new SynodError(
     'FAILED_PRECONDITION',
     `This cluster already runs (process ${pid}, folder ${folder}): look at it with npx synodctl status${flag}, or stop it with kill ${pid}. ` +
@@ -144,7 +168,7 @@ export function hasRun(folder: string): boolean {
 }
 
 /** The record of init in a folder whose cluster has never been ready. It is empty until the first disks are known. */
-export function initRecordIn(folder: string, cluster: string): InitRecord {
+function initRecordIn(folder: string, cluster: string): InitRecord {
   const file = join(folder, NEVER_READY);
   const text = readFileSync(file, 'utf8');
   try {
@@ -159,19 +183,12 @@ export function initRecordIn(folder: string, cluster: string): InitRecord {
   }
 }
 
-export function saveInitRecord(folder: string, record: InitRecord): void {
-  replaceFile(join(folder, NEVER_READY), `${JSON.stringify(record)}\n`);
-}
-
-/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json and the secret. */
-export function isGone(folder: string, inode: string | undefined, { data }: Member): boolean {
+/** Whether the folder is no longer the one with this inode, or was emptied. */
+export function isGone(folder: string, inode: string | undefined): boolean {
   try {
-    if (inodeOf(folder) !== inode) return true;
-    return (
-      data !== undefined && !['cluster.json', 'secret'].some((name) => isThere(join(folder, name))) && !holdsData(data)
-    );
+    return inodeOf(folder) !== inode || !isThere(join(folder, 'cluster.json'));
   } catch {
-    // A role says by itself what is wrong with its folder.
+    // A role says by itself what is wrong with its data directory.
     return false;
   }
 }
@@ -183,17 +200,26 @@ export function noteRun(folder: string): void {
   syncFolder(folder);
 }
 
-/** The id in cluster.json; undefined if it cannot be read. `claimFolder` says why. */
-export function clusterIdIn(folder: string): string | undefined {
+/** What cluster.json says; undefined if it cannot be read. `claimFolder` says why. */
+export function keptIn(folder: string): Kept | undefined {
   try {
-    const kept: unknown = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
-    return isKept(kept) ? kept.cluster : undefined;
+    return KEPT.parse(JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8')));
   } catch {
     return undefined;
   }
 }
 
-function lockOf(folder: string): string {
+/** How many learners a start runs if it is not told. */
+export function learnersIn(folder: string): number {
+  const kept = keptIn(folder);
+  return kept === undefined ? NEW_LEARNERS : (kept.learners ?? USUAL.learner);
+}
+
+function pidSpace(): string {
+  return inodeOf('/proc/self/ns/pid') ?? '';
+}
+
+function noteIn(folder: string): string {
   return join(folder, 'supervisor.lock');
 }
 
@@ -222,15 +248,16 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
       );
     return undefined;
   }
-  let kept: unknown;
+  let found: unknown;
   try {
-    kept = JSON.parse(readFileSync(file, 'utf8'));
+    found = JSON.parse(readFileSync(file, 'utf8'));
   } catch (error) {
     refuse(
       `has a cluster.json that cannot be read (${messageOf(error)}); put back a good copy or choose another with --data.`,
     );
   }
-  if (!isKept(kept))
+  const kept = KEPT.safeParse(found).data;
+  if (kept === undefined)
     return refuse('has a cluster.json that is not of this version of Synod; choose another with --data.');
   if (!/^[0-9a-f]{32}$/.test(kept.cluster))
     refuse(
@@ -264,79 +291,4 @@ function listFolder(folder: string, refuse: (why: string) => never): string[] {
 /** The canonical setting of a cluster's quorum system. Throws INVALID_ARGUMENT if it is not safe. */
 function settingOf({ acceptors, quorum = MAJORITY }: Shape): string {
   return quorumSystem(quorum, idsUpTo(acceptors)).setting;
-}
-
-interface Kept {
-  readonly cluster: string;
-  readonly acceptors: number;
-  readonly quorum?: string;
-  /** Of the first start. A start may ask for another number. */
-  readonly learners?: number;
-}
-
-/** How many learners a start runs if it is not told. */
-export function learnersIn(folder: string): number {
-  try {
-    const kept: unknown = JSON.parse(readFileSync(join(folder, 'cluster.json'), 'utf8'));
-    return (isKept(kept) ? kept.learners : undefined) ?? USUAL.learner;
-  } catch {
-    // The folder is new, or `claimFolder` says what is wrong with it.
-    return NEW_LEARNERS;
-  }
-}
-
-function isKept(value: unknown): value is Kept {
-  if (typeof value !== 'object' || value === null) return false;
-  const { format, cluster, acceptors, quorum, learners = 1 } = value as Readonly<Record<string, unknown>>;
-  if (quorum !== undefined && typeof quorum !== 'string') return false;
-  if (!Number.isInteger(learners) || Number(learners) < 1) return false;
-  return format === 1 && typeof cluster === 'string' && typeof acceptors === 'number';
-}
-
-/**
- * The note names its owner by pid and start time, so that another process that got the same pid later is not mistaken for it.
- * Returns a function that removes it.
- */
-function noteOwner(folder: string, portBase: number): () => void {
-  const file = lockOf(folder);
-  const note = `${process.pid} ${startOf(process.pid)} ${portBase} ${inodeOf(folder) ?? '?'}\n`;
-  replaceFile(file, note);
-  return () => {
-    removeFile(file);
-  };
-}
-
-function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {
-  let text: string;
-  try {
-    text = readFileSync(lock, 'utf8');
-  } catch (error) {
-    // What is wrong with the folder itself is said when it is claimed.
-    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
-  const [pid = '', start = '', portBase, inode] = text.trim().split(' ');
-  if (!/^[1-9]\d*$/.test(pid)) return undefined;
-  // It was copied with the folder of a cluster that runs.
-  if (inode !== undefined && inode !== inodeOf(dirname(lock))) return undefined;
-  try {
-    process.kill(Number(pid), 0);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return undefined;
-  }
-  if (startOf(Number(pid)) !== start) return undefined;
-  return { pid, portBase: portBase === undefined ? undefined : Number(portBase) };
-}
-
-/**
- * The start time of a process in ticks since boot; `?` if the system does not provide it, and then only the pid counts. Empty for a
- * process that has ended and that its parent has not collected yet.
- */
-function startOf(pid: number): string {
-  const file = `/proc/${pid}/stat`;
-  if (!existsSync(file)) return '?';
-  const stat = readFileSync(file, 'utf8');
-  // The second field, the name, may contain spaces and parentheses. The start time is the 20th field after it.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return fields[0] === 'Z' ? '' : (fields[19] ?? '?');
 }

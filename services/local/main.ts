@@ -1,5 +1,5 @@
 /** `npm start`: its flags, what it prints, and when it ends. */
-import { existsSync } from 'node:fs';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
@@ -23,7 +23,6 @@ import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
 import { learnersIn } from './folder.ts';
 import { MAJORITY, idsUpTo } from './layout.ts';
-import { isWritable } from './role-process.ts';
 import { outliveErrors, stopRequest } from './signals.ts';
 
 /** A learner that has much to catch up with does not delay proposals. */
@@ -226,6 +225,15 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     '',
     'Press Ctrl-C to stop the cluster.',
   ];
+}
+
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Where etcdctl does not look by itself. */

@@ -1,12 +1,49 @@
 /** When the members of a local cluster are enough for proposals, and the wait for that. */
 import { dirname } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../../shared/base/errors.ts';
 import { hasBothQuorums } from '../../shared/membership/configuration.ts';
+import { codeInCheck, isRefusal, standbyKind } from '../../shared/membership/refusals.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { ROLES } from './layout.ts';
-import type { RoleProcess } from './role-process.ts';
+import type { Member, Role } from './layout.ts';
+
+/** A member, whether it is a process of its own or runs in this one. */
+export interface Launched {
+  readonly member: Member;
+  readonly name: string;
+  /** Only a process has one. */
+  readonly logFile?: string;
+  /** Why it refuses to run; undefined if it does not. */
+  readonly refusal: string | undefined;
+  /** As of the last `whyNotReady`. */
+  readonly standby: Standby | undefined;
+  /** How often it has crashed since it was last ready. */
+  readonly restarts?: number;
+  readonly lastEnd?: string;
+  start(): void | Promise<void>;
+  /** Undefined if it is ready. */
+  whyNotReady(): Promise<string | undefined>;
+  /** All members hear this before the first is stopped. */
+  expectStop?(): void;
+  stop(): Promise<void>;
+}
+
+/** An acceptor that runs and is no member (R17). */
+export interface Standby {
+  /** It stands in the place of a member, with another disk. */
+  readonly isLost: boolean;
+  /** Its disk was that of a member once, and can never be one again. */
+  readonly wasReplaced: boolean;
+}
+
+/** By its failed checks, each as `name: why`. Until a cluster has run, empty acceptors only wait for init. */
+export function standbyOf(failed: readonly string[], hasRun: boolean): Standby | undefined {
+  // Only an acceptor has this check. Other checks may quote what a standby has answered.
+  const code = codeInCheck(failed.find((check) => check.startsWith('member: ')) ?? '');
+  const kind = hasRun && isRefusal(code, 'all-disks-empty') ? 'lost' : standbyKind(code);
+  return kind && { isLost: kind === 'lost', wasReplaced: isRefusal(code, 'replaced-disk') };
+}
 
 /** The acceptors of the newest configuration, and their quorum system. */
 export interface Deciders {
@@ -22,23 +59,26 @@ export function decidersOf(ids: readonly number[], setting: string): Deciders {
 }
 
 /** Why members refuse to run, or acceptors have lost their places. */
-export function refusals(processes: readonly RoleProcess[]): string[] {
-  const all = processes.flatMap(({ refusal, spare }) => refusal ?? (spare?.isLost === true ? spare.why : []));
-  return processes.some(({ spare }) => spare?.isLost === true) ? [...new Set(all), NEEDS_QUORUM] : all;
+export function refusals(members: readonly Launched[]): string[] {
+  const refused = [...new Set(members.flatMap(({ refusal }) => refusal ?? []))];
+  const lost = members.flatMap(({ name, standby }) => (standby?.isLost === true ? name : []));
+  return lost.length === 0
+    ? refused
+    : [...refused, `The cluster has lost the data of ${lost.join(', ')}. ${NEEDS_QUORUM}`];
 }
 
 const NEEDS_QUORUM =
-  'A disk can be replaced only while a quorum of acceptors has its data. Otherwise see "Losing a majority" in docs/operations.md. Deleting the whole data folder begins an empty cluster, and loses what the members still hold.';
+  'A disk can be replaced only while a quorum of acceptors has its data. Put their folders back, in place of the ones that a start has made. Otherwise see "Losing a majority" in docs/operations.md. Deleting the whole data folder begins an empty cluster, and loses what the members still hold.';
 
-function mayServe({ refusal, spare }: RoleProcess): boolean {
-  return refusal === undefined && spare?.isLost !== true;
+function mayServe({ refusal, standby }: Launched): boolean {
+  return refusal === undefined && standby?.isLost !== true;
 }
 
 /** Whether a quorum of acceptors, a proposer and a learner are among the given members; by default, all that may yet serve. */
 export function suffices(
   { ids, quorum, elsewhere = [] }: Deciders,
-  processes: readonly RoleProcess[],
-  counts: (each: RoleProcess) => boolean = mayServe,
+  processes: readonly Launched[],
+  counts: (each: Launched) => boolean = mayServe,
 ): boolean {
   return ROLES.every((role) => {
     const left = processes.filter((each) => each.member.role === role && counts(each));
@@ -53,7 +93,7 @@ export function suffices(
 }
 
 /** One line for people about a role that is not needed for a quorum. */
-export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, processes: readonly RoleProcess[]): string {
+export function goesOn(who: Launched, { ids, elsewhere = [] }: Deciders, processes: readonly Launched[]): string {
   const { role } = who.member;
   const members = processes.filter(
     ({ member }) =>
@@ -62,27 +102,38 @@ export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, proc
   const serving = members.filter(mayServe).length + (role === 'acceptor' ? elsewhere.length : 0);
   const left = `${serving} of ${(role === 'acceptor' ? ids : members).length} ${role}s`;
   return (
-    `${(who.refusal ?? '').replaceAll('\n', ' ')} (log ${who.logFile}). ${members.includes(who) ? 'The other' : 'It is no member, and'} ` +
+    `${(who.refusal ?? '').replaceAll('\n', ' ')}${logOf(who)}. ${members.includes(who) ? 'The other' : 'It is no member, and'} ` +
     `${left} go on without it; put right what it says, then stop and start again.`
   );
 }
 
-/** Time limits of a start. */
-interface Patience {
+export interface Patience {
+  /** Milliseconds until `onLate`. */
   readonly readyMsMax: number;
-  readonly laggardsMsMax: number;
-  /** How long a start waits for a first ready learner once the other roles are enough. Default: to the end. */
+  /** How long members that are not ready are waited for, once the others are enough. Default: to the end. */
+  readonly laggardsMsMax?: number;
+  /** How long a first ready learner is waited for, once the other roles are enough. Default: to the end. */
   readonly learnersMsMax?: number;
-  /** Called once, after `readyMsMax`, with what is missing. If it returns, the wait goes on. Default: throws UNAVAILABLE. */
+  /** A standby counts as ready although it is among the chosen. */
+  readonly takesStandbys?: boolean;
+  /** Members of these roles are always waited for, also as standbys. */
+  readonly needed?: readonly Role[];
+  /** Told what is missing, if the wait ends without it. */
+  readonly onLaggards?: (missing: readonly string[]) => void;
+  /** Called once, with what is missing. If it returns, the wait goes on. Default: throws UNAVAILABLE. */
   readonly onLate?: (text: string) => void;
-  readonly say: (line: string) => void;
-  readonly signal: AbortSignal | undefined;
-  /** Why waiting is in vain, if it is. */
-  readonly inVain?: () => string | undefined;
+  /** Called at each look, with those that are ready. Throws if waiting is in vain. */
+  readonly check?: (ready: readonly Launched[]) => void;
+  readonly say?: (line: string) => void;
+  /** Between two looks. Default 50 ms. */
+  readonly lookMs?: number;
 }
 
 /** The members as they are now: an operator may change the acceptors during a long wait. */
-type Present = () => { readonly quorum: Deciders; readonly all: readonly RoleProcess[] };
+interface Present {
+  readonly deciders: Deciders;
+  readonly members: readonly Launched[];
+}
 
 /** A role that ends this often during a start will not stay up. */
 const RESTARTS_MAX = 3;
@@ -90,65 +141,53 @@ const RESTARTS_MAX = 3;
 const LONG_MS = 10_000;
 
 /**
- * Asks members until they are ready: the given ones, or all but spares and those that refuse to run. A ready proposer reaches a quorum and
- * a learner.
+ * Asks members until they are ready: the chosen ones, or all but standbys and those that refuse to run. A ready proposer reaches a quorum
+ * and a learner.
  */
 export async function waitReady(
   present: Present,
-  chosen: readonly RoleProcess[] | undefined,
-  { readyMsMax, laggardsMsMax, learnersMsMax = Infinity, onLate = giveUp, say, signal, inVain }: Patience,
+  chosen: readonly Launched[] | undefined,
+  patience: Patience,
 ): Promise<void> {
+  const { readyMsMax, needed = [], onLate = giveUp, say = () => undefined } = patience;
   const began = performance.now();
   let goesOnAt = Infinity;
   for (let isTold = false, isLate = false; ;) {
-    const { quorum, all } = present();
-    const processes = chosen ?? all.filter(({ refusal }) => refusal === undefined);
-    const asked = await Promise.all(processes.map(async (each) => ({ each, why: await each.whyNotReady() })));
-    const answers = asked.filter(({ each }) => chosen !== undefined || each.spare === undefined);
-    const missing = answers.flatMap(({ each, why }) =>
-      why === undefined ? [] : [`${each.name}: ${why} (log ${each.logFile})`],
-    );
-    const unready = answers.flatMap(({ each, why }) => (why === undefined ? [] : [each.name]));
-    if (missing.length === 0 && (chosen !== undefined || suffices(quorum, all))) return;
-    if (signal?.aborted === true) throw new SynodError('CANCELLED', 'The start was given up.');
-    const why = inVain?.();
-    if (why !== undefined) throw new SynodError('FAILED_PRECONDITION', why);
-    // A spare that is asked for may yet be made a member.
-    const refused = chosen?.flatMap(({ refusal }) => refusal ?? []) ?? refusals(all);
-    if (chosen === undefined ? !suffices(quorum, all) : refused.length > 0)
+    const { deciders, members } = present;
+    const asked = chosen ?? members.filter(({ refusal }) => refusal === undefined);
+    const answers = await Promise.all(asked.map(async (each) => ({ each, why: await each.whyNotReady() })));
+    const ready = answers.flatMap(({ each, why }) => (why === undefined ? each : []));
+    patience.check?.(ready);
+    const isAwaited = ({ standby, member }: Launched): boolean =>
+      standby === undefined ||
+      needed.includes(member.role) ||
+      (chosen !== undefined && patience.takesStandbys !== true);
+    const unready = answers.filter(({ each, why }) => why !== undefined && isAwaited(each));
+    // A standby that is asked for may yet be made a member.
+    const refused = chosen?.flatMap(({ refusal }) => refusal ?? []) ?? refusals(members);
+    if (chosen === undefined ? !suffices(deciders, members) : refused.length > 0)
       throw new SynodError('FAILED_PRECONDITION', refused.join('\n'));
-    missing.push(...refused);
-    const isHopeless = (each: RoleProcess): boolean => each.refusal === undefined && each.restarts >= RESTARTS_MAX;
-    const hopeless = processes.find(isHopeless);
-    // Where laggards are not waited for, the others go on without one that they do not need.
-    const isNeeded =
-      chosen !== undefined ||
-      laggardsMsMax === Infinity ||
-      !suffices(quorum, all, (each) => mayServe(each) && !isHopeless(each));
-    if (hopeless !== undefined && isNeeded)
-      throw new SynodError(
-        'UNAVAILABLE',
-        `${hopeless.name} ended ${String(RESTARTS_MAX)} times before it was ready: ${hopeless.lastEnd} (log ${hopeless.logFile})`,
-      );
-    const waitedMs = performance.now() - began;
-    const ready = new Set(answers.flatMap(({ each, why }) => (why === undefined ? [each] : [])));
-    goesOnAt = Math.min(goesOnAt, performance.now() + graceMs(quorum, all, ready, { laggardsMsMax, learnersMsMax }));
-    if (performance.now() > goesOnAt) {
-      for (const line of missing) say(`Not ready yet, and the rest goes on meanwhile: ${line}`);
-      return;
+    if (unready.length === 0) return;
+    requireStaysUp(present, asked, chosen === undefined && patience.laggardsMsMax !== undefined);
+
+    const missing = [...unready.map(({ each, why = '' }) => `${each.name}: ${why}${logOf(each)}`), ...refused];
+    const now = performance.now();
+    if (!unready.some(({ each }) => needed.includes(each.member.role))) {
+      goesOnAt = Math.min(goesOnAt, now + graceMs(present, ready, patience));
+      if (now >= goesOnAt) return patience.onLaggards?.(missing);
     }
-    if (waitedMs > readyMsMax && !isLate) {
-      onLate(`the cluster was not ready within ${Math.round(readyMsMax / 1000)} s:\n  ${missing.join('\n  ')}`);
+    if (now - began >= readyMsMax && !isLate) {
+      onLate(`the cluster was not ready within ${readyMsMax / 1000} s:\n  ${missing.join('\n  ')}`);
       isLate = true;
     }
-    if (waitedMs > LONG_MS && !isTold) {
-      const who = unready.length > 2 ? `${unready.length} members` : unready.join(' and ');
-      say(`Still waiting for ${who || 'a quorum'}; see the logs in ${dirname(processes[0]?.logFile ?? '')}`);
+    if (now - began > LONG_MS && !isTold) {
+      const who = unready.length > 2 ? `${unready.length} members` : unready.map(({ each }) => each.name).join(' and ');
+      say(`Still waiting for ${who}; see the logs in ${dirname(asked[0]?.logFile ?? '')}`);
       // A quorum is not enough for a cluster that is new or restored, so one refusal can be the cause.
       for (const line of refused) say(line);
       isTold = true;
     }
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await new Promise((resolve) => setTimeout(resolve, patience.lookMs ?? 50));
   }
 }
 
@@ -156,26 +195,25 @@ function giveUp(text: string): never {
   throw new SynodError('UNAVAILABLE', text);
 }
 
-/** How much longer those that are not ready are waited for. */
-function graceMs(
-  quorum: Deciders,
-  all: readonly RoleProcess[],
-  ready: ReadonlySet<RoleProcess>,
-  { laggardsMsMax, learnersMsMax }: { readonly laggardsMsMax: number; readonly learnersMsMax: number },
-): number {
-  if (suffices(quorum, all, (each) => ready.has(each))) return laggardsMsMax;
-  // One bad log can keep every learner from being ready. They serve all other logs, and only a running cluster can end that one.
-  const serves = (each: RoleProcess): boolean => ready.has(each) || (each.member.role === 'learner' && mayServe(each));
-  return suffices(quorum, all, serves) ? learnersMsMax : Infinity;
+function logOf({ logFile }: Launched): string {
+  return logFile === undefined ? '' : ` (log ${logFile})`;
 }
 
-/** Resolves when an acceptor is a member or a spare. */
-export async function waitAnswers(each: RoleProcess, msMax: number): Promise<void> {
-  const end = performance.now() + msMax;
-  for (let why = await each.whyNotReady(); why !== undefined && each.spare === undefined;) {
-    if (each.refusal !== undefined) throw new SynodError('FAILED_PRECONDITION', each.refusal);
-    if (performance.now() > end) throw new SynodError('UNAVAILABLE', `${each.name}: ${why} (log ${each.logFile})`);
-    await sleep(50);
-    why = await each.whyNotReady();
-  }
+/** Throws for a member that crashes again and again, unless the others may go on without it, and are enough. */
+function requireStaysUp({ deciders, members }: Present, asked: readonly Launched[], mayGoOn: boolean): void {
+  const crashes = ({ refusal, restarts = 0 }: Launched): boolean => refusal === undefined && restarts >= RESTARTS_MAX;
+  const found = asked.find(crashes);
+  if (found === undefined) return;
+  if (mayGoOn && suffices(deciders, members, (each) => mayServe(each) && !crashes(each))) return;
+  giveUp(`${found.name} ended ${RESTARTS_MAX} times before it was ready: ${found.lastEnd ?? ''}${logOf(found)}`);
+}
+
+/** How much longer those that are not ready are waited for. */
+function graceMs({ deciders, members }: Present, ready: readonly Launched[], patience: Patience): number {
+  const { laggardsMsMax = Infinity, learnersMsMax = Infinity } = patience;
+  if (suffices(deciders, members, (each) => ready.includes(each))) return laggardsMsMax;
+  // One bad log can keep every learner from being ready. They serve all other logs, and only a running cluster can end that one.
+  const serves = (each: Launched): boolean =>
+    ready.includes(each) || (each.member.role === 'learner' && mayServe(each));
+  return suffices(deciders, members, serves) ? learnersMsMax : Infinity;
 }

@@ -60,6 +60,12 @@ export async function lockToRead(path: string): Promise<FolderLock> {
   } catch (error) {
     if (!(error instanceof SynodError) || diskErrorCode(error.cause) !== 'EROFS') throw error;
   }
+  await requireUnlocked(path);
+  return { release: () => Promise.resolve() };
+}
+
+/** Rejects with a HeldError while a process holds the folder. It changes nothing. */
+export async function requireUnlocked(path: string): Promise<void> {
   const folder = resolve(path);
   const fd = fs.openSync(folder, 'r');
   try {
@@ -67,7 +73,6 @@ export async function lockToRead(path: string): Promise<FolderLock> {
   } finally {
     fs.closeSync(fd);
   }
-  return { release: () => Promise.resolve() };
 }
 
 interface Socket {

@@ -1,6 +1,6 @@
 /** What is counted: an embedded cluster, and one virtual second of each kind of call of etcd's clients, all to one learner. */
 import { startCluster } from '../../services/local/embedded/index.ts';
-import { portOf } from '../../services/local/embedded/layout.ts';
+import { portOf } from '../../services/local/layout.ts';
 import { Member } from '../../services/local/embedded/member.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { framed } from '../../shared/rpc/server/output.ts';

@@ -266,7 +266,7 @@ describe('on disk', () => {
     const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
-    expect(JSON.stringify(warned.mock.calls)).not.toContain('(modules: ');
+    expect(JSON.stringify(warned.mock.calls)).not.toContain('modules: ');
   });
 
   test('the error for a damaged acceptor names it, and a way out that works', async () => {
@@ -329,10 +329,7 @@ describe('on disk', () => {
     jest.spyOn(LearnerNode.prototype, 'toCopy').mockImplementation((others) => (others.includes(1) ? ['bad'] : []));
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
-    expect(warned.mock.calls).toContainEqual([
-      expect.stringMatching(/learner-2 \(copies: .*log "bad"/),
-      'SynodWarning',
-    ]);
+    expect(warned.mock.calls).toContainEqual([expect.stringMatching(/learner-2: copies: .*log "bad"/), 'SynodWarning']);
   });
 
   test('a start warns of logs that no learner has', async () => {

@@ -4,8 +4,8 @@ import type { Kinds } from '../../../shared/client/arguments.ts';
 import { connect } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
-import { CLAIMED_MEMBERS_MAX } from './layout.ts';
-import type { Role } from './layout.ts';
+import { CLAIMED_MEMBERS_MAX } from '../layout.ts';
+import type { Role } from '../layout.ts';
 import type { Members } from './members.ts';
 import type { Cluster, ClusterClientOptions, ClusterOptions } from './types.ts';
 
@@ -29,7 +29,7 @@ export class EmbeddedCluster implements Cluster {
   readonly #clients: SynodClient[] = [];
 
   constructor(members: Members) {
-    const places = members.all.map(({ place }) => place);
+    const places = members.all.map(({ member }) => member);
     this.#members = members;
     this.stores = places.flatMap(({ etcd }) => etcd ?? []);
     const roles = places.map(({ role, grpc }) => `${role}=${grpc}`);
@@ -44,7 +44,7 @@ export class EmbeddedCluster implements Cluster {
         `cluster.connect has no option "${own}": the cluster knows where it is. Use connect of synod/client`,
       );
     const addresses = (role: Role): string[] =>
-      this.#members.all.flatMap(({ place }) => (place.role === role ? place.grpc : []));
+      this.#members.all.flatMap(({ member }) => (member.role === role ? member.grpc : []));
     const client = connect({
       ...options,
       cluster: this.#members.cluster,

@@ -8,6 +8,7 @@ import { commonSettings } from '../../../shared/host/settings.ts';
 import { holdsData, replaceFile } from '../../../shared/process/files.ts';
 import { USUAL } from '../../../shared/client/local-ports.ts';
 import { initRecord } from '../../../shared/ops/init.ts';
+import type { ClusterRecord } from '../launcher.ts';
 import type { ClusterOptions } from './types.ts';
 
 const FILE = 'embedded.json';
@@ -25,15 +26,35 @@ const identity = z.object({
 });
 
 /** What the disks of a cluster depend on. */
-export type Identity = z.output<typeof identity>;
+type Identity = z.output<typeof identity>;
+
+/** The cluster in this folder, whose lock the caller holds. Without a folder, a new one that is kept nowhere. */
+export function recordOf(
+  folder: string | undefined,
+  options: ClusterOptions,
+): ClusterRecord & Pick<Identity, 'acceptors' | 'learners'> {
+  let kept = folder === undefined ? newIdentity(options) : identityIn(folder, options);
+  const save = (more: Partial<Identity>): void => {
+    kept = { ...kept, ...more };
+    if (folder !== undefined) writeIdentity(folder, kept);
+  };
+  return {
+    ...kept,
+    secret: newId(),
+    hasRun: kept.hasRun === true,
+    readInit: () => kept,
+    saveInit: ({ disks }) => save({ ...(disks && { disks }) }),
+    noteRun: () => save({ hasRun: true }),
+  };
+}
 
 /** Ports are used again. With an id of its own, a cluster refuses calls that name the one that had them before. */
-export function newIdentity({ acceptors = USUAL.acceptor, learners = USUAL.learner }: ClusterOptions): Identity {
+function newIdentity({ acceptors = USUAL.acceptor, learners = USUAL.learner }: ClusterOptions): Identity {
   return { cluster: `embedded-${newId().slice(0, 12)}`, acceptors, learners };
 }
 
 /** The cluster in this folder, or a new one that is written there. The caller holds the folder's lock. */
-export function identityIn(folder: string, options: ClusterOptions): Identity {
+function identityIn(folder: string, options: ClusterOptions): Identity {
   const file = join(folder, FILE);
   if (!existsSync(file)) {
     const foreign = readdirSync(folder).find((name) => /^(acceptor|learner)-\d+$/.test(name));
@@ -85,7 +106,7 @@ function hasStore(folder: string): boolean {
   return (statSync(join(folder, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
-export function writeIdentity(folder: string, what: Identity): void {
+function writeIdentity(folder: string, what: Identity): void {
   replaceFile(join(folder, FILE), `${JSON.stringify(what)}\n`);
 }
 

@@ -1,4 +1,4 @@
-/** One member of an embedded cluster. It does for a role what `main.ts` does in a process, and outlives the role's starts. */
+/** A member that runs in this process. It does for a role what `main.ts` does in a process, and outlives the role's starts. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { RolePorts } from '../../../shared/host/host.ts';
 import { createLogger } from '../../../shared/process/telemetry/logger.ts';
@@ -13,7 +13,9 @@ import type { RunningLearner } from '../../learner/grpc/start.ts';
 import { proposerSettings } from '../../proposer/config.ts';
 import { startProposer } from '../../proposer/grpc/start.ts';
 import type { RunningProposer } from '../../proposer/grpc/start.ts';
-import type { Member as Place } from './layout.ts';
+import type { Member as Place } from '../layout.ts';
+import { standbyOf } from '../ready.ts';
+import type { Launched, Standby } from '../ready.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryDisk as MemoryRows } from './memory-learner-store.ts';
 import { RunClock } from './run-clock.ts';
@@ -21,11 +23,12 @@ import { RunClock } from './run-clock.ts';
 /** How long a member may take to stop in order. Milliseconds. */
 const GRACE_MS = 1_000;
 
-/** What all members of a cluster have in common. */
-export interface Common {
+export interface MemberOptions {
   /** As text, by the names of docs/operations.md. Each role takes those that it knows. */
   readonly settings: Readonly<Record<string, string | undefined>>;
   readonly isInMemory: boolean;
+  /** Whether the cluster was ready once. */
+  readonly hasRun: () => boolean;
   readonly virtualTime: VirtualTime | undefined;
   readonly onLog: ((line: string) => void) | undefined;
   /** The member has failed, and is being stopped. */
@@ -38,11 +41,13 @@ export interface Run extends Pick<RunningProposer, 'host'>, Partial<Pick<Running
   readonly end: (isKill: boolean) => Promise<void>;
 }
 
-export class Member {
+export class Member implements Launched {
   /** `acceptor-1` */
   readonly name: string;
-  readonly place: Place;
-  readonly #common: Common;
+  readonly member: Place;
+  refusal: string | undefined;
+  standby: Standby | undefined;
+  readonly #options: MemberOptions;
   readonly #log: Log;
   readonly #disk = new MemoryDisk({ mayCrash: false });
   readonly #rows = new MemoryRows();
@@ -50,12 +55,12 @@ export class Member {
   /** The last start or end. Each waits for the one before, because they have the same ports and the same disk. */
   #last = Promise.resolve();
 
-  constructor(place: Place, common: Common) {
+  constructor(place: Place, options: MemberOptions) {
     const { role, id } = place;
-    const { onLog } = common;
+    const { onLog } = options;
     this.name = `${role}-${id}`;
-    this.place = place;
-    this.#common = common;
+    this.member = place;
+    this.#options = options;
     const destination = { write: (line: string) => onLog?.(line) };
     this.#log = createLogger({ role, id, level: onLog === undefined ? 'silent' : 'info', destination });
   }
@@ -67,8 +72,9 @@ export class Member {
 
   /** Resolves when the member serves. Does nothing if it runs. */
   start(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#inOrder(async () => {
       if (this.#run !== undefined) return;
+      this.refusal = undefined;
       const clock = new RunClock();
       try {
         const run = await this.#begin({ ...this.#ports(), clock });
@@ -76,26 +82,35 @@ export class Member {
       } catch (error) {
         clock.letGo();
         if (!(error instanceof SynodError)) throw error;
+        if (error.code === 'DATA_LOSS') this.refusal = error.message;
         throw new SynodError(error.code, `${this.name} cannot start: ${error.message}`, error.outcome, error);
       }
     });
   }
 
+  /** A missing module does not count: no wait brings it, and such a learner serves all other logs. Nor does a member that is down. */
+  whyNotReady(): Promise<string | undefined> {
+    const failed = (this.#run?.host.failedChecks() ?? []).flatMap(({ name, text }) => (name === 'modules' ? [] : text));
+    this.standby = standbyOf(failed, this.#options.hasRun());
+    return Promise.resolve(failed.length === 0 ? undefined : failed.join('; '));
+  }
+
+  /** The last end. Timers and the user may hold on to the member for long, and must not keep its journal in memory. */
+  stop(): Promise<void> {
+    // Proposers have nothing to save, and nobody to hand their logs to.
+    return this.end(this.member.role === 'proposer').finally(() => this.#disk.wipe());
+  }
+
   /** Ends the member in order, or at once as a killed process ends. Does nothing if it is down. */
   end(isKill: boolean): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#inOrder(async () => {
       const run = this.#run;
       this.#run = undefined;
       await run?.end(isKill);
     });
   }
 
-  /** After the last end. Timers and the user may hold on to the member for long, and must not keep its journal in memory. */
-  wipe(): void {
-    this.#disk.wipe();
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #inOrder(work: () => Promise<void>): Promise<void> {
     const done = this.#last.then(work);
     this.#last = done.catch(() => undefined);
     return done;
@@ -111,15 +126,18 @@ export class Member {
       this.end(true).catch(() => undefined);
       const detail = cause instanceof Error && !reason.includes(cause.message) ? `: ${cause.message}` : '';
       const text = `${this.name} has failed and is stopped: ${reason}${detail}`;
-      this.#common.onError(new SynodError('UNAVAILABLE', text, 'none', cause));
+      this.#options.onError(new SynodError('UNAVAILABLE', text, 'none', cause));
     };
-    return { log: this.#log, onFatal: fail, onRefused: fail, isEmbedded: true };
+    const onRefused = (reason: string): void => {
+      this.refusal = reason;
+      fail(reason);
+    };
+    return { log: this.#log, onFatal: fail, onRefused, isEmbedded: true };
   }
 
   async #begin(ports: RolePorts): Promise<Run> {
-    const { role, id, grpc, http, etcd, data } = this.place;
-    const { isInMemory, virtualTime } = this.#common;
-    const settings = { ...this.#common.settings, id: String(id), listen: grpc, http, data, 'etcd.listen': etcd };
+    const { role } = this.member;
+    const { isInMemory, virtualTime, settings } = this.#options;
     if (role === 'acceptor') return this.#beginAcceptor(acceptorSettings.parse(settings), ports);
     if (role === 'proposer') {
       const proposer = await startProposer(proposerSettings.parse(settings), ports);
@@ -140,7 +158,7 @@ export class Member {
   }
 
   async #beginAcceptor(config: ReturnType<typeof acceptorSettings.parse>, ports: RolePorts): Promise<Run> {
-    const { disk, release }: Data = this.#common.isInMemory
+    const { disk, release }: Data = this.#options.isInMemory
       ? { disk: this.#disk, release: () => Promise.resolve() }
       : await openData(config.data, (reason) => {
           ports.onFatal(reason, undefined);

@@ -150,7 +150,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   }
 
   #inject(members: readonly Member[], others: readonly Member[], action: FaultAction, direction: FaultDirection): void {
-    const peers = others.map(({ place: { role, id } }) => ({ role, id }));
+    const peers = others.map(({ member: { role, id } }) => ({ role, id }));
     for (const at of members) {
       const fault = { id: `test-${this.#faults.length}`, action, peers, direction, forMs: 0 };
       at.run?.host.faults.add(fault);

@@ -196,7 +196,7 @@ test('npm start says what to do about a deleted folder, runs a further acceptor,
     await obey(/acceptor 3 has lost its data.*: npx synodctl (.*)\n/);
     await says(/acceptor 3 is a member now/);
     mkdirSync(join(data, 'acceptor-4'), { mode: 0o700 });
-    await obey(/acceptor 4 runs as a spare.*: npx synodctl (.*)\n/);
+    await obey(/acceptor 4 runs as a standby.*: npx synodctl (.*)\n/);
     await output(synodctl(claim.base, ['acceptor', 'remove', '1', '--yes', '--data', data]));
     await stop();
 
@@ -207,7 +207,7 @@ test('npm start says what to do about a deleted folder, runs a further acceptor,
     });
     lose(4);
     await start('--replace-after', '5s');
-    await says(/acceptor 1 runs as a spare/);
+    await says(/acceptor 1 runs as a standby/);
     await eventually('acceptor 4 is replaced', async () =>
       /^configuration 5 \(replace 4\) .*all are complete/m.test((await synodctl(claim.base, ['status'])).out),
     );

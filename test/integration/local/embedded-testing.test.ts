@@ -64,7 +64,7 @@ describe('kills', () => {
     let complaint = '';
     await until(() => {
       void cluster.ready({ timeoutMs: 1 }).catch((error: unknown) => (complaint = messageOf(error)));
-      return /^not ready after 1 ms: .*proposer-1 \(acceptors: /.test(complaint);
+      return /not ready within 0.001 s:.*proposer-1: acceptors: /s.test(complaint);
     });
 
     await cluster.kill(...cluster.members);

@@ -118,9 +118,9 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   const first = await claimFolder(folder, SHAPE, 7000);
   const lock = join(folder, 'supervisor.lock');
   // As it looks from another pid namespace.
-  writeFileSync(lock, '1 -1 7000\n');
+  writeFileSync(lock, '1 7000 other\n');
   await expect(startAndStop()).rejects.toThrow('another process uses the data folder');
-  expect(readFileSync(lock, 'utf8')).toBe('1 -1 7000\n');
+  expect(readFileSync(lock, 'utf8')).toBe('1 7000 other\n');
   await first.release();
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
 });
@@ -141,40 +141,35 @@ test('a copy of the folder of a running cluster is not taken for that folder', a
   await running.release();
 });
 
+test.each([
+  [7000, 17_000],
+  [17_000, 27_000],
+])('beside a cluster at port base %i, a second one is advised %i', async (portBase, advised) => {
+  const running = await claimFolder(folder, SHAPE, portBase);
+  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(new RegExp(`already runs.* --port-base ${advised}$`));
+  await running.release();
+});
+
 const testWithProc = existsSync('/proc/self/stat') ? test : test.skip;
 
-testWithProc(
-  'a start that has ended holds its folder no longer, although its parent has not collected it',
-  async () => {
-    // The shell becomes a process that never collects the child, which ends only then.
-    const child = 'until grep -q sleep /proc/$PPID/comm; do :; done';
-    const parent = spawn('sh', ['-c', `sh -c '${child}' & echo $!; exec sleep 60`], {
-      stdio: ['ignore', 'pipe', 'ignore'],
-    });
-    try {
-      const [line] = (await once(parent.stdout, 'data')) as [Buffer];
-      const fieldsOf = (pid: number): string[] => readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
-      const ended = Number(line.toString());
-      while (fieldsOf(ended)[0] !== 'Z') await new Promise(setImmediate);
-      const owned = (pid: number, portBase = 7000): void => {
-        writeFileSync(join(folder, 'supervisor.lock'), `${pid} ${fieldsOf(pid)[19]!} ${portBase}\n`);
-      };
-      // The same holds for the lock of a build.
-      expect(isHeld(`${ended} ${fieldsOf(ended)[19]!}`)).toBe(false);
-      rmSync(join(folder, 'pid'));
-      owned(ended);
-      await startAndStop();
-      // Negative control: its parent still runs.
-      owned(parent.pid!);
-      await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/already runs.* --port-base 17000$/);
-      // The advice never names the ports of the cluster that runs.
-      owned(parent.pid!, 17_000);
-      await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/already runs.* --port-base 27000$/);
-    } finally {
-      parent.kill('SIGKILL');
-    }
-  },
-);
+testWithProc('a build that has ended holds its lock no longer, although its parent has not collected it', async () => {
+  // The shell becomes a process that never collects the child, which ends only then.
+  const child = 'until grep -q sleep /proc/$PPID/comm; do :; done';
+  const parent = spawn('sh', ['-c', `sh -c '${child}' & echo $!; exec sleep 60`], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  try {
+    const [line] = (await once(parent.stdout, 'data')) as [Buffer];
+    const fieldsOf = (pid: number): string[] => readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
+    const ended = Number(line.toString());
+    while (fieldsOf(ended)[0] !== 'Z') await new Promise(setImmediate);
+    expect(isHeld(`${ended} ${fieldsOf(ended)[19]!}`)).toBe(false);
+    // Negative control: its parent still runs.
+    expect(isHeld(`${parent.pid!} ${fieldsOf(parent.pid!)[19]!}`)).toBe(true);
+  } finally {
+    parent.kill('SIGKILL');
+  }
+});
 
 // ── the lock of a build ──────────────────────────────────────────────────────────────────────────────────────────────────
 

@@ -3,7 +3,7 @@ import { appendFileSync, closeSync, existsSync, mkdtempSync, rmSync, truncateSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { lastWords, openLog } from '../../../services/local/role-process.ts';
+import { lastWords, openLog } from '../../../services/local/child.ts';
 
 const fatal = (msg: string): string => `${JSON.stringify({ level: 'fatal', msg })}\n`;
 

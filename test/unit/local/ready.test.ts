@@ -1,9 +1,9 @@
 /** Goal: a start that takes long says so in one short line. Method: members that are not ready, on a fake clock. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { decidersOf, goesOn, waitReady } from '../../../services/local/ready.ts';
-import type { RoleProcess } from '../../../services/local/role-process.ts';
+import type { Launched } from '../../../services/local/ready.ts';
 
-const ofThree = (all: readonly RoleProcess[]) => () => ({ quorum: decidersOf([1, 2, 3], 'majority'), all });
+const ofThree = (all: readonly Launched[]) => ({ deciders: decidersOf([1, 2, 3], 'majority'), members: all });
 
 afterEach(() => {
   jest.useRealTimers();
@@ -20,9 +20,9 @@ test.each([
     member: { role: 'learner', id: at + 1 },
     logFile: 'data/logs/learner.log',
     whyNotReady: async () => why,
-  })) as unknown as RoleProcess[];
+  })) as unknown as Launched[];
   const said: string[] = [];
-  const patience = { readyMsMax: 60_000, laggardsMsMax: Infinity, signal: undefined, say: said.push.bind(said) };
+  const patience = { readyMsMax: 60_000, say: said.push.bind(said) };
   const waiting = waitReady(ofThree(members), members, patience);
   await jest.advanceTimersByTimeAsync(9_000);
   expect(said).toEqual([]);
@@ -40,9 +40,9 @@ test('a start that waits long says why a member refuses to run', async () => {
     member: { role, id: at + 1 },
     refusal: at === 2 ? 'acceptor 3: another disk' : undefined,
     whyNotReady: async () => 'roster pending',
-  })) as unknown as RoleProcess[];
+  })) as unknown as Launched[];
   const said: string[] = [];
-  const patience = { readyMsMax: 12_000, laggardsMsMax: Infinity, signal: undefined, say: said.push.bind(said) };
+  const patience = { readyMsMax: 12_000, say: said.push.bind(said) };
   const waiting = waitReady(ofThree(all), undefined, patience).catch(String);
   await jest.advanceTimersByTimeAsync(13_000);
   await waiting;
@@ -59,11 +59,11 @@ test.each([
     name: role,
     member: { role, id: at + 1 },
     whyNotReady: async () => (unready.includes(role) ? 'log "bad" is damaged' : undefined),
-  })) as unknown as RoleProcess[];
+  })) as unknown as Launched[];
   const said: string[] = [];
   const waitsOn = learnersMsMax < Infinity ? { onLate: said.push.bind(said) } : {};
   const limits = { readyMsMax: 70_000, laggardsMsMax: 5_000, learnersMsMax, ...waitsOn };
-  const patience = { ...limits, signal: undefined, say: said.push.bind(said) };
+  const patience = { ...limits, onLaggards: (missing: readonly string[]) => said.push(...missing) };
   const waiting = waitReady(ofThree(all), undefined, patience).then(
     () => 'goes on',
     (error: unknown) => (error as { code: string }).code,
@@ -76,14 +76,14 @@ test.each([
 });
 
 test.each([
-  ['no spare', [1, 2, 4], 0, 'The other 2 of 3 acceptors go on'],
+  ['no standby', [1, 2, 4], 0, 'The other 2 of 3 acceptors go on'],
   ['no member whose disk is lost', [1, 2, 3, 4, 5], 5, 'The other 3 of 5 acceptors go on'],
-  ['only the members if a spare refuses', [2, 3, 4], 0, 'It is no member, and 3 of 3 acceptors go on'],
+  ['only the members if a standby refuses', [2, 3, 4], 0, 'It is no member, and 3 of 3 acceptors go on'],
 ])('the line about an acceptor that refuses to run counts %s', (_, ids, lost, text) => {
   const all = [1, 2, 3, 4, 5].map((id) => ({
     member: { role: 'acceptor', id },
     refusal: id === 1 ? 'refused' : undefined,
-    spare: id === lost ? { isLost: true } : undefined,
-  })) as unknown as RoleProcess[];
+    standby: id === lost ? { isLost: true } : undefined,
+  })) as unknown as Launched[];
   expect(goesOn(all[0]!, decidersOf(ids, 'majority'), all)).toContain(text);
 });

@@ -54,7 +54,7 @@ test('authorities that cannot be read are the reason why a role is not known to 
   try {
     await expect(role.whyNotReady()).resolves.toMatch(/ENOENT.*ca\.crt/);
   } finally {
-    await role.stop(60_000);
+    await role.stop();
     rmSync(folder, { recursive: true });
   }
 });
@@ -87,7 +87,7 @@ test('a role that got no log is not quoted from the file of that name', async ()
 test('a role that is about to be stopped is not started again, unless that changes', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   const events: string[] = [];
-  const answers = [true, true, false];
+  const answers = ['later', 'later', 'now'] as ('later' | 'now')[];
   await new Promise<void>((resolve) => {
     const role = new RoleProcess({
       member: memberOf('acceptor', 4, 7000, folder),
@@ -99,10 +99,10 @@ test('a role that is about to be stopped is not started again, unless that chang
       logFolder: folder,
       say: (line) => {
         events.push(line);
-        if (line.includes('now has pid')) resolve(role.stop(60_000));
+        if (line.includes('now has pid')) resolve(role.stop());
       },
       onRefused: () => undefined,
-      isLeaving: () => answers.shift() ?? false,
+      whenToRestart: () => answers.shift() ?? 'now',
     });
     role.start();
   });
@@ -171,7 +171,7 @@ describe('the acceptors of a changed cluster', () => {
     mkdirSync(join(data, 'acceptor-3'));
     const found = await acceptorsIn(data, 3, 7000);
     checkPortBase(found, 3, 7000, data);
-    expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining('127.0.0.1:7103 is a spare')]);
+    expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining('127.0.0.1:7103 is a standby')]);
     await store(3, OURS, ports, 3);
     const moved = await acceptorsIn(data, 3, 7000);
     expect(() => checkPortBase(moved, 3, 7000, data)).toThrow('--port-base 17000');
@@ -200,15 +200,10 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test("a folder that stays counts as gone only if the cluster's files and the data of a member all are", () => {
+test('a folder that stays counts as gone once it is emptied', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
-  mkdirSync(join(data, 'acceptor-1'));
-  const seen = ['acceptor-1/.DS_Store', 'acceptor-1/roster', 'cluster.json', 'secret'].map((name) => {
-    writeFileSync(join(data, name), '');
-    const found = isGone(data, inodeOf(data), memberOf('acceptor', 1, 7000, data));
-    rmSync(join(data, name));
-    return found;
-  });
+  const empty = isGone(data, inodeOf(data));
+  writeFileSync(join(data, 'cluster.json'), '');
+  expect([empty, isGone(data, inodeOf(data)), isGone(data, 'another')]).toEqual([true, false, true]);
   rmSync(data, { recursive: true });
-  expect(seen).toEqual([true, false, false, false]);
 });
