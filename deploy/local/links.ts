@@ -38,7 +38,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   vote: [ACCEPTOR, '#vote(log: LogRecord'],
   'own-value': ['shared/paxos/proposer/round.ts', '#fill(from: number'],
   chosen: ['shared/paxos/tally.ts', 'function isChosen('],
-  backoff: ['shared/paxos/proposer/types.ts', 'function backoffMs('],
+  backoff: ['shared/paxos/proposer/context.ts', 'function backoffMs('],
   grace: [ACCEPTOR, '#leaderHeard(log: LogRecord'],
   ask: [ACCEPTOR, 'if (prepare.ask) {'],
   'lead-prepare': ['shared/paxos/proposer/campaign.ts', 'function leadPrepare('],

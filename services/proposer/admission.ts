@@ -5,7 +5,7 @@ import type { Entry, UnknownEntry } from '../../shared/machine/entry.ts';
 import type { SessionRefusal, Sessions } from '../../shared/machine/sessions.ts';
 import { BrokenLog, checkLog } from '../../shared/paxos/broken-log.ts';
 import type { Refused } from '../../shared/paxos/peers.ts';
-import type { Admission, Verdict } from '../../shared/paxos/proposer/types.ts';
+import type { Admission, Verdict } from '../../shared/paxos/proposer/context.ts';
 
 const NEW: Verdict = { kind: 'new' };
 

@@ -1,5 +1,5 @@
 /**
- * How the latest proposals of this proposer ended: a limited number of records, and a limit on the bytes of their texts. Adding a record
+ * How the latest proposals of this proposer ended: a limited number of records. Adding a record
  * must be cheap, because every proposal causes one: only a decree's entry is decoded then, and ids when somebody reads them.
  * No decision depends on the history.
  */
@@ -8,7 +8,7 @@ import { ENTRY_ID_BYTES, readEntryId } from '../../shared/machine/entry.ts';
 import type { EntryId } from '../../shared/machine/entry.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
 import type { Answer } from '../../shared/paxos/peers.ts';
-import type { Proposal } from '../../shared/paxos/proposer/types.ts';
+import type { Proposal } from '../../shared/paxos/proposer/context.ts';
 import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
 import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '../../shared/wire/codec/fields.ts';
 import { PROPOSAL_ENDS } from '../../shared/wire/codec/history.ts';
@@ -23,8 +23,6 @@ import { decreeIn, noDecree } from './decree.ts';
 export interface HistoryOptions {
   /** How many records to keep. With 0 there are no records, only counts. */
   readonly proposalsMax: number;
-  /** Limit on the bytes of log names, ballots and refusals, over all records. */
-  readonly bytesMax: number;
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
   /** Milliseconds of a clock that never jumps. */
@@ -46,8 +44,6 @@ const KINDS = {
 } as const;
 /** How many records one request may look at; the next page continues from there (R14). */
 const LOOKED_AT_MAX = 20_000;
-/** Roughly the size of a ballot object. */
-const BALLOT_BYTES = 64;
 
 export class History {
   readonly #options: HistoryOptions;
@@ -55,11 +51,9 @@ export class History {
   readonly #ring: (Kept | undefined)[];
   /** At the same place, the beginning of the entry, which contains the id. */
   readonly #heads: Uint8Array;
-  #kept = 0;
   /** One for each way in which a proposal has ended. There are few. */
   readonly #counts: ProposalCount[] = [];
   #ended = 0;
-  #bytes = 0;
 
   constructor(options: HistoryOptions) {
     this.#options = options;
@@ -83,7 +77,6 @@ export class History {
     const { protocol, end, code, outcome } = count;
     const endedAt = steadyNow();
     const otherSlot = lastSlot === slot ? earlierSlot : lastSlot;
-    if (this.#kept > 0 && this.#kept === proposalsMax) this.#drop();
     this.#ended++;
     if (proposalsMax === 0) return;
     this.#keep(entry, {
@@ -111,18 +104,10 @@ export class History {
     this.#ring[at] = kept;
     // Byte by byte: a view for each proposal would cost more than the rest of its record.
     for (let i = 0; i < ENTRY_ID_BYTES; i++) this.#heads[at * ENTRY_ID_BYTES + i] = entry[i] ?? 0;
-    this.#kept++;
-    this.#bytes += bytesIn(kept);
-    while (this.#bytes > this.#options.bytesMax) this.#drop();
   }
 
-  /** Drops the oldest record. */
-  #drop(): void {
-    const at = this.#oldest % this.#ring.length;
-    const kept = this.#ring[at];
-    if (kept !== undefined) this.#bytes -= bytesIn(kept);
-    this.#ring[at] = undefined;
-    this.#kept--;
+  get #kept(): number {
+    return Math.min(this.#ended, this.#ring.length);
   }
 
   get #oldest(): number {
@@ -198,10 +183,6 @@ export class History {
 
 function toldToDecree({ log, cameAsRetry }: Proposal, answer: Answer): Answer {
   return answer.kind === 'chosen' && decreeIn(answer.entry) === undefined ? noDecree(log, cameAsRetry) : answer;
-}
-
-function bytesIn({ log, message, ballot }: Kept): number {
-  return 2 * (log.length + message.length) + (ballot === undefined ? 0 : BALLOT_BYTES);
 }
 
 function isAt(kept: Kept, { log, slot }: Pick<HistoryDemand, 'log' | 'slot'>): boolean {

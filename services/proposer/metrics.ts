@@ -26,7 +26,6 @@ const BYTES_BUCKETS = [64, 256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576
 export interface Gauges {
   /** How many proposals of clients ended in this way. */
   readonly ended: (protocol: ClientProtocol, outcome: ProposalEnd) => number;
-  readonly logsRefused: () => number;
   readonly inFlight: () => number;
   readonly queued: () => number;
   readonly pending: () => number;
@@ -178,7 +177,7 @@ function makeSeries(metrics: Metrics, ids: readonly string[]) {
 }
 
 /** Proposals are counted once, in the history. Only the probe has no client, and no record there. */
-function countProposals(metrics: Metrics, series: Series, { ended, logsRefused }: Gauges): void {
+function countProposals(metrics: Metrics, series: Series, { ended }: Gauges): void {
   const labels = { protocol: ['basic', 'multi', 'fast', 'probe'], outcome: OUTCOMES } as const;
   metrics.counterOf(PROPOSALS, 'Proposals by outcome', labels, () => [
     ...(['basic', 'multi', 'fast'] as const).flatMap((protocol) =>
@@ -190,12 +189,6 @@ function countProposals(metrics: Metrics, series: Series, { ended, logsRefused }
   metrics.counterOf('synod_proposer_forwarded_total', 'Proposals forwarded to the leader', {}, () => [
     [{}, series.forwarded],
   ]);
-  metrics.counterOf(
-    'synod_proposer_logs_refused_total',
-    'New logs refused because their caller has had its share (logs.caller.max)',
-    {},
-    () => [[{}, logsRefused()]],
-  );
 }
 
 function countNote(series: Series, ids: readonly string[], note: Note): void {
@@ -269,7 +262,7 @@ function exposeGauges(metrics: Metrics, ids: () => readonly string[], of: Gauges
   gauge('session_waiting', "Proposals waiting for a number in this proposer's own session", of.waiting);
   gauge(
     'waiting_for_logs',
-    'Proposals waiting behind other logs of their caller (proposals.logs.max)',
+    'Proposals waiting behind others, because the window to acceptors and peers is full',
     of.waitingForLogs,
   );
   gauge('led_logs', 'Logs that this proposer leads', of.led);

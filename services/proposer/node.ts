@@ -5,33 +5,30 @@
  * All events of one turn of the event loop are handled together, and what they cause leaves together.
  */
 import { assertNever } from '../../shared/base/assert.ts';
-import { LIMITS } from '../../shared/base/limits.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
-import { formatBallot } from '../../shared/paxos/ballot.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import type { PeerMessage } from '../../shared/paxos/peers.ts';
 import { Proposer } from '../../shared/paxos/proposer/proposer.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/types.ts';
-import type { ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/types.ts';
+import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/context.ts';
+import type { ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/context.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
+import type { Timing } from '../../shared/base/timing.ts';
 import { everyMs } from '../../shared/base/every.ts';
 import { Inbox } from '../../shared/base/inbox.ts';
 import type { ProposerTrace } from './trace.ts';
 import { traced } from '../../shared/trace/role-trace.ts';
-import { TurnTime } from '../../shared/base/turn-time.ts';
-import { BusyLogs } from './busy-logs.ts';
+import { Delays } from './delays.ts';
+import type { Slack } from './delays.ts';
+import { explain, logNote } from './explain.ts';
 import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
-import { Lateness } from './lateness.ts';
-import { Load } from './load.ts';
 import { OwnSessions } from './own-sessions.ts';
-import { Pacing } from './pacing.ts';
 
 export interface ProposerNodeOptions {
   readonly self: Owner;
@@ -42,10 +39,9 @@ export interface ProposerNodeOptions {
   /** How long it may take to open a session. Milliseconds. */
   readonly openMs: number;
   readonly history: HistoryOptions;
-  /** Bytes that the stream to an acceptor holds. Default: the streams cost nothing, so large values neither wait nor add time. */
-  readonly queueBytes?: number;
-  /** How many logs one caller may keep busy (`proposals.logs.max`). Default: any number. */
-  readonly busyLogsMax?: number;
+  readonly timing: Timing;
+  /** The setting `proposals.in-flight.max`. */
+  readonly proposalsMax: number;
 }
 
 export interface ProposerNodePorts {
@@ -62,7 +58,7 @@ export interface ProposerNodePorts {
   /** Gets the session table of a log from a learner that has applied all slots below `slot`, and posts it. */
   readonly loadSessions: (log: string, slot: number) => void;
   /** Gets the entry of a slot from a learner, and posts it. */
-  readonly readSlot: (log: string, slot: number, timeoutMs: number, caller: string | undefined) => void;
+  readonly readSlot: (log: string, slot: number) => void;
   /** Why no learner continues a log; undefined if one does. */
   readonly stoppedBecause: (log: string) => string | undefined;
   /** The events of a turn are handled: messages that wait for each other may leave. */
@@ -81,53 +77,55 @@ export class ProposerNode {
   readonly intake: Intake;
   readonly ownSessions: OwnSessions;
   readonly history: History;
-  readonly busyLogs: BusyLogs;
   readonly #ports: ProposerNodePorts;
   readonly #inbox: Inbox<ProposerEvent, ProposerEffect>;
-  readonly #pacing: Pacing | undefined;
-  readonly #load: Load | undefined;
-  #lateness: Lateness | undefined;
+  readonly #timing: Timing;
+  readonly #delays: Delays;
   /** What is to be done when the machine has taken each new configuration. */
   readonly #onConfigured: (() => void)[] = [];
   /** What the machine adds to its time limits. */
-  #added = { extraMs: 0, lateMs: 0 };
+  #slack: Slack = { roundMs: 0, silenceMs: 0 };
+  #gapFillAt = -Infinity;
+  readonly #afterTurn: (() => void)[] = [];
   #stopTicks = (): void => undefined;
   #onDrained = (): void => undefined;
 
   constructor(options: ProposerNodeOptions, ports: ProposerNodePorts) {
-    const { self, quorum, proposers, machine, openMs, queueBytes, busyLogsMax = Infinity } = options;
+    const { self, quorum, proposers, openMs, timing, proposalsMax } = options;
     const { clock, newId, stoppedBecause } = ports;
+    const { heartbeatMs, roundMs } = timing;
+    const machine = { ...PROPOSER_DEFAULTS, heartbeatMs, timeoutMs: roundMs, explain, ...options.machine };
     this.#ports = ports;
+    this.#timing = timing;
     this.machine = new Proposer(self, quorum, [...proposers], encodeEntry({ kind: 'no-op' }), machine);
     this.#inbox = this.#makeInbox();
+    this.#delays = new Delays(timing, machine.silenceMsMin);
     this.history = new History(options.history);
-    this.#pacing = queueBytes === undefined ? undefined : new Pacing(clock, queueBytes);
-    this.#load = queueBytes === undefined ? undefined : new Load();
-    const { timeoutMs = PROPOSER_DEFAULTS.timeoutMs } = machine;
-    this.#lateness = queueBytes === undefined ? undefined : new Lateness(quorum, timeoutMs);
-    const busyLogs = new BusyLogs(clock, busyLogsMax);
-    this.busyLogs = busyLogs;
-    this.intake = new Intake({ post: this.post.bind(this), stoppedBecause, pacing: this.#pacing, busyLogs });
-    const waitingMax = machine.inFlightMax ?? LIMITS.inFlightMax;
-    this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs, waitingMax, busyLogs });
+    this.intake = new Intake({ clock, post: this.post.bind(this), stoppedBecause, proposalsMax });
+    this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs });
   }
 
   start(): void {
     this.#stopTicks = everyMs(this.#ports.clock, TICK_MS, () => {
-      this.#adjustLimits();
-      this.intake.tick();
+      this.#followDelays();
+      this.intake.tick(2 * this.#roundMs);
       this.post({ kind: 'tick' });
       this.ownSessions.tick();
-      this.busyLogs.tick();
-      this.#pacing?.tick(this.#added.lateMs > 0);
     });
   }
 
   post(event: ProposerEvent): void {
-    if (event.kind === 'finish' && this.#load?.takesFinish(this.#ports.clock.now()) === false) return;
-    if (event.kind === 'acceptor' || event.kind === 'peer') this.#load?.count(event.message);
-    if (event.kind === 'acceptor') this.#lateness?.heard(event.from, event.message.log);
+    const { clock } = this.#ports;
+    if (event.kind === 'acceptor')
+      this.#delays.fromAcceptor(event.from, event.message, this.machine.quorum, clock.now());
+    else if (event.kind === 'peer') this.#delays.fromPeer(event.from, event.message, clock.now());
+    else if (event.kind === 'finish' && !this.#takesGapFill()) return;
     this.#inbox.post(event);
+  }
+
+  /** Calls back once when the present turn ends, so that its answers can leave together. */
+  afterTurn(callback: () => void): void {
+    this.#afterTurn.push(callback);
   }
 
   /**
@@ -137,7 +135,7 @@ export class ProposerNode {
    */
   reconfigure(quorum: QuorumSystem, connect: () => void): void {
     this.#onConfigured.push(() => {
-      this.#lateness = this.#lateness?.with(quorum);
+      this.#delays.forgetAcceptors();
       connect();
     });
     this.#inbox.post({ kind: 'configured', quorum });
@@ -148,8 +146,7 @@ export class ProposerNode {
     return new Promise((resolve) => {
       this.#onDrained = resolve;
       this.post({ kind: 'drain' });
-      this.busyLogs.lift();
-      this.#pacing?.flush();
+      this.intake.flush();
     });
   }
 
@@ -163,31 +160,41 @@ export class ProposerNode {
     return this.machine.peers().flatMap(({ alive, id }) => (alive ? [id] : []));
   }
 
-  #adjustLimits(): void {
+  get #roundMs(): number {
+    return this.#timing.roundMs + this.#slack.roundMs;
+  }
+
+  #followDelays(): void {
+    const slack = this.#delays.tick(this.#ports.clock.now());
+    if (slack.roundMs === this.#slack.roundMs && slack.silenceMs === this.#slack.silenceMs) return;
+    this.#slack = slack;
+    this.post({ kind: 'slack', ...slack });
+  }
+
+  /**
+   * While the window is full, the votes that a learner misses are mostly just late, and filling its gap would fetch the values from all
+   * acceptors and send them to all again. So one request is taken in a round. The learner asks again.
+   */
+  #takesGapFill(): boolean {
     const now = this.#ports.clock.now();
-    const extraMs = this.#load?.tick(now) ?? this.#added.extraMs;
-    const lateMs = this.#lateness?.tick(now) ?? 0;
-    if (extraMs === this.#added.extraMs && lateMs === this.#added.lateMs) return;
-    this.#added = { extraMs, lateMs };
-    this.post({ kind: 'load', extraMs, lateMs });
+    if (this.intake.waiting > 0 && now - this.#gapFillAt < this.#roundMs) return false;
+    this.#gapFillAt = now;
+    return true;
   }
 
   #makeInbox(): Inbox<ProposerEvent, ProposerEffect> {
     const { clock, random, soon, trace, onTurnEnd, onFatal } = this.#ports;
     const machine = trace === undefined ? this.machine : traced(this.machine, trace);
-    const time = new TurnTime();
     return new Inbox<ProposerEvent, ProposerEffect>(
-      {
-        step: (event, moment) => (time.admits(limitedSender(event), moment.now) ? machine.step(event, moment) : []),
-      },
+      machine,
       { now: () => clock.now(), random: () => random.next(), soon, onFatal },
       (effect) => {
         this.#perform(effect);
       },
       () => {
         this.#inbox.handleNow({ kind: 'turn' });
-        time.endTurn();
         onTurnEnd();
+        for (const callback of this.#afterTurn.splice(0)) callback();
       },
     );
   }
@@ -195,12 +202,11 @@ export class ProposerNode {
   #perform(effect: ProposerEffect): void {
     switch (effect.kind) {
       case 'to-acceptor':
-        this.#load?.count(effect.message);
-        if (effect.to === undefined) this.#lateness?.sent(effect.message);
+        if (effect.to === undefined) this.#delays.toAcceptors(effect.message, this.#ports.clock.now());
         this.#ports.toAcceptor(effect.to, effect.message);
         return;
       case 'to-peer':
-        this.#load?.count(effect.message);
+        this.#delays.toPeer(effect.to, effect.message, this.#ports.clock.now());
         this.#ports.toPeer(effect.to, effect.message);
         return;
       case 'answer':
@@ -210,13 +216,13 @@ export class ProposerNode {
         this.history.add(effect.proposal, effect.answer);
         return;
       case 'progress':
-        this.intake.progress(effect.token, effect.progress);
+        this.intake.onProgress(effect.token, effect.progress);
         return;
       case 'load-sessions':
         this.#ports.loadSessions(effect.log, effect.slot);
         return;
       case 'read-slot':
-        this.#ports.readSlot(effect.log, effect.slot, effect.timeoutMs, effect.caller);
+        this.#ports.readSlot(effect.log, effect.slot);
         return;
       case 'configured':
         this.#onConfigured.shift()?.();
@@ -226,72 +232,10 @@ export class ProposerNode {
         return;
       case 'note':
         this.#ports.note(effect.note);
-        this.#write(effect.note);
+        logNote(this.#ports.log, effect.note);
         return;
       default:
         assertNever(effect);
     }
   }
-
-  /** Writes rare events to the process's log. */
-  #write(note: Note): void {
-    const { log } = this.#ports;
-    switch (note.kind) {
-      case 'leader': {
-        const { change, why } = note;
-        log.info({ log: note.log, ballot: formatBallot(note.ballot), change, why }, `leadership ${change}`);
-        return;
-      }
-      case 'campaign': {
-        const { override, why } = note;
-        log.info({ log: note.log, ballot: formatBallot(note.ballot), override, why }, 'campaign');
-        return;
-      }
-      case 'opened':
-        log.info({ log: note.log, ballot: formatBallot(note.ballot), from: note.from }, 'opened for fast voting');
-        return;
-      case 'closed':
-        log.info({ log: note.log, ballot: formatBallot(note.ballot), why: note.why }, 'closed for fast voting');
-        return;
-      case 'left':
-        log.info({ log: note.log, why: note.why }, 'FAST proposals now go to a leader');
-        return;
-      case 'peer':
-        log.info({ proposer: note.proposer, change: note.change }, 'another proposer');
-        return;
-      case 'unfound':
-        log.warn(
-          { log: note.log, from: note.from, to: note.to },
-          'no values are found for slots below a watermark: answers are late, an acceptor is away, or the watermark is false',
-        );
-        return;
-      case 'large-promise':
-        log.warn(
-          { log: note.log, bytesAtLeast: note.bytes, bytesMax: note.bytesMax },
-          'the promise of an acceptor is above the limit and does not count. If the log gets no leader, start all acceptors that are away, or continue in another log',
-        );
-        return;
-      case 'table-dropped':
-        log.warn(
-          { log: note.log, bytes: note.bytes },
-          'the session tables of busy logs do not fit into half of the heap, so these logs are slow: raise --max-old-space-size, or add proposers',
-        );
-        return;
-      case 'stopped':
-        log.error({ log: note.log, reason: note.why }, 'a log is stopped at this proposer; all others go on');
-        return;
-      case 'pause':
-        log.warn({ ms: Math.round(note.ms) }, 'this process stood still');
-        return;
-      default:
-    }
-  }
-}
-
-/** Whose time in a turn an event takes: an acceptor's position, or below zero for a peer. Undefined for events that must not be lost. */
-function limitedSender(event: ProposerEvent): number | undefined {
-  if (event.kind === 'acceptor') return event.from;
-  if (event.kind !== 'peer') return undefined;
-  // The digest in heartbeats reveals a lost change, and a peer that has forwarded in vain takes the log over.
-  return event.message.kind === 'led-change' || event.message.kind === 'forward' ? -event.from : undefined;
 }

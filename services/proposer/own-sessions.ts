@@ -2,8 +2,8 @@
  * The sessions in which this proposer proposes for callers without a session: one per log. A session is opened through the log when
  * it is first needed. When it has expired, the proposer opens another one under a new client id.
  *
- * Proposals get sequence numbers as their callers take turns, and at most a window of numbers is in use. A number is acknowledged as soon
- * as its proposal is answered, because it is never retried. If one slow proposal keeps the window full, the others go on in a new session.
+ * Proposals get sequence numbers round robin between their callers, and at most a window of numbers is in use. A number is acknowledged as soon
+ * as its proposal is answered, because it is never retried.
  */
 import { assert } from '../../shared/base/assert.ts';
 import { SESSION_OVER } from '../../shared/base/errors.ts';
@@ -11,10 +11,10 @@ import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../shared/base/limits.ts';
 import { FairQueue } from '../../shared/base/fair-queue.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
-import type { Answer, Refused } from '../../shared/paxos/peers.ts';
+import type { Answer } from '../../shared/paxos/peers.ts';
 import type { Clock } from '../../shared/base/clock.ts';
-import type { BusyLogs, Origin, Place } from './busy-logs.ts';
-import type { Caller, Intake, OnProgress } from './intake.ts';
+import { refused } from './intake.ts';
+import type { Intake, OnProgress, Origin } from './intake.ts';
 
 /** An answer, with the id of the proposal. */
 export interface OwnAnswer {
@@ -31,18 +31,12 @@ export interface OwnSessionPorts {
   readonly newId: () => string;
   /** How long it may take to open a session. Milliseconds. */
   readonly openMs: number;
-  /** How many proposals may wait for a sequence number, over all logs (R14). */
-  readonly waitingMax: number;
-  /** Default: a caller may keep any number of logs busy. */
-  readonly busyLogs?: BusyLogs | undefined;
 }
 
 /** How many logs may have a session. Above that, the oldest idle session is dropped. */
 const LOGS_MAX = 10_000;
 /** How often a proposal may meet an expired session before it is refused. */
 const TRIES_MAX = 3;
-/** A session ends if its window is full while a number has been unanswered for this long, and later ones are chosen. Milliseconds. */
-const HELD_UP_MS = 1_000;
 
 interface Job {
   readonly payload: Uint8Array;
@@ -57,7 +51,6 @@ interface Job {
 export class OwnSessions {
   readonly #ports: OwnSessionPorts;
   readonly #byLog = new Map<string, OwnSession>();
-  #waiting = 0;
 
   constructor(ports: OwnSessionPorts) {
     this.#ports = ports;
@@ -65,7 +58,9 @@ export class OwnSessions {
 
   /** Proposals that wait for a sequence number. */
   get waiting(): number {
-    return this.#waiting;
+    let waiting = 0;
+    for (const session of this.#byLog.values()) waiting += session.waiting;
+    return waiting;
   }
 
   propose(
@@ -76,43 +71,18 @@ export class OwnSessions {
     protocol: 'multi' | 'fast' = 'multi',
     origin?: Origin,
   ): Promise<OwnAnswer> {
-    const { clock, busyLogs } = this.#ports;
-    let place: Place | undefined;
-    const answered = new Promise<OwnAnswer>((done) => {
-      const job: Job = { payload, protocol, deadline: clock.now() + timeoutMs, done, onProgress, origin, tries: 0 };
-      if (origin === undefined || busyLogs?.counts(log) !== true) {
-        this.#give(log, job);
-        return;
-      }
-      // It waits before it opens a session: others may need that session, and must not wait behind this caller.
-      const start = (given: Place): void => {
-        place = given;
-        this.#give(log, job);
-      };
-      const expire = (answer: Answer): void => {
-        finish(job, answer);
-      };
-      busyLogs.enter({ log, origin, bytes: payload.length, timeoutMs, retry: false, start, expire });
+    const deadline = this.#ports.clock.now() + timeoutMs;
+    return new Promise((done) => {
+      this.#give(log, { payload, protocol, deadline, done, onProgress, origin, tries: 0 });
     });
-    // Not in `done`: thousands that are refused as they start would then start one another, on one stack.
-    void answered.then(({ answer }) => {
-      if (place !== undefined) busyLogs?.leave(place, answer);
-    });
-    return answered;
   }
 
-  /** Refuses waiting proposals whose deadline has passed, and ends sessions that hold them up. To be called regularly. */
+  /** Refuses waiting proposals whose deadline has passed. To be called regularly. */
   tick(): void {
     for (const session of this.#byLog.values()) session.tick();
   }
 
   #give(log: string, job: Job): void {
-    const { waitingMax } = this.#ports;
-    if (this.#waiting >= waitingMax) {
-      const message = `${this.#waiting} proposals without a session of their own wait here already, and the limit is ${waitingMax} (proposals.in-flight.max)`;
-      finish(job, refused('RESOURCE_EXHAUSTED', message));
-      return;
-    }
     (this.#byLog.get(log) ?? this.#add(log, job)).give(job);
   }
 
@@ -123,26 +93,17 @@ export class OwnSessions {
         this.#byLog.delete(name);
         break;
       }
-    const session = new OwnSession(log, first, this.#ports, {
-      counted: (by) => {
-        this.#waiting += by;
-      },
-      ended: (jobs) => {
-        if (this.#byLog.get(log) === session) this.#byLog.delete(log);
-        for (const job of jobs) this.#give(log, job);
-      },
+    const session = new OwnSession(log, first.protocol, this.#ports, (jobs) => {
+      if (this.#byLog.get(log) === session) this.#byLog.delete(log);
+      for (const job of jobs) this.#give(log, job);
     });
     this.#byLog.set(log, session);
     return session;
   }
 }
 
-interface Owner {
-  /** The count of waiting proposals changed. */
-  counted(by: number): void;
-  /** The session has ended. These proposals continue in another one. */
-  ended(jobs: readonly Job[]): void;
-}
+/** The session has ended. These proposals continue in another one. */
+type OnEnded = (jobs: readonly Job[]) => void;
 
 type State =
   { readonly kind: 'opening' } | { readonly kind: 'open'; readonly number: number } | { readonly kind: 'ended' };
@@ -150,7 +111,7 @@ type State =
 class OwnSession {
   readonly #log: string;
   readonly #ports: OwnSessionPorts;
-  readonly #owner: Owner;
+  readonly #onEnded: OnEnded;
   readonly #client: string;
   #state: State = { kind: 'opening' };
   readonly #waiting = new FairQueue<Job>();
@@ -158,25 +119,21 @@ class OwnSession {
   #floor = 0;
   /** Answered numbers above the floor. */
   readonly #answered = new Set<number>();
-  /** The last number that had been given at that time. */
-  #mark = { sequence: 0, at: 0 };
-  /** The greatest number that was chosen. */
-  #chosen = 0;
 
-  constructor(log: string, first: Job, ports: OwnSessionPorts, owner: Owner) {
+  constructor(log: string, protocol: Job['protocol'], ports: OwnSessionPorts, onEnded: OnEnded) {
     this.#log = log;
     this.#ports = ports;
-    this.#owner = owner;
+    this.#onEnded = onEnded;
     // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
     const entry = encodeEntry(sessionOpening(log, this.#client));
-    // The opening counts for the caller that caused it (R14), but others need it too: it neither waits nor ends with that caller.
-    const origin = first.origin === undefined ? undefined : { source: first.origin.source, isCancelled: false };
-    const demand = { log, entry, protocol: first.protocol, retry: false, timeoutMs: ports.openMs, origin } as const;
-    const onAnswer: Caller['onAnswer'] = (_token, answer) => {
-      this.#onOpened(answer, origin?.source);
-    };
-    ports.intake.submit({ ...demand, isPaced: false, hasPlace: true }, { onAnswer });
+    ports.intake.submit({ log, entry, protocol, retry: false, timeoutMs: ports.openMs }, (answer) => {
+      this.#onOpened(answer);
+    });
+  }
+
+  get waiting(): number {
+    return this.#waiting.length;
   }
 
   get isIdle(): boolean {
@@ -184,61 +141,42 @@ class OwnSession {
   }
 
   give(job: Job): void {
-    if (this.#waiting.length === 0 && this.#hasRoom()) {
-      this.#send(job);
-      return;
-    }
-    this.#waiting.push(job.origin?.source, job);
-    this.#owner.counted(1);
+    if (this.#waiting.length === 0 && this.#hasNumber()) this.#send(job);
+    else this.#waiting.push(job.origin?.source, job);
   }
 
   tick(): void {
+    if (this.#waiting.length === 0) return;
     const now = this.#ports.clock.now();
     // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those of its caller before it have ended.
     for (const job of this.#waiting.drain(({ deadline }) => deadline <= now)) {
-      this.#owner.counted(-1);
       const what =
         this.#state.kind === 'opening'
           ? 'the session of this proposer could not be opened'
           : 'no number of its session became free';
       finish(job, refused('DEADLINE_EXCEEDED', `not proposed in time: ${what}`));
     }
-    if (this.#floor >= this.#mark.sequence) this.#mark = { sequence: this.#next - 1, at: now };
-    // A proposal can wait long behind the large values of its own caller. If later ones are chosen, the log itself goes on.
-    if (now - this.#mark.at >= HELD_UP_MS && this.#chosen > this.#floor && this.#waiting.length > 0) this.#end([]);
   }
 
-  #onOpened(answer: Answer, opener: string | undefined): void {
+  #onOpened(answer: Answer): void {
     if (answer.kind === 'chosen') {
       this.#state = { kind: 'open', number: answer.slot };
       this.#pump();
       return;
     }
     this.#state = { kind: 'ended' };
-    const others: Job[] = [];
-    for (let job = this.#take(); job !== undefined; job = this.#take()) {
-      // Perhaps only the share of the opener was used up.
-      const mayFit = answer.code === 'RESOURCE_EXHAUSTED' && job.origin?.source !== opener;
-      if (mayFit && job.tries++ < TRIES_MAX) others.push(job);
-      // It was not sent, so its outcome is known.
-      else finish(job, { ...answer, outcome: 'none' });
-    }
-    this.#owner.ended(others);
+    // They were not sent, so their outcome is known.
+    for (const job of this.#waiting.drain()) finish(job, { ...answer, outcome: 'none' });
+    this.#onEnded([]);
   }
 
-  #hasRoom(): boolean {
+  #hasNumber(): boolean {
     return this.#state.kind === 'open' && this.#next - this.#floor <= LIMITS.sessionWindow;
   }
 
-  #take(): Job | undefined {
-    const job = this.#waiting.shift();
-    if (job !== undefined) this.#owner.counted(-1);
-    return job;
-  }
-
   #pump(): void {
-    while (this.#waiting.length > 0 && this.#hasRoom()) {
-      const job = this.#take();
+    while (this.#waiting.length > 0 && this.#hasNumber()) {
+      const job = this.#waiting.shift();
       if (job !== undefined) this.#send(job);
     }
   }
@@ -258,16 +196,10 @@ class OwnSession {
       payload: job.payload,
     });
     const timeoutMs = Math.max(1, job.deadline - clock.now());
-    const caller: Caller = {
-      onAnswer: (_token, answer) => {
-        this.#onAnswer(job, session, sequence, answer);
-      },
-      onProgress: (_token, told) => job.onProgress?.(told),
-    };
-    const progress = job.onProgress !== undefined;
-    const { protocol, origin } = job;
-    const demand = { log: this.#log, entry, protocol, retry: false, timeoutMs, progress, origin, hasPlace: true };
-    intake.submit(demand, caller);
+    const { protocol, origin, onProgress } = job;
+    intake.submit({ log: this.#log, entry, protocol, retry: false, timeoutMs, onProgress, origin }, (answer) => {
+      this.#onAnswer(job, session, sequence, answer);
+    });
   }
 
   #onAnswer(job: Job, session: number, sequence: number, answer: Answer): void {
@@ -279,7 +211,6 @@ class OwnSession {
       this.#end([job]);
       return;
     }
-    if (answer.kind === 'chosen') this.#chosen = Math.max(this.#chosen, sequence);
     this.#acknowledge(sequence);
     job.done({ answer, client: this.#client, session, sequence });
     if (isOver) this.#end([]);
@@ -289,9 +220,7 @@ class OwnSession {
   /** These proposals, and all that wait, continue in another session. */
   #end(again: readonly Job[]): void {
     this.#state = { kind: 'ended' };
-    const jobs = [...again];
-    for (let each = this.#take(); each !== undefined; each = this.#take()) jobs.push(each);
-    this.#owner.ended(jobs);
+    this.#onEnded([...again, ...this.#waiting.drain()]);
   }
 
   #acknowledge(sequence: number): void {
@@ -302,10 +231,6 @@ class OwnSession {
     this.#floor = sequence;
     while (this.#answered.delete(this.#floor + 1)) this.#floor++;
   }
-}
-
-function refused(code: Refused['code'], message: string): Refused {
-  return { kind: 'refused', code, message, outcome: 'none', leader: undefined };
 }
 
 function finish(job: Job, answer: Answer): void {

@@ -2,7 +2,7 @@
 import type { FromAcceptor, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { Answer, PeerMessage } from '../../shared/paxos/peers.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Proposal, ProposerEffect } from '../../shared/paxos/proposer/types.ts';
+import type { Proposal, ProposerEffect } from '../../shared/paxos/proposer/context.ts';
 import type { ProposalId, TraceMember } from '../../shared/wire/codec/trace.ts';
 import { answerDraft, recordMessage } from '../../shared/trace/messages.ts';
 import { isOpening, proposalOf } from '../../shared/trace/proposal-match.ts';

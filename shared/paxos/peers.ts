@@ -55,8 +55,6 @@ export interface Forward {
   readonly relayed: boolean;
   /** Its client asked for FAST. */
   readonly fast?: boolean | undefined;
-  /** Names the caller, whose proposals count together at the receiver. */
-  readonly caller?: string | undefined;
   /** The remaining time until the caller's deadline. */
   readonly timeoutMs: number;
   /** The caller wants to follow its progress. */

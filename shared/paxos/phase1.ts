@@ -3,7 +3,8 @@
  * does not report is unknown, never free. A promise counts only when it has reported all slots.
  */
 import { assert } from '../base/assert.ts';
-import { compareBytes, type Batch } from '../base/batch.ts';
+import { Batch, compareBytes } from '../base/batch.ts';
+import { copyOf } from '../base/bytes.ts';
 import { RangeMap } from '../base/range-map.ts';
 import { compareBallots, formatBallot, isFast, isInherited, type Ballot } from './ballot.ts';
 import { checkLog } from './broken-log.ts';
@@ -32,6 +33,8 @@ interface Report {
   readonly from: number;
   next: number;
   complete: boolean;
+  /** The memory of its votes. */
+  bytes: number;
   readonly votes: { readonly first: number; readonly vote: Vote }[];
   /** The values of these votes, by their first slots. */
   readonly batches: Map<number, Batch>;
@@ -52,10 +55,12 @@ export type Heard =
   | { readonly kind: 'more'; readonly from: number }
   /** A vote above the requested ballot: it counts as a reject. */
   | { readonly kind: 'higher'; readonly ballot: Ballot }
+  /** The promise has grown beyond the limit. It is dropped, and its further pages are ignored. */
+  | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'counted' };
 
-/** Returns the votes of a page as they are to be kept; undefined if there is no room for them. */
-type Keep = (votes: Promised['votes']) => Promised['votes'] | undefined;
+/** What a kept vote counts beside its values. More than it takes, because it is on the heap, the smaller part of the memory. */
+const VOTE_BYTES = 2_048;
 
 export class Phase1 {
   readonly ballot: Ballot;
@@ -65,6 +70,8 @@ export class Phase1 {
   #to: number;
   readonly #reports = new Map<number, Report>();
   #complete = 0;
+  /** The acceptors whose promises are too large, as a set of bits. */
+  #tooLarge = 0;
   /** The greatest values in the promises received so far. */
   highest = -1;
   watermark = 0;
@@ -79,8 +86,9 @@ export class Phase1 {
     this.#to = to;
   }
 
-  /** Where the acceptor at this position must continue its report, undefined if it is complete. */
+  /** Where the acceptor at this position must continue its report, undefined if nothing more is wanted. */
   nextFrom(acceptor: number): number | undefined {
+    if ((this.#tooLarge & (1 << acceptor)) !== 0) return undefined;
     const report = this.#reports.get(acceptor);
     if (report === undefined) return this.#from;
     return report.complete ? undefined : report.next;
@@ -92,7 +100,8 @@ export class Phase1 {
   }
 
   /** Handles a page from the acceptor at this position in the configuration. */
-  onPromised(acceptor: number, page: Promised, keep: Keep = (votes) => votes): Heard {
+  onPromised(acceptor: number, page: Promised, bytesMax = Infinity): Heard {
+    if ((this.#tooLarge & (1 << acceptor)) !== 0) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
     // A repeated page, or one for another question at this ballot, is not the next one.
@@ -103,13 +112,19 @@ export class Phase1 {
       from: page.from,
       next: page.from,
       complete: false,
+      bytes: 0,
       votes: [],
       batches: new Map(),
     };
     for (const { ballot } of page.votes) if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
-    const votes = keep(page.votes);
-    if (votes === undefined) return { kind: 'ignored' };
-    for (const { first, ballot, batch } of votes) {
+    for (const { batch } of page.votes) report.bytes += VOTE_BYTES + batch.bytes.length;
+    if (report.bytes > bytesMax) {
+      this.#tooLarge |= 1 << acceptor;
+      this.#reports.delete(acceptor);
+      return { kind: 'too-large', bytes: report.bytes };
+    }
+    for (const { first, ballot, batch: received } of page.votes) {
+      const batch = this.#kept(first, received);
       report.votes.push({ first, vote: { ballot, batch } });
       report.batches.set(first, batch);
     }
@@ -127,19 +142,13 @@ export class Phase1 {
     return { kind: 'counted' };
   }
 
-  /** The same values from the same slot on, if a report has them. Acceptors mostly have the same votes, which need memory only once. */
-  sameAs(first: number, batch: Batch): Batch | undefined {
+  /** Acceptors mostly have the same votes, which need memory only once. Others are copied: a view would keep its whole frame. */
+  #kept(first: number, batch: Batch): Batch {
     for (const { batches } of this.#reports.values()) {
       const known = batches.get(first);
       if (known?.equals(batch) === true) return known;
     }
-    return undefined;
-  }
-
-  /** Drops the report of this acceptor. Its promise counts again only when it has reported all slots anew (R10). */
-  forget(acceptor: number): void {
-    this.#reports.delete(acceptor);
-    this.#complete &= ~(1 << acceptor);
+    return Batch.from(copyOf(batch.bytes), batch.count);
   }
 
   /** Ends the question where this acceptor's report has got to, once that has so many bytes. Returns the end. */

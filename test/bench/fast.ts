@@ -33,10 +33,7 @@ export const MODES: Readonly<Record<Mode, { readonly title: string; readonly set
   },
   classic: {
     title: 'FAST, classic recovery',
-    settings: [
-      ...['--fast-recovery', 'classic', '--fast-collisions-max', '100'],
-      ...['--fast-wait-min', '100ms', '--fast-wait-max', '100ms'],
-    ],
+    settings: ['--fast-recovery', 'classic', '--fast-collisions-max', '100'],
   },
   automatic: { title: 'FAST, default settings', settings: [] },
   multi: { title: 'Multi-Paxos', settings: [] },

@@ -42,7 +42,6 @@ export const REPLACING: Partial<ClusterOptions> = {
   restart: false,
   roleArguments: {
     acceptor: ['--replace-after', '1s', '--logs-max', String(LIMITS.logsMax)],
-    proposer: ['--logs-caller-max', String(LIMITS.logsMax)],
   },
 };
 

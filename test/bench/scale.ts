@@ -112,7 +112,7 @@ async function rolesTable(run: Run): Promise<string[]> {
 }
 
 /** Time limits for long distances, as docs/operations.md advises. */
-const FAR = ['--round-timeout', '5s', '--peer-silence-min', '3s', '--peer-silence-max', '4s'];
+const FAR = ['--round-timeout', '5s', '--peer-silence-min', '3s'];
 
 /**
  * Small values only wait for the network; with a shorter delay, two cores would be the limit. Large ones fill the batches that the leader of

@@ -10,7 +10,7 @@ const takeWork = await countWork();
 becomeVirtual();
 replaceNetwork();
 // A probe comes at a random time, and would fall into one scene or another.
-Object.assign((await import('../../shared/paxos/proposer/types.ts')).PROPOSER_DEFAULTS, { probeMs: 3_600_000 });
+Object.assign((await import('../../shared/paxos/proposer/context.ts')).PROPOSER_DEFAULTS, { probeMs: 3_600_000 });
 const { countAll } = await import('./scenes.ts');
 const counted = await drive(countAll({ acceptors: Number(acceptors), learners: Number(learners) }, takeWork));
 process.stdout.write(`${JSON.stringify(counted)}\n`);

@@ -36,7 +36,7 @@ async function failure(promise: Promise<unknown>): Promise<SynodError> {
 describe('four acceptors of which two are lost', () => {
   test('go on where any three promise and any two choose, with the leader that they have, and elect none', async () => {
     // Nobody can be elected after the loss. So the leader must not give up when votes are late, and the other one must not campaign.
-    const patient = { 'round.timeout': '60s', 'peer.silence.min': '60s', 'peer.silence.max': '60s' };
+    const patient = { 'round.timeout': '60s', 'peer.silence.min': '60s' };
     const running = (cluster = await TestCluster.startAll({ acceptors: 4, quorum: 'sizes:3,2' }, patient));
     const { slot } = await cluster.propose(1);
     const leader = await cluster.leaderOf('a');

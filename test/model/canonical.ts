@@ -20,7 +20,7 @@ const IGNORED = new Set([
   ...['$out', 'out', '$now', 'now', 'random', '$isScheduled', '$events'],
   ...['$heard', '$heartbeatAt', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
-  ...['$voteMemory', 'promiseRoom', '$measuredBytes'],
+  ...['$voteMemory', '$refusedForSpaceAt', '$measuredBytes'],
   // What acceptors pass on only with `fetched`, which no learner hears here.
   'chosenAt',
   // What a proposal carries for people.

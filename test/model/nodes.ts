@@ -13,7 +13,7 @@ import type { LearnerEvent } from '../../shared/paxos/learner-events.ts';
 import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import { Proposer, type ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Admission, ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/types.ts';
+import type { Admission, ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/context.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../services/acceptor/node.ts';
 import { decodeRecord, encodeRecord, voteReader } from '../../shared/wire/codec/record.ts';

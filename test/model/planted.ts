@@ -224,7 +224,7 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a proposer goes on leading in the next configuration',
     world: 'change-log',
-    find: 'for (const part of [this.#leaders, this.#decrees,',
+    find: 'for (const part of [this.#proposers, this.#decrees,',
     replace: 'for (const part of [this.#decrees,',
   },
   {

@@ -1,4 +1,6 @@
 /** The shipped proposer, without sockets, on the simulated network. It keeps nothing: every start is a new incarnation. */
+import { LIMITS } from '../../shared/base/limits.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import { createAdmission } from '../../services/proposer/admission.ts';
 import { ProposerNode } from '../../services/proposer/node.ts';
@@ -54,7 +56,9 @@ export class SimProposer extends SimNode {
         proposers: world.proposers.map((p) => p.id),
         machine: { batchValuesMax: 8, batchBytesMax: 4_096, probeMs: world.setup.probeMs },
         openMs: 1_000,
-        history: { proposalsMax: 20, bytesMax: 10_000, wallNow: now, steadyNow: now },
+        timing: DEFAULT_TIMING,
+        proposalsMax: LIMITS.inFlightMax,
+        history: { proposalsMax: 20, wallNow: now, steadyNow: now },
       },
       this.#nodePorts(),
     );
@@ -194,19 +198,14 @@ export class SimProposer extends SimNode {
   ): void {
     const start = this.startNumber;
     const { log, entry, protocol, isDecree } = what;
-    this.#node?.intake.submit(
-      { log, entry, protocol, decree: isDecree, retry, timeoutMs },
-      {
-        onAnswer: (_token, given) => {
-          if (this.lives(start)) answer(given);
-        },
-      },
-    );
+    this.#node?.intake.submit({ log, entry, protocol, decree: isDecree, retry, timeoutMs }, (given) => {
+      if (this.lives(start)) answer(given);
+    });
   }
 
   /** An operator moves a log. */
   move(log: string, to: number): void {
-    void this.#node?.intake.move(log, to).answer.then((answer) => {
+    void this.#node?.intake.move(log, to).then((answer) => {
       this.world.count(answer.kind === 'chosen' ? 'leader moved' : 'leader move refused');
     });
   }

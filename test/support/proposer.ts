@@ -31,7 +31,7 @@ export const CLUSTER = 'test';
 export const CLIENT = Buffer.from('c1'.repeat(16), 'hex');
 
 /** All roles share one thread here: a pause of it must not pass for the death of a proposer, nor for votes that are lost, nor end the opening of its session. */
-const PATIENT = { 'peer.silence.min': '2s', 'peer.silence.max': '3s', 'fast.timeout': '5s', 'call.deadline': '120s' };
+const PATIENT = { 'peer.silence.min': '2s', 'fast.timeout': '5s', 'call.deadline': '120s' };
 
 type Members = 'acceptors' | 'proposers' | 'learners';
 type HostOf = (role: Members, id: number) => string;

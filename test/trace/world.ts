@@ -15,7 +15,7 @@ import { Learner } from '../../shared/paxos/learner.ts';
 import type { LearnerEvent } from '../../shared/paxos/learner-events.ts';
 import type { AcceptorRecord, VoteRange } from '../../shared/paxos/messages.ts';
 import { Proposer, type ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Admission, ProposerEffect } from '../../shared/paxos/proposer/types.ts';
+import type { Admission, ProposerEffect } from '../../shared/paxos/proposer/context.ts';
 import type { Machine } from '../../shared/base/step.ts';
 import { majority } from '../../shared/paxos/quorum/quorum.ts';
 import { AcceptorTrace } from '../../services/acceptor/trace.ts';

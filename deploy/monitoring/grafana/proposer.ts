@@ -60,10 +60,7 @@ const TAKES: Row = {
     lines({
       title: 'Proposals by outcome',
       help: 'The answers to its clients, by protocol. Probes have no client.',
-      queries: [
-        [rate('synod_proposer_proposals_total', 'protocol, outcome'), '{{protocol}} {{outcome}}'],
-        [rate('synod_proposer_logs_refused_total', 'id'), '{{id}} over logs.caller.max'],
-      ],
+      queries: [[rate('synod_proposer_proposals_total', 'protocol, outcome'), '{{protocol}} {{outcome}}']],
     }),
     lines({
       title: 'Held',
@@ -81,7 +78,7 @@ const TAKES: Row = {
         [`synod_proposer_in_flight{${MEMBER}}`, '{{id}} in flight'],
         [`synod_proposer_queued{${MEMBER}}`, '{{id}} queued'],
         [`synod_proposer_session_waiting{${MEMBER}}`, '{{id}} wait for a session'],
-        [`synod_proposer_waiting_for_logs{${MEMBER}}`, '{{id}} wait behind other logs'],
+        [`synod_proposer_waiting_for_logs{${MEMBER}}`, '{{id}} wait for the window'],
       ],
       unit: 'short',
     }),

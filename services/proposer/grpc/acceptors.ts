@@ -1,16 +1,13 @@
 /**
  * Sessions with the acceptors: one stream to each.
  *
- * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream whose queue is full is closed, and
- * loses what the queue held. When the acceptor is back, the machine sends again what still matters. Large values never fill a queue
- * (`LargeAccepts`).
+ * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind takes no more
+ * Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
-import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { everyMs } from '../../../shared/base/every.ts';
-import { hasLargeValues } from '../load.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { Accept, ToAcceptor } from '../../../shared/paxos/messages.ts';
+import type { ToAcceptor } from '../../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
@@ -21,12 +18,10 @@ import { pulseOf } from '../../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { raw } from '../../../shared/wire/raw.ts';
-import { LargeAccepts } from './large-accepts.ts';
-import type { LogCount } from './new-logs.ts';
+import { WINDOW_BYTES } from '../window.ts';
 
 export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
-  readonly queueBytesMax: number;
   /** An acceptor names a configuration in the place of the one that was asked for (R17). */
   readonly onConfiguration?: (newest: Configuration) => void;
 }
@@ -34,10 +29,12 @@ export interface LinkPorts extends MemberPorts {
 interface AcceptorLink {
   readonly position: number;
   readonly member: Member;
-  readonly large: LargeAccepts;
   readonly stream: MemberStream<Buffer, Buffer, Buffer, ReturnType<typeof decodeSessionResponse>>;
 }
 
+/** A stream has space for this proposer's window and for those of two peers. Only messages without values may fill the rest. */
+export const VALUE_QUEUE_BYTES = 3 * WINDOW_BYTES;
+export const QUEUE_BYTES = 4 * WINDOW_BYTES;
 /** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
 const FRAME_BYTES = 1024 * 1024;
 /** Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another start. Milliseconds. */
@@ -90,15 +87,11 @@ export class AcceptorLinks {
       const item = gathered[i];
       const next = gathered[i + 1];
       if (item === undefined) break;
-      if (item.message.kind === 'accept' && isLarge(item.message)) {
-        this.#transmitLarge(item.to, item.message);
-        continue;
-      }
       run.push(item.message);
       bytes += sizeOf(item.message);
-      const joins = next !== undefined && next.to === item.to && !isLarge(next.message);
+      const joins = next !== undefined && next.to === item.to;
       if (joins && bytes + sizeOf(next.message) <= FRAME_BYTES) continue;
-      this.#transmit(item.to, encodeToAcceptor(run));
+      this.#transmit(item.to, run, bytes);
       run = [];
       bytes = 0;
     }
@@ -148,27 +141,6 @@ export class AcceptorLinks {
     });
   }
 
-  /** How full the acceptors are: the middle one of their answers, since one may be behind. Undefined if none answers. */
-  async countLogs(timeoutMs: number): Promise<LogCount | undefined> {
-    // A question about one name costs nothing, whereas Status looks at every log.
-    const request = {
-      header: writeHeader(this.#ports.header),
-      log: RESERVED_LOG_PREFIX,
-      after: '',
-      limit: 1,
-      all: true,
-    };
-    const answers = await Promise.allSettled(
-      this.#links
-        .filter(({ stream }) => stream.up)
-        .map(({ member }) => member.connection.unary(AcceptorServiceService.logs, request, { timeoutMs })),
-    );
-    const counts = answers
-      .filter((answer) => answer.status === 'fulfilled')
-      .map(({ value }) => ({ logs: value.total, max: value.totalMax }));
-    return counts.sort((a, b) => a.logs / a.max - b.logs / b.max)[counts.length >> 1];
-  }
-
   /** Why acceptors are not connected, by id. */
   troubles(): string[] {
     return this.#links.flatMap(({ member: { id, trouble } }) =>
@@ -188,32 +160,25 @@ export class AcceptorLinks {
     }
   }
 
-  #transmit(to: number | undefined, frame: Buffer): void {
-    // A stream that is down loses the frame. On `acceptor-up` the machine sends again what is still open.
-    if (to !== undefined) this.#links[to]?.stream.send(frame);
-    else for (const { stream } of this.#links) stream.send(frame);
-  }
-
-  #transmitLarge(to: number | undefined, accept: Accept): void {
-    const now = this.#ports.clock.now();
+  #transmit(to: number | undefined, messages: readonly ToAcceptor[], bytes: number): void {
     let frame: Buffer | undefined;
-    for (const { position, stream, large } of this.#links) {
-      if ((to ?? position) !== position || !stream.up || !large.admit(accept, stream.queuedBytes, now)) continue;
-      frame ??= encodeToAcceptor([accept]);
-      stream.send(frame);
+    for (const { position, stream } of this.#links) {
+      // A stream that is down loses the frame. On `acceptor-up` the machine sends again what is still open.
+      if ((to ?? position) !== position || !stream.up) continue;
+      if (stream.queuedBytes + bytes <= VALUE_QUEUE_BYTES) stream.send((frame ??= encodeToAcceptor(messages)));
+      else stream.send(encodeToAcceptor(messages.filter(({ kind }) => kind !== 'accept')));
     }
   }
 
   #link(id: number, address: string, position: number): AcceptorLink {
-    const { log, post, queueBytesMax } = this.#ports;
+    const { log, post } = this.#ports;
     const member = new Member('acceptor', id, address, this.#ports);
-    const large = new LargeAccepts(queueBytesMax);
     const stream: AcceptorLink['stream'] = member.stream({
       method: raw(AcceptorServiceService.session),
       hello: () => encodeSessionHello(this.#ports.header),
       frame: joinFrames,
       bytesOf: (frame: Buffer) => frame.length,
-      queueBytesMax,
+      queueBytesMax: QUEUE_BYTES,
       read: decodeSessionResponse,
       pulse: pulseOf,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
@@ -222,25 +187,17 @@ export class AcceptorLinks {
         post({ kind: 'acceptor-up', acceptor: position });
       },
       onDown: () => {
-        large.clear();
         post({ kind: 'acceptor-down', acceptor: position });
       },
       onFrame: ({ messages }) => {
-        for (const message of messages) {
-          large.hear(message);
-          post({ kind: 'acceptor', from: position, message });
-        }
+        for (const message of messages) post({ kind: 'acceptor', from: position, message });
       },
       afterFrame: ({ configuration }) => {
         if (configuration !== undefined) this.#ports.onConfiguration?.(configuration);
       },
     });
-    return { position, member, large, stream };
+    return { position, member, stream };
   }
-}
-
-function isLarge(message: ToAcceptor): boolean {
-  return message.kind === 'accept' && hasLargeValues(message.batch);
 }
 
 function sizeOf(message: ToAcceptor): number {

@@ -2,14 +2,13 @@
  * What a proposer reads from learners: the session table of a log that it begins to lead, and the entry of a slot below the trim
  * floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one as well.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
-import { Turns } from '../../../shared/base/shares.ts';
+import type { Budget } from '../../../shared/base/budget.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
+import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
-import type { CallTuning } from '../../../shared/rpc/connection.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
@@ -23,26 +22,14 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 import { everyMs } from '../../../shared/base/every.ts';
-import { createAdmission } from '../admission.ts';
-import { SMALL_TABLE_BYTES, TableReader, tableMemory } from './table-reader.ts';
-import type { Table } from './table-reader.ts';
+import { LOAD_MS, SessionTables } from '../session-tables.ts';
+import type { Table, TableRequest } from '../session-tables.ts';
 
 /** How long to wait for one learner before the next is asked as well. Milliseconds. */
 const HEDGE_MS = 100;
-/** How long a learner may take to apply the slot. The machine asks again while it needs the table. Milliseconds. */
-const LOAD_MS = 2_000;
-/** A large table takes longer, and each attempt costs the learners the same work: the time doubles up to this. Milliseconds. */
-const LOAD_MS_MAX = 16_000;
-const SLOW_LOGS_MAX = 1_000;
-/** What a learner has instead of the session table of a log that was ended. */
-const ENDED = 'ended';
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
 const LOST =
   'acceptors have dropped values that no learner has any more. Put back the data folder of a learner that had them, or see docs/salvage.md';
-/** Session tables that are loaded at once. Logs whose table did not come in time get only half of the places: it may never come. */
-const LOADS_MAX = 64;
-/** Slots that are read at once, half of them for one caller. Learners do not limit a member, and a request of one byte may ask for a large value (R14). */
-const READS_MAX = 8;
 /** How often learners are asked for their status, and how long an answer counts. Milliseconds. */
 const LOOK_MS = 1_000;
 const REACHABLE_MS = 5_000;
@@ -51,8 +38,9 @@ const RESTART_MS = 60_000;
 
 export interface LearnerPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
-  /** Who still waits for an answer to `readSlot`. */
-  readonly slotReaders: () => Iterable<{ readonly log: string; readonly caller?: string | undefined }>;
+  readonly scheduler: Scheduler;
+  /** For what learners send. */
+  readonly memory: Budget;
   /** A learner names its configuration. Only acceptors are believed, so this only says whom to ask. */
   readonly onHearsay?: (told: Configuration) => void;
 }
@@ -64,44 +52,12 @@ interface LearnerLink {
   said: { readonly at: number; readonly stopped: ReadonlyMap<string, string> } | undefined;
 }
 
-interface Load {
-  readonly slot: number;
-  /** The attempt before it ran out of time. */
-  readonly isSlow: boolean;
-  readonly abort: AbortController;
-  /** One for each learner that was asked. */
-  readonly readers: TableReader[];
-}
-
-/** Ends the wait of a read for its turn. Nobody is told. */
-const UNWANTED = new Error('nobody waits for this read');
-
-interface Read {
-  /** Nobody waits for it after this time. */
-  until: number;
-  /** It begins at the first turn that one of these has. */
-  readonly callers: Set<string>;
-  hasBegun: boolean;
-}
-
 export class LearnerLinks {
   readonly #ports: LearnerPorts;
   readonly #links: LearnerLink[] = [];
-  readonly #loads = new Map<string, Load>();
-  /** The slots of tables that are wanted when others have come, by log. */
-  readonly #laterLoads = new Map<string, number>();
-  /** The time for the next load of each log whose table did not come in time. Milliseconds. */
-  readonly #loadMs = new Map<string, number>();
-  /** When the tables of logs were refused, for want of space or because too many callers wait, the earliest first. */
-  readonly #refusedAt = new Map<string, number>();
+  readonly #tables: SessionTables;
   /** Reads that wait or are under way, by slot and log. */
-  readonly #reads = new Map<string, Read>();
-  readonly #readTurns = new Turns(READS_MAX);
-  /** During a sweep of those turns: the callers that still wait, by log. */
-  readonly #readers = new Map<string, Set<string>>();
-  readonly #tableMemory = tableMemory();
-  /** An imported table takes up to twelve times its bytes. So one large table is imported at a time, and one small one beside it. */
-  readonly #importTurns = new Turns(2);
+  readonly #reads = new Set<string>();
   /** The index of the learner that is asked first. Each proposer begins with another one. */
   #first: number;
   #stopLooking = (): void => undefined;
@@ -112,6 +68,12 @@ export class LearnerLinks {
     this.#ports = ports;
     for (const [id, address] of addresses) this.#links.push(this.#link(id, address));
     this.#first = ports.header.id;
+    this.#tables = new SessionTables({
+      ...ports,
+      largeTables: ports.memory.share('large session tables', ports.memory.max / 2),
+      loads: ports.memory,
+      fetch: (request) => this.#fromAny(request.abort, (link) => this.#fetchTable(link, request)),
+    });
   }
 
   /** Adds a learner, or moves it to another address. If `address` is undefined, the learner is removed. */
@@ -131,139 +93,23 @@ export class LearnerLinks {
     return this.#links.some((link) => link.member.id === id && isReachable(link));
   }
 
-  /** Posts the table of a log once a learner applied all slots below `slot`. One load of a log runs at a time. */
   loadSessions(log: string, slot: number): void {
-    const { post } = this.#ports;
-    // A new log has no slots below 0: its session table is empty.
-    if (slot === 0) {
-      post({ kind: 'sessions', log, next: 0, admission: createAdmission(new Sessions()) });
-      return;
-    }
-    // No learner has the table. The machine asks again, and gets it once a learner continues the log.
-    if (this.#stopped.has(log) || this.#wasRefused(log)) return;
-    const running = this.#loads.get(log);
-    if (running?.slot === slot) return;
-    // A new leader of very many logs needs a table for each, and asks for them again and again.
-    if (running === undefined && !this.#hasPlace(log)) {
-      this.#laterLoads.set(log, slot);
-      return;
-    }
-    this.#laterLoads.delete(log);
-    running?.abort.abort();
-    const load: Load = { slot, isSlow: this.#loadMs.has(log), abort: new AbortController(), readers: [] };
-    this.#loads.set(log, load);
-    const timeoutMs = this.#loadMs.get(log) ?? LOAD_MS;
-    // Logs that were given up would stay for ever.
-    const [oldest = ''] = this.#loadMs.keys();
-    if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.delete(oldest);
-    let wasRefused = false;
-    this.#fromAny(load.abort, (link, signal) =>
-      this.#fetchTable(link, log, load, { timeoutMs, signal }).catch((error: unknown) => {
-        wasRefused ||= error instanceof SynodError && error.code === 'RESOURCE_EXHAUSTED';
-        throw error;
-      }),
-    )
-      .then(
-        async (table) => {
-          this.#loadMs.delete(log);
-          if (table === ENDED) post({ kind: 'log-ended', log });
-          else await this.#importInTurn(log, load, table);
-        },
-        (error: unknown) => {
-          if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED')
-            this.#loadMs.set(log, Math.min(LOAD_MS_MAX, 2 * timeoutMs));
-          if (wasRefused) this.#refusedAt.set(log, this.#ports.clock.now());
-          this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the session table of a log');
-        },
-      )
-      .catch((error: unknown) => {
-        this.#ports.log.error({ log, error: messageOf(error) }, 'the session table of a learner cannot be read');
-        // The next attempt begins with another learner.
-        this.#first++;
-      })
-      .finally(() => {
-        for (const reader of load.readers) reader.close();
-        if (this.#loads.get(log) !== load) return;
-        this.#loads.delete(log);
-        this.#loadNext();
-      });
+    // No learner has the table of a stopped log. The machine asks again, and gets it once a learner continues the log.
+    if (slot === 0 || !this.#stopped.has(log)) this.#tables.load(log, slot);
   }
 
-  /** A refusal comes at once, and the machine asks several times a second. So it holds for as long as a load may take. */
-  #wasRefused(log: string): boolean {
-    for (const [each, at] of this.#refusedAt) {
-      if (this.#ports.clock.now() - at < LOAD_MS) break;
-      this.#refusedAt.delete(each);
-    }
-    return this.#refusedAt.has(log);
-  }
-
-  #hasPlace(log: string): boolean {
-    if (this.#loads.size >= LOADS_MAX) return false;
-    return !this.#loadMs.has(log) || [...this.#loads.values()].filter(({ isSlow }) => isSlow).length < LOADS_MAX / 2;
-  }
-
-  #loadNext(): void {
-    for (const [log, slot] of this.#laterLoads) {
-      if (this.#loads.size >= LOADS_MAX) return;
-      if (!this.#hasPlace(log)) continue;
-      this.#laterLoads.delete(log);
-      this.loadSessions(log, slot);
-    }
-  }
-
-  #importInTurn(log: string, load: Load, table: Table): Promise<void> {
-    const size = table.bytes.length > SMALL_TABLE_BYTES ? 'large' : 'small';
-    return this.#importTurns.run(size, () => this.#import(log, load, table));
-  }
-
-  /** A table near the limits takes seconds to read, so other work goes on in between. */
-  async #import(log: string, load: Load, { next, bytes }: Table): Promise<void> {
-    const steps = Sessions.importInSteps(bytes);
-    let step = steps.next();
-    for (; step.done !== true; step = steps.next()) {
-      await nextTurn();
-      if (this.#loads.get(log) !== load) return;
-    }
-    if (step.value.next !== next)
-      throw new SynodError('DATA_LOSS', `it is at slot ${step.value.next}, and not at ${next} as said`);
-    this.#ports.post({ kind: 'sessions', log, next, admission: createAdmission(step.value) });
-  }
-
-  /** Posts the entry of a slot; undefined if no learner has it. One read serves all who ask meanwhile. Posts nothing if their time ends before its turn. */
-  readSlot(log: string, slot: number, timeoutMs: number, caller = ''): void {
-    const { clock, post } = this.#ports;
+  /** Posts the entry of a slot; undefined if no learner has it. One read serves all who ask meanwhile. */
+  readSlot(log: string, slot: number): void {
     const key = `${slot} ${log}`;
-    const read = this.#reads.get(key) ?? { until: 0, callers: new Set(), hasBegun: false };
-    this.#reads.set(key, read);
-    read.until = Math.max(read.until, clock.now() + timeoutMs);
-    if (read.hasBegun || read.callers.has(caller)) return;
-    read.callers.add(caller);
-    const whyAbandoned = (): Error | undefined => {
-      if (!read.hasBegun && this.#readers.get(log)?.has(caller) === true) return undefined;
-      read.callers.delete(caller);
-      if (!read.hasBegun && read.callers.size === 0) this.#reads.delete(key);
-      return UNWANTED;
-    };
-    const fetch = async (): Promise<void> => {
-      if (read.hasBegun) return;
-      read.hasBegun = true;
-      const isWanted = clock.now() <= read.until;
-      const entry = isWanted ? await this.#fetchSlot(log, slot) : undefined;
-      this.#reads.delete(key);
-      if (isWanted) post({ kind: 'slot', log, slot, entry });
-    };
-    void this.#readTurns.run(caller, fetch, whyAbandoned).catch((error: unknown) => {
-      if (error !== UNWANTED) throw error;
+    if (this.#reads.has(key)) return;
+    this.#reads.add(key);
+    this.#ports.memory.take(log, LIMITS.valueBytesMax, (permit) => {
+      void this.#fetchSlot(log, slot).then((entry) => {
+        this.#reads.delete(key);
+        this.#ports.post({ kind: 'slot', log, slot, entry });
+        permit.release();
+      });
     });
-  }
-
-  /** No limit counts the reads of calls that have ended, and a caller can add them faster than they get their turns (R14). */
-  #dropUnwantedReads(): void {
-    for (const { log, caller = '' } of this.#ports.slotReaders())
-      this.#readers.set(log, (this.#readers.get(log) ?? new Set<string>()).add(caller));
-    this.#readTurns.sweep();
-    this.#readers.clear();
   }
 
   #fetchSlot(log: string, slot: number): Promise<Uint8Array | undefined> {
@@ -297,10 +143,7 @@ export class LearnerLinks {
       for (const link of this.#links) this.#look(link);
     };
     look();
-    this.#stopLooking = everyMs(this.#ports.clock, LOOK_MS, () => {
-      look();
-      this.#dropUnwantedReads();
-    });
+    this.#stopLooking = everyMs(this.#ports.clock, LOOK_MS, look);
   }
 
   /**
@@ -322,10 +165,7 @@ export class LearnerLinks {
 
   close(): void {
     this.#stopLooking();
-    this.#laterLoads.clear();
-    for (const { abort } of this.#loads.values()) abort.abort();
-    this.#loads.clear();
-    this.#reads.clear();
+    this.#tables.close();
     for (const { member } of this.#links) member.close();
   }
 
@@ -392,6 +232,7 @@ export class LearnerLinks {
   #fromAny<T>(abort: AbortController, ask: (link: LearnerLink, signal: AbortSignal) => Promise<T>): Promise<T> {
     const order = this.#links.map((_, i) => this.#links[(this.#first + i) % this.#links.length]);
     const count = order.length;
+    if (abort.signal.aborted) return Promise.reject(new SynodError('CANCELLED', 'the answer is no longer wanted'));
     if (count === 0) return Promise.reject(new SynodError('UNAVAILABLE', 'no learner is known yet (--learners)'));
     return new Promise((resolve, reject) => {
       let failed = 0;
@@ -411,7 +252,9 @@ export class LearnerLinks {
           },
           (error: unknown) => {
             failed++;
-            if (failed === count) reject(error instanceof Error ? error : new Error(messageOf(error)));
+            // After an abort no further learner is asked.
+            if (failed === count || abort.signal.aborted)
+              reject(error instanceof Error ? error : new Error(messageOf(error)));
             else next();
           },
         );
@@ -422,10 +265,8 @@ export class LearnerLinks {
 
   async #fetchTable(
     link: LearnerLink,
-    log: string,
-    { slot, readers }: Load,
-    { timeoutMs, signal }: Required<Omit<CallTuning, 'headers'>>,
-  ): Promise<Table | typeof ENDED> {
+    { log, slot, timeoutMs, abort: { signal }, newReader }: TableRequest,
+  ): Promise<Table | 'ended'> {
     const request = { header: writeHeader(this.#ports.header), log, atLeast: slot };
     const { connection } = link.member;
     const stream = connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs });
@@ -436,8 +277,7 @@ export class LearnerLinks {
     };
     if (signal.aborted) cancel();
     signal.addEventListener('abort', cancel, { once: true });
-    const reader = new TableReader(this.#tableMemory, link.member.id);
-    readers.push(reader);
+    const reader = newReader(link.member.id);
     try {
       for await (const message of stream as AsyncIterable<SessionsResponse>) reader.add(message);
       return reader.table();
@@ -445,7 +285,7 @@ export class LearnerLinks {
       reader.close();
       cancel();
       const why = error instanceof SynodError ? error : connection.errorOf(error as ServiceError);
-      if (why.code === 'NOT_FOUND') return ENDED;
+      if (why.code === 'NOT_FOUND') return 'ended';
       throw why;
     } finally {
       signal.removeEventListener('abort', cancel);

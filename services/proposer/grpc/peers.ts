@@ -14,6 +14,7 @@ import { decodePeerFrame, encodePeerHello, encodePeerMessages } from '../../../s
 import type { Link } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
+import { QUEUE_BYTES, VALUE_QUEUE_BYTES } from './acceptors.ts';
 import type { LinkPorts } from './acceptors.ts';
 import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
@@ -86,7 +87,8 @@ export class PeerLinks {
     if (peer === undefined) return;
     switch (message.kind) {
       case 'forward':
-        if (!peer.forwarding.send(message)) this.#notForwarded(to, message);
+        if (peer.forwarding.queuedBytes > VALUE_QUEUE_BYTES || !peer.forwarding.send(message))
+          this.#notForwarded(to, message);
         return;
       case 'forwarded':
       case 'finish':
@@ -227,7 +229,7 @@ export class PeerLinks {
         hello: () => encodePeerHello(this.#ports.header),
         frame: encodePeerMessages,
         bytesOf,
-        queueBytesMax: this.#ports.queueBytesMax,
+        queueBytesMax: QUEUE_BYTES,
         read: decodePeerFrame,
         welcome: (frame) => frame.hello,
         onUp: ({ hello }) => {

@@ -17,9 +17,9 @@ import { raw, served } from '../../../shared/wire/raw.ts';
 import { proposerActivity } from '../metrics.ts';
 import type { ProposerNode } from '../node.ts';
 import type { PeerLinks } from './peers.ts';
-import type { ProposeStreams } from './propose-stream.ts';
-import { checkClient } from './propose.ts';
-import type { Propose } from './propose.ts';
+import { ProposeStream } from '../propose-stream.ts';
+import { checkClient, Propose } from '../propose.ts';
+import type { ProposePorts } from '../propose.ts';
 import { logsResponse, statusResponse } from './status.ts';
 import type { StatusParts } from './status.ts';
 import type { BidiHandler, Call, UnaryHandler } from '../../../shared/wire/calls.ts';
@@ -40,8 +40,7 @@ export interface ServiceParts {
   readonly host: Host;
   readonly node: ProposerNode;
   readonly peers: PeerLinks;
-  readonly propose: Propose;
-  readonly streams: ProposeStreams;
+  readonly propose: ProposePorts;
   readonly status: () => StatusParts;
   /** The addresses in `--acceptors`. */
   readonly listed: ReadonlyMap<number, string>;
@@ -51,8 +50,9 @@ export function proposerServices(parts: ServiceParts): ServedService[] {
   return [proposerService(parts), peerService(parts)];
 }
 
-function proposerService({ host, node, propose, streams, status, listed }: ServiceParts): ServedService {
+function proposerService({ host, node, propose: ports, status, listed }: ServiceParts): ServedService {
   const { header } = host;
+  const propose = new Propose(node, ports);
   const names = new SortedNames();
   const present = oncePerTurn(async () => ({
     ...statusResponse(status()),
@@ -63,7 +63,7 @@ function proposerService({ host, node, propose, streams, status, listed }: Servi
     proposeWithProgress: (request, stream) => propose.proposeWithProgress(request, stream),
     openSession: decoded((request, call) => propose.openSession(request, call)),
     moveLeader: decoded((request, call) => propose.moveLeader(request, call)),
-    proposeStream: (stream) => streams.open(stream),
+    proposeStream: (stream) => new ProposeStream(node, ports, stream),
     status: decoded((request, call) => {
       checkHeader(readClientHeader(request.header), header, ANY_ROLE, call);
       return present();

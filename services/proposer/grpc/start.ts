@@ -1,7 +1,4 @@
 /** A proposer as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
-import { isStoreLog } from '../../../shared/machine/stores.ts';
-import { everyMs } from '../../../shared/base/every.ts';
-import { proposalRooms, RefusedError } from '../intake.ts';
 import { ProposerNode } from '../node.ts';
 import type { ProposerNodeOptions } from '../node.ts';
 import { ProposerTrace } from '../trace.ts';
@@ -15,31 +12,24 @@ import { newId, newIncarnation, realRandom, within } from '../../../shared/proce
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
 import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
-import { heapLimit } from '../../../shared/process/heap.ts';
 import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import type { Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
-import { silenceMsMax } from '../config.ts';
 import type { ProposerConfig } from '../config.ts';
 import { Links } from './links.ts';
 import { proposerMetrics } from '../metrics.ts';
 import type { ProposerMetrics } from '../metrics.ts';
-import { NewLogs } from './new-logs.ts';
-import { ProposeStreams } from './propose-stream.ts';
-import { Propose } from './propose.ts';
+import { RefusedError } from '../propose.ts';
+import type { ProposePorts } from '../propose.ts';
 import { proposerServices } from './service.ts';
 import { statusPage, sumsOf } from './status.ts';
 import type { StatusParts } from './status.ts';
-
-/** How often the acceptors are asked for the number of logs, and how long they have for an answer about logs. Milliseconds. */
-const LOGS_MS = 1_000;
 
 export interface RunningProposer extends RunningRole {
   readonly host: Host;
   readonly node: ProposerNode;
   readonly links: Links;
-  readonly newLogs: NewLogs;
   /** Why it cannot do its job now; empty when it can. */
   notReady(): string[];
   /** Ends at once: no log is handed over. */
@@ -62,14 +52,10 @@ class ProposerProcess implements RunningProposer {
   readonly host: Host;
   readonly node: ProposerNode;
   readonly links: Links;
-  readonly newLogs: NewLogs;
   readonly #config: ProposerConfig;
   readonly #metrics: ProposerMetrics;
   readonly #trace: ProposerTrace;
   readonly #hearsay: Hearsay;
-  readonly #propose: Propose;
-  readonly #streams: ProposeStreams;
-  #stopCounting = (): void => undefined;
 
   constructor(config: ProposerConfig, ports: RolePorts) {
     const { cluster, id, acceptors } = config;
@@ -89,38 +75,6 @@ class ProposerProcess implements RunningProposer {
     });
     this.links = this.#makeLinks();
     this.node = this.#makeNode({ proposer: id, incarnation }, quorum, ports);
-    const knowsLog = (log: string, ms: number): Promise<boolean | undefined> =>
-      this.links.acceptors.knows(log, this.#quorum.isPhase1, ms);
-    this.newLogs = new NewLogs({
-      callerMax: config['logs.caller.max'],
-      now: () => host.clock.now(),
-      isLed: (log) => this.node.machine.leaderOf(log) !== undefined,
-      exists: (log) => knowsLog(log, LOGS_MS),
-    });
-    const clients = {
-      expected: host.header,
-      self: id,
-      intake: this.node.intake,
-      log: this.host.log,
-      roomFor: proposalRooms(config['proposals.in-flight.max']),
-      newLogs: this.newLogs,
-      addressOf: (proposer: number) => this.links.addressOf(proposer),
-      leaderOf: (log: string) => this.node.machine.leaderOf(log),
-      acceptorAt: (position: number) => this.links.acceptors.ids[position] ?? 0,
-      timeoutMs: config['call.deadline'],
-    };
-    this.#propose = new Propose({
-      ...clients,
-      ownSessions: this.node.ownSessions,
-      livePeers: () => this.node.livePeers(),
-      knowsLog,
-    });
-    this.#streams = new ProposeStreams({
-      ...clients,
-      leaderOf: (log) => this.#leaderForClients(log),
-      open: (log, client, origin, ms) => this.#propose.open(log, client, origin, ms),
-      queueBytesMax: config['stream.queue.bytes'],
-    });
     this.#exposeGauges(metrics);
   }
 
@@ -147,8 +101,7 @@ class ProposerProcess implements RunningProposer {
         host: this.host,
         node: this.node,
         peers: this.links.peers,
-        propose: this.#propose,
-        streams: this.#streams,
+        propose: this.#proposePorts(),
         status: () => this.#status(),
         listed: this.#config.acceptors,
       }),
@@ -159,11 +112,6 @@ class ProposerProcess implements RunningProposer {
     });
     this.links.start();
     this.node.start();
-    this.#stopCounting = everyMs(this.host.clock, LOGS_MS, () => {
-      void this.links.acceptors.countLogs(LOGS_MS).then((count) => {
-        if (count !== undefined) this.newLogs.onCount(count);
-      });
-    });
     this.host.checkOwnAddress('proposer', () => this.links.addressOf(this.#config.id));
     this.host.started();
   }
@@ -190,7 +138,6 @@ class ProposerProcess implements RunningProposer {
   }
 
   #close(): void {
-    this.#stopCounting();
     this.node.stop();
     this.links.close();
   }
@@ -211,6 +158,22 @@ class ProposerProcess implements RunningProposer {
     });
   }
 
+  #proposePorts(): ProposePorts {
+    const { host, links } = this;
+    return {
+      expected: host.header,
+      self: this.#config.id,
+      log: host.log,
+      clock: host.clock,
+      newId,
+      addressOf: (proposer) => links.addressOf(proposer),
+      leaderOf: (log) => this.#leaderForClients(log),
+      acceptorAt: (position) => links.acceptors.ids[position] ?? 0,
+      knowsLog: (log, ms) => links.acceptors.knows(log, this.#quorum.isPhase1, ms),
+      timeoutMs: this.#config['call.deadline'],
+    };
+  }
+
   #makeLinks(): Links {
     const { host } = this;
     const config = this.#config;
@@ -229,8 +192,8 @@ class ProposerProcess implements RunningProposer {
         post: (event) => {
           this.node.post(event);
         },
-        slotReaders: () => this.node.machine.slotReaders(),
-        queueBytesMax: config['stream.queue.bytes'],
+        scheduler: host.scheduler,
+        memory: host.memory.state.share('calls to learners', host.memory.state.max / 4),
         onConfiguration: (newest) => {
           this.#reconfigure(newest);
         },
@@ -248,13 +211,12 @@ class ProposerProcess implements RunningProposer {
       self,
       quorum,
       proposers: links.peers.known,
-      machine: machineOptions(config),
+      machine: machineOptions(config, host.memory.state.max),
       openMs: config['call.deadline'],
-      queueBytes: config['stream.queue.bytes'],
-      busyLogsMax: config['proposals.logs.max'],
+      timing: host.timing,
+      proposalsMax: config['proposals.in-flight.max'],
       history: {
         proposalsMax: config['history.proposals'],
-        bytesMax: config['history.bytes'],
         wallNow: Date.now,
         steadyNow: () => host.clock.now(),
       },
@@ -274,13 +236,12 @@ class ProposerProcess implements RunningProposer {
       loadSessions: (log, slot) => {
         links.learners.loadSessions(log, slot);
       },
-      readSlot: (log, slot, timeoutMs, caller) => {
-        links.learners.readSlot(log, slot, timeoutMs, caller);
+      readSlot: (log, slot) => {
+        links.learners.readSlot(log, slot);
       },
       stoppedBecause: (log) => links.learners.stoppedBecause(log),
       onTurnEnd: () => {
         links.acceptors.flush();
-        this.#streams.flush();
       },
       note: this.#metrics.note,
       trace: this.#trace,
@@ -302,11 +263,11 @@ class ProposerProcess implements RunningProposer {
 
   #queues(): Queue[] {
     const limit = this.#config['proposals.in-flight.max'];
-    const { machine, ownSessions, busyLogs } = this.node;
+    const { machine, ownSessions, intake } = this.node;
     return [
-      { name: 'proposals.in-flight.max', length: machine.pending + busyLogs.waiting, limit, refused: 0 },
+      { name: 'proposals.in-flight.max', length: machine.pending + intake.waiting, limit, refused: 0 },
       { name: 'session.waiting', length: ownSessions.waiting, limit, refused: 0 },
-      { name: 'logs.waiting', length: busyLogs.waiting, limit, refused: 0 },
+      { name: 'logs.waiting', length: intake.waiting, limit, refused: 0 },
     ];
   }
 
@@ -359,14 +320,13 @@ class ProposerProcess implements RunningProposer {
     const { machine } = node;
     metrics.gauges({
       ended: (protocol, outcome) => node.history.countOf(protocol, outcome),
-      logsRefused: () => this.newLogs.refused,
       inFlight: () => sumsOf(machine).inFlight,
       queued: () => sumsOf(machine).queued,
-      pending: () => machine.pending + node.busyLogs.waiting,
+      pending: () => machine.pending + node.intake.waiting,
       pendingMax: () => this.#config['proposals.in-flight.max'],
       leaderless: () => sumsOf(machine).leaderless,
       waiting: () => node.ownSessions.waiting,
-      waitingForLogs: () => node.busyLogs.waiting,
+      waitingForLogs: () => node.intake.waiting,
       led: () => machine.ledCount,
       peersAlive: () => node.livePeers().length,
       acceptorsConnected: () => bitCount(links.acceptors.connected),
@@ -378,21 +338,17 @@ class ProposerProcess implements RunningProposer {
   }
 }
 
-function machineOptions(config: ProposerConfig): ProposerNodeOptions['machine'] {
+/** `stateBytes`: the memory that the machine may fill. */
+function machineOptions(config: ProposerConfig, stateBytes: number): ProposerNodeOptions['machine'] {
   return {
-    heartbeatMs: config['heartbeat.interval'],
     silenceMsMin: config['peer.silence.min'],
-    silenceMsMax: silenceMsMax(config),
-    timeoutMs: config['round.timeout'],
+    silenceMsMax: (4 / 3) * config['peer.silence.min'],
     fastMs: config['fast.timeout'],
     fastRecovery: config['fast.recovery'],
     fastCollisionsMax: config['fast.collisions.max'],
-    fastWaitMsMin: config['fast.wait.min'],
-    fastWaitMsMax: config['fast.wait.max'],
     pipeline: config.pipeline,
-    hasReserve: isStoreLog,
-    tableBytesMax: heapLimit() / 2,
-    inFlightMax: config['proposals.in-flight.max'],
+    tableBytesMax: (3 / 4) * stateBytes,
+    abandonedBytesMax: stateBytes / 4,
     probeMs: config['probe.interval'],
   };
 }

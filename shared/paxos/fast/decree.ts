@@ -14,7 +14,7 @@ import type { FastOutcome } from '../notes.ts';
 import type { Path } from '../peers.ts';
 import type { Attempt, AttemptResult } from '../proposer/attempt.ts';
 import { Round } from '../proposer/round.ts';
-import { backoffMs, note, sendTo, type Context } from '../proposer/types.ts';
+import { backoffMs, note, sendTo, type Context } from '../proposer/context.ts';
 import { bitCount } from '../quorum/quorum.ts';
 import { FastVotes, noteVotes } from './votes.ts';
 

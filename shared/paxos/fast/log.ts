@@ -9,7 +9,7 @@
  */
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { FairQueue } from '../../base/fair-queue.ts';
+import { Fifo } from '../../base/fifo.ts';
 import {
   BALLOT_ZERO,
   compareBallots,
@@ -25,7 +25,7 @@ import type { Accepted, Rejected } from '../messages.ts';
 import type { FastLeft, FastOutcome } from '../notes.ts';
 import type { Path } from '../peers.ts';
 import { answer, judged, tell } from '../proposer/proposals.ts';
-import { note, sendTo, sentIn, type Admission, type Context, type Proposal } from '../proposer/types.ts';
+import { note, sendTo, sentIn, type Admission, type Context, type Proposal } from '../proposer/context.ts';
 import { FastVotes, noteVotes } from './votes.ts';
 
 export interface FastPorts {
@@ -71,7 +71,7 @@ export class FastLog {
   readonly #ctx: Context;
   readonly #ports: FastPorts;
   /** Values leave one at a time, so a burst takes long: callers take turns (R14). */
-  readonly #queue = new FairQueue<Proposal>();
+  readonly #queue = new Fifo<Proposal>();
   /** Where fast voting is open, as far as is known here, and the slot that seems to be next. */
   #ballot: Ballot = BALLOT_ZERO;
   #next = 0;
@@ -111,7 +111,7 @@ export class FastLog {
 
   propose(proposal: Proposal): void {
     this.usedAt = this.#ctx.now;
-    this.#queue.push(proposal.caller, proposal);
+    this.#queue.push(proposal);
     this.#pump();
   }
 

@@ -5,9 +5,9 @@
 import type { Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Election } from '../proposer/election.ts';
-import type { Leader } from '../proposer/leader.ts';
-import type { Leaders } from '../proposer/leaders.ts';
-import type { Admission, Context, Proposal } from '../proposer/types.ts';
+import type { LogProposer } from '../proposer/log-proposer.ts';
+import type { LogProposers } from '../proposer/log-proposers.ts';
+import type { Admission, Context, Proposal } from '../proposer/context.ts';
 import { FastLog } from './log.ts';
 import { Opener } from './opener.ts';
 
@@ -25,7 +25,7 @@ interface Wish {
 export class FastLogs {
   readonly #ctx: Context;
   readonly #election: Election;
-  readonly #leaders: Leaders;
+  readonly #proposers: LogProposers;
   /** Logs for which this proposer has FAST proposals. */
   readonly #logs = new Map<string, FastLog>();
   /** Logs that this proposer opened, or is opening. */
@@ -35,10 +35,10 @@ export class FastLogs {
   readonly #resigning = new Set<string>();
   #measuredBytes = 0;
 
-  constructor(ctx: Context, election: Election, leaders: Leaders) {
+  constructor(ctx: Context, election: Election, proposers: LogProposers) {
     this.#ctx = ctx;
     this.#election = election;
-    this.#leaders = leaders;
+    this.#proposers = proposers;
   }
 
   // ── proposals ────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -46,21 +46,21 @@ export class FastLogs {
   /** A client's FAST proposal goes straight to the acceptors, unless the log is led or about to be. */
   propose(proposal: Proposal): void {
     const { log } = proposal;
-    const leader = this.#leaders.find(log);
+    const leader = this.#proposers.find(log);
     const isFree = leader === undefined || (leader.state === 'idle' && leader.queued === 0);
     if (isFree && this.#election.ledBy(log) === undefined) return this.#log(log).propose(proposal);
     proposal.path = 'classic';
     this.#wish(log);
-    this.#leaders.enqueue(proposal);
+    this.#proposers.enqueue(proposal);
   }
 
   /** A peer forwarded a FAST proposal for a log that was led here. A leader again would close the log if it was opened since. */
   onForwarded(proposal: Proposal): void {
     const { log } = proposal;
     this.#wish(log);
-    if (this.#openers.has(log) && (this.#leaders.find(log)?.state ?? 'idle') === 'idle')
+    if (this.#openers.has(log) && (this.#proposers.find(log)?.state ?? 'idle') === 'idle')
       this.#log(log).propose(proposal);
-    else this.#leaders.enqueue(proposal);
+    else this.#proposers.enqueue(proposal);
   }
 
   #log(name: string): FastLog {
@@ -72,8 +72,9 @@ export class FastLogs {
         if (why === 'collided') this.#postpone(name);
         // What is known of the log is not true any more.
         this.#logs.delete(name);
-        if (opener !== undefined && opener !== this.#ctx.self.proposer) this.#leaders.of(name).candidacy.follow(opener);
-        for (const proposal of proposals) this.#leaders.enqueue(proposal);
+        if (opener !== undefined && opener !== this.#ctx.self.proposer)
+          this.#proposers.of(name).candidacy.follow(opener);
+        for (const proposal of proposals) this.#proposers.enqueue(proposal);
       },
       isOpening: () => this.#openers.get(name)?.isPreparing === true,
       onSent: (slot, identity, value) => {
@@ -194,18 +195,18 @@ export class FastLogs {
     const { now, quorum, down, options } = this.#ctx;
     if (this.#wishes.size === 0 || !quorum.isFast(((1 << quorum.size) - 1) & ~down)) return;
     for (const [log, { notBefore }] of this.#wishes) {
-      const leader = this.#leaders.find(log);
+      const leader = this.#proposers.find(log);
       if (now < notBefore || leader?.isServing !== true || !leader.hasOnlyFast) continue;
       // The wish may be old. A proposer that was just elected, or was given the log by an operator, leads it for a while first.
       if (now - (leader.since ?? now) < options.fastWaitMsMin) continue;
       this.#resigning.add(log);
       leader.askToResign();
-      this.#leaders.touch(leader);
+      this.#proposers.touch(leader);
     }
   }
 
   /** Opens the log as soon as its leader has nothing in flight. False when it is not to be opened. */
-  openAfter(leader: Leader): boolean {
+  openAfter(leader: LogProposer): boolean {
     const { log, ballot } = leader;
     if (!this.#resigning.has(log) || leader.isAskedToResign) return false;
     if (leader.isServing) {
@@ -223,7 +224,7 @@ export class FastLogs {
     for (const proposal of leader.takeQueue())
       if (proposal.fast === true) this.#log(log).propose(proposal);
       else leader.enqueue(proposal);
-    this.#leaders.touch(leader);
+    this.#proposers.touch(leader);
     return true;
   }
 

@@ -14,7 +14,7 @@ import { slotsUsedUp } from '../broken-log.ts';
 import { identityOf } from '../identity.ts';
 import type { Accepted, Opened, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
-import { note, sendTo, type Context } from '../proposer/types.ts';
+import { hearPromise, note, sendTo, type Context } from '../proposer/context.ts';
 import { FastVotes, noteVotes } from './votes.ts';
 
 /** A slot in which an acceptor voted at f. */
@@ -100,7 +100,7 @@ export class Opener {
     if (!sameBallot(page.ballot, this.ballot)) return;
     if (state.kind === 'open') return this.#sendAny(acceptor, state.from);
     if (state.kind !== 'preparing') return;
-    const heard = this.#ctx.promiseRoom.offer(state.phase1, acceptor, page, this.#ctx.now);
+    const heard = hearPromise(this.#ctx, state.phase1, acceptor, page);
     if (heard.kind === 'more' || heard.kind === 'counted') state.patience.onProgress(acceptor);
     if (heard.kind === 'more') return this.#prepare(acceptor, heard.from, false);
     if (heard.kind === 'higher') return this.#close('a higher ballot has votes');
@@ -267,7 +267,6 @@ export class Opener {
   }
 
   #close(why: string): void {
-    if (this.#state.kind === 'preparing') this.#ctx.promiseRoom.release(this.#state.phase1);
     note(this.#ctx, { kind: 'closed', log: this.log, ballot: this.ballot, why });
     this.#state = { kind: 'closed' };
     this.#slots.clear();

@@ -5,7 +5,7 @@
 import type { Ballot } from '../ballot.ts';
 import { checkLog } from '../broken-log.ts';
 import type { QuorumOutcome } from '../notes.ts';
-import { note, type Context } from '../proposer/types.ts';
+import { note, type Context } from '../proposer/context.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 
 export interface VotedValue {

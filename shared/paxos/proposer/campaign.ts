@@ -8,7 +8,7 @@ import { checkLog, roundsUsedUp } from '../broken-log.ts';
 import type { Prepare, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
 import type { HeardRound } from './rounds.ts';
-import { isReachable, note, sendTo, type Context } from './types.ts';
+import { hearPromise, isReachable, note, sendTo, type Context } from './context.ts';
 
 export type CampaignResult =
   | { readonly kind: 'elected'; readonly phase1: Phase1 }
@@ -88,7 +88,7 @@ export class Campaign {
   onPromised(acceptor: number, page: Promised): boolean {
     if (this.#phase1 === undefined) return false;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.sentAt });
-    const heard = this.#ctx.promiseRoom.offer(this.#phase1, acceptor, page, this.#ctx.now);
+    const heard = hearPromise(this.#ctx, this.#phase1, acceptor, page);
     if (heard.kind === 'more' || heard.kind === 'counted') this.#patience?.onProgress(acceptor);
     if (heard.kind === 'more') {
       const from = { from: heard.from, fromWatermark: false };
@@ -114,7 +114,6 @@ export class Campaign {
   }
 
   #fail(outcome: 'rejected' | 'timeout', reason: Rejected['reason'] | undefined): void {
-    if (this.#phase1 !== undefined) this.#ctx.promiseRoom.release(this.#phase1);
     const isFull = !isReachable(this.#ctx.quorum, 1, this.#full);
     this.#result = { kind: 'failed', outcome, reason, isFull };
   }

@@ -2,7 +2,7 @@
  * When this proposer stands for leader of a log, and whom it takes for the leader instead. It remembers how its campaigns ended;
  * `Routing` decides by it. A wrong guess costs time, never safety.
  */
-import type { Context } from './types.ts';
+import type { Context } from './context.ts';
 
 /** For how long it is remembered that a leader does not do its work. */
 const GRACE_IGNORED_MS = 10_000;

@@ -1,6 +1,6 @@
 /** What peers claim about a log that this proposer leads, and the question that its leader asks the acceptors about that. */
 import { sameBallot, type Ballot } from '../ballot.ts';
-import type { Context } from './types.ts';
+import type { Context } from './context.ts';
 
 /** A busy member drops messages without breaking the stream, so the question is repeated. A silent acceptor must not keep that up for ever. */
 const REPEATS_MAX = 3;

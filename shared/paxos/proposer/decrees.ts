@@ -7,9 +7,10 @@ import type { Ballot } from '../ballot.ts';
 import { FastDecree } from '../fast/decree.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Answer } from '../peers.ts';
+import type { Wait } from './causes.ts';
 import { WatchedDecree } from './progress.ts';
-import { answer, dropDone, NO_NEW_LOG, refuse } from './proposals.ts';
-import type { Context, Proposal } from './types.ts';
+import { answer, CAUSE_OF, dropDone, refuse } from './proposals.ts';
+import type { Context, Proposal } from './context.ts';
 import { Round } from './round.ts';
 
 interface Decree {
@@ -35,13 +36,10 @@ export class Decrees {
     return this.#decrees.has(log);
   }
 
-  /** Why the decree of a log has no answer yet; undefined if there is none. */
-  whyLate(log: string): string | undefined {
-    if (this.#decrees.has(log))
-      return 'no quorum of acceptors answered, or other proposers kept asking with higher ballots';
-    return this.#awaitingSlot.has(log)
-      ? 'the decree was decided before, and no learner has sent its value; see synodctl status'
-      : undefined;
+  /** What the decree of a log waits for; undefined if there is none. */
+  waitOf(log: string): Wait | undefined {
+    if (this.#decrees.has(log)) return 'decree-quorum';
+    return this.#awaitingSlot.has(log) ? 'decree-value' : undefined;
   }
 
   propose(proposal: Proposal, protocol: 'basic' | 'fast'): void {
@@ -134,42 +132,21 @@ export class Decrees {
       case 'led':
         if (result.watermark > 0) return this.#awaitSlot(log, waiting);
         for (const proposal of waiting)
-          refuse(
-            this.#ctx,
-            proposal,
-            'FAILED_PRECONDITION',
-            `log "${log}" is led by proposer ${result.leader} under Multi-Paxos; a decree needs a log of its own`,
-            result.leader,
-          );
+          refuse(this.#ctx, proposal, { kind: 'decree-in-led-log', proposer: result.leader }, result.leader);
         return;
-      case 'refused': {
-        const text =
-          result.reason === 'logs'
-            ? NO_NEW_LOG
-            : 'the journals of too many acceptors take no new slots (journal.bytes.max, or no space on the disk)';
-        for (const proposal of waiting) refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', text);
+      case 'refused':
+        for (const proposal of waiting) refuse(this.#ctx, proposal, { kind: CAUSE_OF[result.reason] });
         return;
-      }
       default:
         return assertNever(result);
     }
   }
 
   #awaitSlot(log: string, waiting: readonly Proposal[]): void {
-    const { now, out } = this.#ctx;
-    const all = this.#awaitingSlot.get(log) ?? [];
-    this.#awaitingSlot.set(log, all);
-    const timeouts = new Map<string | undefined, number>();
-    for (const proposal of waiting.filter(({ done }) => !done)) {
-      all.push(proposal);
-      timeouts.set(proposal.caller, Math.max(timeouts.get(proposal.caller) ?? 0, proposal.deadline - now));
-    }
-    for (const [caller, timeoutMs] of timeouts) out.push({ kind: 'read-slot', log, slot: 0, timeoutMs, caller });
-  }
-
-  /** The proposals that wait for the answer to a `read-slot`. */
-  *awaitingSlot(): Iterable<Proposal> {
-    for (const waiting of this.#awaitingSlot.values()) yield* waiting.filter(({ done }) => !done);
+    const left = waiting.filter(({ done }) => !done);
+    if (left.length === 0) return;
+    this.#awaitingSlot.set(log, [...(this.#awaitingSlot.get(log) ?? []), ...left]);
+    this.#ctx.out.push({ kind: 'read-slot', log, slot: 0 });
   }
 
   /** A learner's answer to `read-slot`; undefined when no learner had the entry. */
@@ -178,24 +155,13 @@ export class Decrees {
     this.#awaitingSlot.delete(log);
     for (const proposal of waiting) {
       if (entry !== undefined) this.#tell(proposal, entry, {});
-      else
-        refuse(
-          this.#ctx,
-          proposal,
-          'UNAVAILABLE',
-          `slot 0 of log "${log}" is chosen, and no learner could be reached that has its value; try again, and see synodctl status if this lasts`,
-        );
+      else refuse(this.#ctx, proposal, { kind: 'decree-unreadable' });
     }
   }
 
   #tell(proposal: Proposal, entry: Uint8Array | undefined, { ballot, path, rounds }: How): void {
     if (entry === undefined || bytesEqual(entry, this.#ctx.noOp))
-      return refuse(
-        this.#ctx,
-        proposal,
-        'FAILED_PRECONDITION',
-        `log "${proposal.log}" is a sequence, and its slot 0 holds no decree, or not any more; a decree needs a log of its own`,
-      );
+      return refuse(this.#ctx, proposal, { kind: 'not-a-decree' });
     answer(this.#ctx, proposal, { kind: 'chosen', slot: 0, ballot, entry, leader: undefined, path, rounds });
   }
 }

@@ -5,7 +5,7 @@
 import { formatBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
 import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';
-import { note, type Context } from './types.ts';
+import { note, type Context } from './context.ts';
 
 interface Peer {
   readonly id: number;

@@ -5,8 +5,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
 import type { Found } from '../phase1.ts';
-import { PROPOSAL_BYTES } from './caller-shares.ts';
-import { note, type Admission, type Context, type Proposal } from './types.ts';
+import { note, type Admission, type Context, type Proposal } from './context.ts';
 
 export interface Flight {
   readonly ballot: Ballot;
@@ -23,7 +22,7 @@ export function flightEnd(flight: Flight): number {
 }
 
 /** An acceptor that takes fewer bytes in a millisecond counts as broken. */
-export const BYTES_A_MS = 4_096;
+const BYTES_A_MS = 4_096;
 
 /**
  * Milliseconds that values in flight add to a time limit. Large values take long on a slow disk or link, and sending them again too early
@@ -130,8 +129,8 @@ export interface LeaderFlight extends Flight {
 /** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
 const OPEN_BYTES_MAX = 128 * 1024 * 1024;
 
-/** What all leaders may keep for proposals that have expired (R14). */
-const EXPIRED_BYTES_MAX = 64 * 1024 * 1024;
+/** Approximate memory of a proposal, besides its entry. */
+const PROPOSAL_BYTES = 512;
 
 /** What a leader has in flight: every slot from the first that is not known to be chosen up to the next free one. */
 export class LeaderFlights {
@@ -180,28 +179,10 @@ export class LeaderFlights {
     return this.isEmpty ? 0 : this.#ctx.now - this.#progressAt;
   }
 
-  /** The proposals in flight that nobody waits for any more. */
-  get #expired(): Proposal[] {
-    return this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
-  }
-
-  /** Has them count against the limits for proposals until the next tick. */
-  countExpired(log: string): void {
-    const { expired, options } = this.#ctx;
-    for (const proposal of this.#expired) expired.add(proposal, options.hasReserve(log));
-  }
-
-  /**
-   * Whether its own batches may go on waiting for space, in addition to those of the leaders that have asked before in this tick. Expired
-   * proposals must not take the room of new ones for good.
-   */
-  mayWait(): boolean {
-    const ctx = this.#ctx;
-    // The batch has a copy of each entry.
-    const bytes = this.#expired.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
-    if (ctx.stuckBytes + bytes > EXPIRED_BYTES_MAX) return false;
-    ctx.stuckBytes += bytes;
-    return true;
+  /** The memory of the proposals in flight that nobody waits for any more. The batch has a copy of each entry. */
+  get abandonedBytes(): number {
+    const abandoned = this.#all.flatMap(({ proposals = [] }) => proposals.filter(({ done }) => done));
+    return abandoned.reduce((sum, { entry }) => sum + 2 * entry.length + PROPOSAL_BYTES, 0);
   }
 
   /** Gives the next free slots to a batch. No slot of this ballot ever gets another value (R2). */

@@ -2,7 +2,7 @@
 import { BusyMap } from '../../base/busy-map.ts';
 import type { Forward, Forwarded, ForwardedProgress } from '../peers.ts';
 import { tell } from './proposals.ts';
-import { note, type Context, type Proposal } from './types.ts';
+import { note, type Context, type Proposal } from './context.ts';
 
 export interface Outgoing {
   readonly proposal: Proposal;
@@ -40,7 +40,6 @@ export class Forwarding {
       retry: proposal.retry,
       relayed: proposal.via !== undefined,
       fast: proposal.fast,
-      caller: proposal.caller,
       timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
     };

@@ -3,12 +3,13 @@
  * over all of them. Either way the leader first finishes what is in flight, then resigns, then tells its successor.
  */
 import type { Ballot } from '../ballot.ts';
-import type { Refused } from '../peers.ts';
+import type { Cause } from './causes.ts';
 import type { Election } from './election.ts';
-import type { Leader } from './leader.ts';
-import type { Leaders } from './leaders.ts';
+import type { LogProposer } from './log-proposer.ts';
+import type { LogProposers } from './log-proposers.ts';
+import { refusal } from './proposals.ts';
 import type { Routing } from './routing.ts';
-import type { Context, ProposerEvent } from './types.ts';
+import type { Context, ProposerEvent } from './context.ts';
 
 interface Move {
   readonly token: number;
@@ -20,41 +21,35 @@ interface Move {
 export class Moves {
   readonly #ctx: Context;
   readonly #election: Election;
-  readonly #leaders: Leaders;
+  readonly #proposers: LogProposers;
   readonly #routing: Routing;
   /** By log. */
   readonly #moves = new Map<string, Move>();
   #isDrained = false;
 
-  constructor(ctx: Context, election: Election, leaders: Leaders, routing: Routing) {
+  constructor(ctx: Context, election: Election, proposers: LogProposers, routing: Routing) {
     this.#ctx = ctx;
     this.#election = election;
-    this.#leaders = leaders;
+    this.#proposers = proposers;
     this.#routing = routing;
   }
 
   /** An operator moves a log. The answer comes once the other proposer leads it. */
   move({ token, log, to }: ProposerEvent & { kind: 'move' }): void {
     const { self, options, now } = this.#ctx;
-    const leader = this.#leaders.of(log);
-    if (!this.#election.isAlive(to))
-      return this.#refuse(token, 'FAILED_PRECONDITION', `proposer ${to} is not known to be alive`);
+    const leader = this.#proposers.of(log);
+    if (!this.#election.isAlive(to)) return this.#refuse(token, log, { kind: 'move-to-unreachable', proposer: to });
     if (to === self.proposer && leader.isLeading) return this.#confirm(token, to, leader.ballot);
     const other = this.#election.ledBy(log) ?? leader.candidacy.leader;
-    if (!leader.isLeading && other !== undefined && other !== to && this.#election.isAlive(other)) {
-      const message = `log "${log}" is led by proposer ${other}; ask it`;
-      return this.#refuse(token, 'FAILED_PRECONDITION', message, other);
-    }
+    if (!leader.isLeading && other !== undefined && other !== to && this.#election.isAlive(other))
+      return this.#refuse(token, log, { kind: 'move-at-follower', proposer: other }, other);
     const before = this.#moves.get(log);
-    if (before !== undefined) {
-      const message = `log "${log}" is being moved to proposer ${before.to} already`;
-      return this.#refuse(token, 'FAILED_PRECONDITION', message);
-    }
+    if (before !== undefined) return this.#refuse(token, log, { kind: 'move-in-progress', proposer: before.to });
     this.#moves.set(log, { token, to, until: now + 4 * options.timeoutMs, isHandedOver: !leader.isLeading });
     if (leader.isLeading) leader.askToResign();
     else if (to === self.proposer) this.#routing.takeOver(leader, 'an operator moved the log here');
     else this.#handOver(log, to);
-    this.#leaders.touch(leader);
+    this.#proposers.touch(leader);
   }
 
   #handOver(log: string, to: number): void {
@@ -65,9 +60,9 @@ export class Moves {
   drain(): void {
     if (this.#ctx.isDraining) return;
     this.#ctx.isDraining = true;
-    for (const leader of this.#leaders.all()) {
+    for (const leader of this.#proposers.all()) {
       leader.candidacy.respectGrace();
-      if (leader.isLeading) this.#leaders.touch(leader);
+      if (leader.isLeading) this.#proposers.touch(leader);
     }
   }
 
@@ -76,15 +71,15 @@ export class Moves {
   /** While this proposer shuts down: has leaders resign as soon as they may. */
   startResigning(): void {
     if (!this.#ctx.isDraining) return;
-    for (const leader of this.#leaders.all()) {
-      if (!leader.isServing || !this.#leaders.mayResign(leader.log)) continue;
+    for (const leader of this.#proposers.all()) {
+      if (!leader.isServing || !this.#proposers.mayResign(leader.log)) continue;
       leader.startResigning();
-      this.#leaders.touch(leader);
+      this.#proposers.touch(leader);
     }
   }
 
   /** Resigns from a log that is to move, once nothing is in flight, and tells the next leader. */
-  resign(leader: Leader): void {
+  resign(leader: LogProposer): void {
     const { log } = leader;
     const move = this.#moves.get(log);
     if (leader.isAskedToResign) return;
@@ -100,43 +95,36 @@ export class Moves {
       leader.candidacy.handOver(move.to, move.until);
     }
     if (to !== undefined) this.#handOver(log, to);
-    this.#leaders.touch(leader);
+    this.#proposers.touch(leader);
   }
 
   /** The log was ended, and nobody will lead it. */
-  end(log: string, message: string): void {
+  end(log: string): void {
     const move = this.#moves.get(log);
     this.#moves.delete(log);
-    if (move !== undefined) this.#refuse(move.token, 'NOT_FOUND', message);
+    if (move !== undefined) this.#refuse(move.token, log, { kind: 'log-ended' });
   }
 
   /** The log was lost to another proposer before it could be handed over, or nobody could be elected after this one. */
-  #onStays({ log, candidacy, isLeading }: Leader, { token }: Move): void {
+  #onStays({ log, candidacy, isLeading }: LogProposer, { token }: Move): void {
     this.#moves.delete(log);
-    if (isLeading) {
-      const message = `no new leader could be elected for log "${log}": too few acceptors answer. This proposer still leads it; see synodctl status`;
-      return this.#refuse(token, 'FAILED_PRECONDITION', message, this.#ctx.self.proposer);
-    }
-    const message = `this proposer lost log "${log}" before it could hand it over; see who leads it now`;
-    this.#refuse(token, 'ABORTED', message, candidacy.leader);
+    if (isLeading) this.#refuse(token, log, { kind: 'no-successor' }, this.#ctx.self.proposer);
+    else this.#refuse(token, log, { kind: 'lost-before-move' }, candidacy.leader);
   }
 
   /** Answers operators whose log has its new leader, or has none in time; says when the shutdown is complete. */
   endTurn(): void {
     for (const [log, { token, to, until, isHandedOver }] of this.#moves) {
       const isHere = to === this.#ctx.self.proposer;
-      const ballot = isHere ? this.#leaders.find(log)?.ballot : this.#election.ballotOf(to, log);
+      const ballot = isHere ? this.#proposers.find(log)?.ballot : this.#election.ballotOf(to, log);
       const isMoved = isHandedOver && ballot !== undefined;
       if (!isMoved && this.#ctx.now < until) continue;
       this.#moves.delete(log);
       if (isMoved) this.#confirm(token, to, ballot);
-      else {
-        const message = `proposer ${to} has not taken over log "${log}" in time; synodctl status says whether that proposer reaches enough acceptors. If not, the next proposal elects another leader`;
-        this.#refuse(token, 'UNAVAILABLE', message);
-      }
+      else this.#refuse(token, log, { kind: 'move-late', proposer: to });
     }
     if (!this.#ctx.isDraining || this.#isDrained || this.#ctx.pending.size > 0) return;
-    for (const leader of this.#leaders.all()) if (leader.isLeading) return;
+    for (const leader of this.#proposers.all()) if (leader.isLeading) return;
     this.#isDrained = true;
     this.#ctx.out.push({ kind: 'drained' });
   }
@@ -150,8 +138,8 @@ export class Moves {
   }
 
   /** A move that took too long may still happen; all others were refused before anything was done. */
-  #refuse(token: number, code: Refused['code'], message: string, leader?: number): void {
-    const outcome = code === 'UNAVAILABLE' ? 'unknown' : 'none';
-    this.#ctx.out.push({ kind: 'answer', token, answer: { kind: 'refused', code, message, outcome, leader } });
+  #refuse(token: number, log: string, cause: Cause, leader?: number): void {
+    const outcome = cause.kind === 'move-late' ? 'unknown' : 'none';
+    this.#ctx.out.push({ kind: 'answer', token, answer: { ...refusal(this.#ctx, log, cause, leader), outcome } });
   }
 }

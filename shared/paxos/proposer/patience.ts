@@ -4,7 +4,7 @@
  * of one acceptor put that off for the others, whose pages may be behind them on the same link, but by two timeouts at most.
  */
 import type { Phase1 } from '../phase1.ts';
-import type { Context } from './types.ts';
+import type { Context } from './context.ts';
 
 export class Patience {
   readonly #ctx: Context;

@@ -2,7 +2,7 @@
 import { probeLog } from '../../base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
 import { deliver } from './attempt.ts';
-import { isReachable, note, type Context } from './types.ts';
+import { isReachable, note, type Context } from './context.ts';
 import { Round } from './round.ts';
 
 /** Acceptors that are connected and do not answer, as with disks that hang, are found by probes. One may be late. */

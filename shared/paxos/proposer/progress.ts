@@ -6,7 +6,7 @@ import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
 import type { Progress } from '../peers.ts';
 import { tell } from './proposals.ts';
-import type { Context, Proposal } from './types.ts';
+import type { Context, Proposal } from './context.ts';
 
 /** The proposals at one leader whose progress is reported. Mostly there are none, and then it costs next to nothing. */
 export class Watched {

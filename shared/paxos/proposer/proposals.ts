@@ -1,16 +1,16 @@
 /** The proposals that wait for an answer here: how they are admitted, told of their progress, answered and forgotten. */
-import type { FromAcceptor } from '../messages.ts';
 import type { Answer, Forward, Forwarded, ForwardedProgress, Progress, Refused } from '../peers.ts';
-import { note, type Context, type Proposal } from './types.ts';
+import { CODE_OF, type Cause } from './causes.ts';
+import { note, type Context, type Proposal } from './context.ts';
 
 /** Proposals whose progress is reported at the same time; nothing is reported for more of them (R14). */
 export const WATCHED_MAX = 1_000;
 
-export const NO_NEW_LOG =
-  'the cluster has as many logs and decrees as its acceptors take (logs.max); use a log that exists, or end some (synodctl log end). A limit below 100,000 can be raised, with the heaps of acceptors and learners';
+/** By the reason that acceptors give. */
+export const CAUSE_OF = { logs: 'too-many-logs', space: 'no-space' } as const;
 
 /** What a client or a peer asks for. */
-export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs' | 'caller'> {
+export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs'> {
   readonly protocol?: Proposal['protocol'];
   readonly decree?: boolean;
   readonly progress?: boolean;
@@ -30,7 +30,6 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
     since: ctx.now,
     deadline: ctx.now + demand.timeoutMs,
     via,
-    caller: demand.caller,
     relayed: demand.relayed === true,
     fast: demand.protocol === 'fast' || demand.fast === true,
     ...((demand.protocol === 'basic' || (demand.protocol === 'fast' && demand.decree === true)) && { isDecree: true }),
@@ -42,8 +41,6 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
     rounds: 0,
   };
   ctx.pending.add(token, proposal);
-  ctx.pendingBytes += proposal.entry.length;
-  ctx.shares.count(proposal, ctx.options.hasReserve(proposal.log), 1);
   if (isWatched) ctx.watched++;
   else if (demand.progress === true) report(ctx, proposal, { kind: 'untold' });
   return proposal;
@@ -52,8 +49,6 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
 function forget(ctx: Context, proposal: Proposal): void {
   proposal.done = true;
   if (!ctx.pending.delete(proposal.token)) return;
-  ctx.pendingBytes -= proposal.entry.length;
-  ctx.shares.count(proposal, ctx.options.hasReserve(proposal.log), -1);
   if (proposal.progress) ctx.watched--;
 }
 
@@ -88,14 +83,14 @@ export function answer(ctx: Context, proposal: Proposal, given: Answer): void {
   ctx.out.push({ kind: 'ended', proposal, answer: said });
 }
 
-export function refuse(
-  ctx: Context,
-  proposal: Proposal,
-  code: Refused['code'],
-  message: string,
-  leader?: number,
-): void {
-  answer(ctx, proposal, judged(proposal, { kind: 'refused', code, message, outcome: 'none', leader }));
+export function refusal(ctx: Context, log: string, cause: Cause, leader?: number): Refused {
+  const message = ctx.options.explain(log, cause);
+  return { kind: 'refused', code: CODE_OF[cause.kind], message, outcome: 'none', leader };
+}
+
+/** `leader`: the proposer to try instead. */
+export function refuse(ctx: Context, proposal: Proposal, cause: Cause, leader?: number): void {
+  answer(ctx, proposal, judged(proposal, refusal(ctx, proposal.log, cause, leader)));
 }
 
 /**
@@ -128,16 +123,4 @@ function report(ctx: Context, proposal: Proposal, progress: Progress): void {
   const { peer, id, incarnation } = proposal.via;
   const message: ForwardedProgress = { kind: 'progress', id, incarnation, progress };
   ctx.out.push({ kind: 'to-peer', to: peer, message });
-}
-
-/** For `spaceHint`. */
-export function noteSpace(ctx: Context, message: FromAcceptor): void {
-  if (message.kind === 'rejected' && message.reason === 'space') ctx.refusedForSpaceAt = ctx.now;
-}
-
-/** The end of the message for a late proposal. A full acceptor and one that is down can block a quorum that neither blocks alone. */
-export function spaceHint({ refusedForSpaceAt = -Infinity }: Context, { since }: Proposal): string {
-  return refusedForSpaceAt < since
-    ? ''
-    : '. Meanwhile an acceptor refused this log or another for lack of space (synodctl status says which)';
 }

@@ -7,18 +7,19 @@ import { BALLOT_ZERO, type Ballot, type Owner } from '../ballot.ts';
 import { BrokenLog } from '../broken-log.ts';
 import { FastLogs } from '../fast/logs.ts';
 import type { FromAcceptor } from '../messages.ts';
-import type { Finish, Forward, PeerMessage, Refused } from '../peers.ts';
+import type { Finish, Forward, PeerMessage } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import type { Machine, Moment } from '../../base/step.ts';
+import type { Cause } from './causes.ts';
 import { Decrees } from './decrees.ts';
 import { Election } from './election.ts';
-import { Finishing } from './finishing.ts';
-import type { Leader } from './leader.ts';
-import { Leaders } from './leaders.ts';
+import { GapFill } from './gap-fill.ts';
+import type { LogProposer } from './log-proposer.ts';
+import { LogProposers } from './log-proposers.ts';
 import { Moves } from './moves.ts';
 import { Probe } from './probe.ts';
-import { admit, noteSpace, refuse, spaceHint } from './proposals.ts';
-import { Routing, SHUTTING_DOWN } from './routing.ts';
+import { admit, answer, judged, refuse } from './proposals.ts';
+import { Routing } from './routing.ts';
 import {
   createContext,
   note,
@@ -28,25 +29,27 @@ import {
   type ProposerEffect,
   type ProposerEvent,
   type ProposerOptions,
-} from './types.ts';
+} from './context.ts';
 
-export type { ProposerEvent } from './types.ts';
+export type { ProposerEvent } from './context.ts';
 
 export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   readonly #ctx: Context;
   readonly #election: Election;
-  readonly #leaders: Leaders;
+  readonly #proposers: LogProposers;
   readonly #routing: Routing;
   readonly #moves: Moves;
   readonly #fast: FastLogs;
   readonly #decrees: Decrees;
-  readonly #finishing: Finishing;
+  readonly #gapFill: GapFill;
   readonly #probe: Probe;
-  /** The options without what `load` adds. */
+  /** The options without what `slack` adds. */
   readonly #options: ProposerOptions;
   #internalToken = -1;
   #tickAt: number | undefined;
   #wasPaused = false;
+  /** When an acceptor last refused something for lack of space. With another that is down, it can block a quorum. */
+  #refusedForSpaceAt = -Infinity;
 
   constructor(
     self: Owner,
@@ -59,12 +62,12 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#ctx = ctx;
     this.#options = ctx.options;
     this.#election = new Election(ctx, proposers);
-    this.#leaders = new Leaders(ctx, this.#election);
-    this.#routing = new Routing(ctx, this.#election, this.#leaders);
-    this.#moves = new Moves(ctx, this.#election, this.#leaders, this.#routing);
-    this.#fast = new FastLogs(ctx, this.#election, this.#leaders);
+    this.#proposers = new LogProposers(ctx, this.#election);
+    this.#routing = new Routing(ctx, this.#election, this.#proposers);
+    this.#moves = new Moves(ctx, this.#election, this.#proposers, this.#routing);
+    this.#fast = new FastLogs(ctx, this.#election, this.#proposers);
     this.#decrees = new Decrees(ctx);
-    this.#finishing = new Finishing(ctx, this.#election);
+    this.#gapFill = new GapFill(ctx, this.#election);
     this.#probe = new Probe(ctx);
   }
 
@@ -101,7 +104,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
         return this.#onAcceptor(event.from, event.message);
       case 'acceptor-up':
         this.#ctx.down &= ~(1 << event.acceptor);
-        for (const leader of this.#leaders.all()) leader.onAcceptorUp(event.acceptor);
+        for (const leader of this.#proposers.all()) leader.onAcceptorUp(event.acceptor);
         return this.#fast.onAcceptorUp(event.acceptor);
       case 'acceptor-down':
         this.#ctx.down |= 1 << event.acceptor;
@@ -129,8 +132,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
         return this.#onConfigured(event.quorum);
       case 'drain':
         return this.#moves.drain();
-      case 'load':
-        return this.#onLoad(Math.max(event.extraMs, event.lateMs), event.lateMs);
+      case 'slack':
+        return this.#onSlack(event);
       case 'tick':
         return this.#onTick();
       case 'turn':
@@ -143,26 +146,18 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   // ── proposals ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #onPropose(event: ProposerEvent & { kind: 'propose' }): void {
-    const { isDraining } = this.#ctx;
-    const proposal = admit(this.#ctx, event.token, event, undefined);
-    if (event.stopped !== undefined) {
-      const message = `log "${event.log}" takes no more values, because it is stopped at the learners: ${event.stopped}`;
-      return refuse(this.#ctx, proposal, 'FAILED_PRECONDITION', message);
-    }
-    if (isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', `${SHUTTING_DOWN}; use another one`);
-    const full = this.#fullWith(proposal);
-    if (full !== undefined) {
-      const message = `this proposer holds ${full} and takes no more until some are answered`;
-      return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', message);
-    }
-    this.#begin(proposal);
+    const ctx = this.#ctx;
+    const proposal = admit(ctx, event.token, event, undefined);
+    if (event.refusal !== undefined) answer(ctx, proposal, judged(proposal, event.refusal));
+    else if (ctx.isDraining) refuse(ctx, proposal, { kind: 'draining' });
+    else this.#begin(proposal);
   }
 
   #begin(proposal: Proposal): void {
     const { protocol } = proposal;
     if (proposal.isDecree === true) this.#decrees.propose(proposal, protocol === 'fast' ? 'fast' : 'basic');
     else if (protocol === 'fast' && proposal.path === undefined) this.#fast.propose(proposal);
-    else this.#leaders.enqueue(proposal);
+    else this.#proposers.enqueue(proposal);
   }
 
   /**
@@ -174,7 +169,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     ctx.quorum = quorum;
     ctx.down = 0;
     ctx.out.push({ kind: 'configured' });
-    for (const part of [this.#leaders, this.#decrees, this.#fast, this.#finishing, this.#probe]) part.clear();
+    for (const part of [this.#proposers, this.#decrees, this.#fast, this.#gapFill, this.#probe]) part.clear();
     const elsewhere = this.#routing.forwarding.proposals();
     for (const proposal of [...ctx.pending.values()].filter((each) => !elsewhere.has(each))) {
       proposal.retry ||= proposal.sent;
@@ -183,30 +178,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     }
   }
 
-  /** What is pending, where that is more than may be: proposals or their bytes, of all callers or of this one. */
-  #fullWith({ log, caller }: Proposal): string | undefined {
-    const { pending, pendingBytes, shares, expired, options } = this.#ctx;
-    const own = shares.of(caller, options.hasReserve(log));
-    if (own.proposals > Math.ceil(options.inFlightMax / 2))
-      return `${own.proposals - 1} proposals of this caller (half of proposals.in-flight.max)`;
-    if (own.bytes + expired.bytesOf(caller, options.hasReserve(log)) > options.inFlightBytesMax / 2)
-      return `proposals of ${options.inFlightBytesMax / 2} bytes of this caller (half of the limit)`;
-    const factor = options.hasReserve(log) ? 1.25 : 1;
-    if (pending.size > factor * options.inFlightMax) return `${pending.size - 1} proposals (proposals.in-flight.max)`;
-    return pendingBytes + expired.bytes > factor * options.inFlightBytesMax
-      ? `proposals of ${factor * options.inFlightBytesMax} bytes (the limit)`
-      : undefined;
-  }
-
   #onForward(from: number, message: Forward): void {
     const { log, id, incarnation } = message;
     const proposal = admit(this.#ctx, this.#internalToken--, message, { peer: from, id, incarnation });
-    if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
-    const full = this.#fullWith(proposal);
-    if (full !== undefined) return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', `the leader holds ${full}`);
-    this.#leaders.find(log)?.candidacy.onForward(from);
+    if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, { kind: 'draining' });
+    this.#proposers.find(log)?.candidacy.onForward(from);
     if (message.fast === true) this.#fast.onForwarded(proposal);
-    else this.#leaders.enqueue(proposal);
+    else this.#proposers.enqueue(proposal);
   }
 
   /**
@@ -214,9 +192,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
    * Whoever goes without asks again.
    */
   #onSessions({ log, next, admission }: ProposerEvent & { kind: 'sessions' }): void {
-    const leader = this.#leaders.find(log);
+    const leader = this.#proposers.find(log);
     const isTaken = leader?.onSessions(next, admission) === true;
-    if (leader !== undefined) this.#leaders.touch(leader);
+    if (leader !== undefined) this.#proposers.touch(leader);
     if (!isTaken) this.#fast.onSessions(log, next, admission);
   }
 
@@ -224,12 +202,12 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   #onAcceptor(from: number, message: FromAcceptor): void {
     if (message.kind === 'rejected' && message.reason === 'ended') return this.#onEnded(message.log);
-    noteSpace(this.#ctx, message);
+    if (message.kind === 'rejected' && message.reason === 'space') this.#refusedForSpaceAt = this.#ctx.now;
     this.#fast.onAcceptor(from, message);
     // The attempt that asked at this ballot gets the answer.
-    const leader = this.#leaders.find(message.log);
+    const leader = this.#proposers.find(message.log);
     if (leader?.onAcceptor(from, message) === true) return this.#routing.review(leader);
-    if (this.#decrees.onAcceptor(from, message) || this.#finishing.onAcceptor(from, message)) return;
+    if (this.#decrees.onAcceptor(from, message) || this.#gapFill.onAcceptor(from, message)) return;
     this.#probe.onAcceptor(from, message);
   }
 
@@ -259,13 +237,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   /** A learner cannot count a quorum of votes for some slots. */
   #onFinish(finish: Finish): void {
     const { log, from, to } = finish;
-    const leader = this.#leaders.find(log);
+    const leader = this.#proposers.find(log);
     if (leader?.isLeading === true) {
       leader.finish(from, to);
-      return this.#leaders.touch(leader);
+      return this.#proposers.touch(leader);
     }
     if (leader !== undefined && leader.state !== 'idle') return;
-    this.#finishing.finish(finish, this.#decrees.has(log) || this.#probe.has(log));
+    this.#gapFill.finish(finish, this.#decrees.has(log) || this.#probe.has(log));
   }
 
   // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -273,20 +251,20 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   /** The inbox is empty: what has gathered is sent. */
   #onTurn(): void {
     this.#moves.startResigning();
-    this.#leaders.endTurn((leader) => {
+    this.#proposers.endTurn((leader) => {
       leader.pump();
       this.#routing.route(leader);
       if (!this.#fast.openAfter(leader)) this.#moves.resign(leader);
     });
-    this.#leaders.fitTables(this.#options.tableBytesMax - this.#fast.tableBytes);
+    this.#proposers.fitTables(this.#options.tableBytesMax - this.#fast.tableBytes);
     this.#election.announce();
     this.#moves.endTurn();
   }
 
-  #onLoad(extraMs: number, lateMs: number): void {
-    this.#election.allowLate(lateMs);
+  #onSlack({ roundMs, silenceMs }: ProposerEvent & { kind: 'slack' }): void {
+    this.#election.allowLate(silenceMs);
     const { timeoutMs, resendMs } = this.#options;
-    this.#ctx.options = { ...this.#options, timeoutMs: timeoutMs + extraMs, resendMs: resendMs + extraMs };
+    this.#ctx.options = { ...this.#options, timeoutMs: timeoutMs + roundMs, resendMs: resendMs + roundMs };
   }
 
   #onTick(): void {
@@ -295,15 +273,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     // First, so that a leader that did not answer in time is noticed also where its proposals expire now.
     this.#routing.onTick();
     this.#expire();
-    this.#leaders.onTick((leader) => {
+    this.#proposers.onTick((leader) => {
       this.#routing.review(leader);
     });
     this.#decrees.onTick();
     this.#fast.onTick();
-    this.#finishing.onTick();
+    this.#gapFill.onTick();
     this.#probe.onTick();
-    // No phase 1 waits longer for a page (`Patience`).
-    this.#ctx.promiseRoom.expire(this.#ctx.now, 2 * this.#ctx.options.timeoutMs);
   }
 
   /**
@@ -324,14 +300,11 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const ctx = this.#ctx;
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
-      const late = `not chosen within ${Math.round(ctx.now - proposal.since)} ms`;
-      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`);
+      const wait = this.#decrees.waitOf(proposal.log) ?? this.#routing.waitOf(proposal);
+      const sawFullDisk = this.#refusedForSpaceAt >= proposal.since;
+      refuse(ctx, proposal, { kind: 'late', ms: ctx.now - proposal.since, wait, sawFullDisk });
     }
     this.#decrees.expire();
-  }
-
-  #whyLate(proposal: Proposal): string {
-    return this.#decrees.whyLate(proposal.log) ?? this.#routing.whyLate(proposal);
   }
 
   /** The log was ended, as an acceptor or a learner says. */
@@ -340,35 +313,33 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#drop(log, 'it was ended', 'resigned');
     this.#ctx.stopped.delete(log);
     this.#probe.onEnded(log);
-    const message = `log "${log}" was ended: it takes no more values, and no log can have its name again`;
-    this.#refuseAll(log, 'NOT_FOUND', message);
-    this.#moves.end(log, message);
+    this.#refuseAll(log, { kind: 'log-ended' });
+    this.#moves.end(log);
   }
 
   /** Ends all that is under way in a log that cannot go on here, and says so once. The next proposal tries again. */
   #stop(log: string, why: string): void {
     this.#drop(log, why, 'lost');
     noteStopped(this.#ctx, log, why);
-    const message = `log "${log}" is stopped: ${why}. What is chosen in it can still be read. Other logs go on: write to another one`;
-    this.#refuseAll(log, 'FAILED_PRECONDITION', message);
+    this.#refuseAll(log, { kind: 'log-stopped', why });
   }
 
   #drop(log: string, why: string, change: 'resigned' | 'lost'): void {
-    const leader = this.#leaders.find(log);
+    const leader = this.#proposers.find(log);
     if (leader !== undefined) {
       leader.abandon(why, change);
-      this.#leaders.touch(leader);
+      this.#proposers.touch(leader);
     }
     this.#decrees.drop(log);
     this.#fast.drop(log);
-    this.#finishing.drop(log);
+    this.#gapFill.drop(log);
     this.#probe.drop(log);
   }
 
-  #refuseAll(log: string, code: Refused['code'], message: string): void {
+  #refuseAll(log: string, cause: Cause): void {
     const elsewhere = this.#routing.forwarding.proposals();
     for (const proposal of this.#ctx.pending.values())
-      if (proposal.log === log && !elsewhere.has(proposal)) refuse(this.#ctx, proposal, code, message);
+      if (proposal.log === log && !elsewhere.has(proposal)) refuse(this.#ctx, proposal, cause);
   }
 
   // ── for people ───────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -379,11 +350,6 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   get pending(): number {
     return this.#ctx.pending.size;
-  }
-
-  /** Who still waits for the answer to a `read-slot`. */
-  slotReaders(): Iterable<Pick<Proposal, 'log' | 'caller'>> {
-    return this.#decrees.awaitingSlot();
   }
 
   get isDraining(): boolean {
@@ -418,13 +384,13 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   /** The names of these logs, and perhaps of some others. */
   *logs(): IterableIterator<string> {
-    for (const { log } of this.#leaders.all()) yield log;
-    for (const log of this.#ctx.stopped.keys()) if (this.#leaders.find(log) === undefined) yield log;
+    for (const { log } of this.#proposers.all()) yield log;
+    for (const log of this.#ctx.stopped.keys()) if (this.#proposers.find(log) === undefined) yield log;
   }
 
   statusOf(log: string): ProposerLogStatus | undefined {
     const stopped = this.#ctx.stopped.get(log);
-    const leader = this.#leaders.find(log);
+    const leader = this.#proposers.find(log);
     if (leader === undefined) return stopped === undefined ? undefined : { ...NOTHING, log, stopped };
     if (leader.state === 'idle' && leader.queued === 0) return undefined;
     return {
@@ -442,23 +408,20 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   /** What holds between two steps. The simulator calls it after each one; production does not. */
   checkInvariants(): void {
-    const { pending, pendingBytes, watched } = this.#ctx;
+    const { pending, watched } = this.#ctx;
     let progress = 0;
-    let bytes = 0;
     for (const [token, proposal] of pending) {
       assert(!proposal.done && proposal.token === token, 'R12', () => `proposal ${token} is answered and pending`);
       if (proposal.progress) progress++;
-      bytes += proposal.entry.length;
     }
-    assert(bytes === pendingBytes, 'R14', () => `${pendingBytes} bytes count as pending, not ${bytes}`);
     assert(progress === watched, 'R14', () => `${watched} proposals count as watched, not ${progress}`);
-    this.#leaders.checkInvariants();
+    this.#proposers.checkInvariants();
   }
 }
 
 export interface ProposerLogStatus {
   readonly log: string;
-  readonly state: Leader['state'];
+  readonly state: LogProposer['state'];
   /** Ballot zero where it does not lead. */
   readonly ballot: Ballot;
   readonly watermark: number;

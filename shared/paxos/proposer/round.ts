@@ -13,7 +13,7 @@ import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Protocol } from '../notes.ts';
 import { Phase1 } from '../phase1.ts';
 import { countVote, flightEnd, newFlights, transferMs, type Flight } from './flights.ts';
-import { backoffMs, freshBallot, isReachable, note, sendTo, type Context } from './types.ts';
+import { backoffMs, freshBallot, hearPromise, isReachable, note, sendTo, type Context } from './context.ts';
 import { HeardRound } from './rounds.ts';
 
 /** What a round is for. */
@@ -117,7 +117,7 @@ export class Round implements Attempt {
     if (phase.kind !== 'preparing') return;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - phase.patience.sentAt });
     const wasReached = phase.phase1.reached;
-    const heard = this.#ctx.promiseRoom.offer(phase.phase1, acceptor, page, this.#ctx.now);
+    const heard = hearPromise(this.#ctx, phase.phase1, acceptor, page);
     if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress(acceptor);
     if (heard.kind === 'more') {
       this.#to = phase.phase1.shorten(acceptor, BYTES_MAX);
@@ -171,7 +171,6 @@ export class Round implements Attempt {
       if (batch === undefined) break;
       batches.push(batch);
     }
-    ctx.promiseRoom.release(phase1);
     const flights = newFlights(ctx, ballot, this.#from, batches);
     if (flights.length === 0)
       return this.#end({
@@ -303,7 +302,6 @@ export class Round implements Attempt {
       ballot: phase.ballot,
       ms: ctx.now - phase.since,
     });
-    if (phase.kind === 'preparing') ctx.promiseRoom.release(phase.phase1);
     // This ballot is never used again. The next one is above every ballot that was heard of.
     this.#phase = { kind: 'waiting', until: ctx.now + backoffMs(ctx, this.#tries) };
   }

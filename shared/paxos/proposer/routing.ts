@@ -4,14 +4,13 @@
  */
 import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedChange, LedLog, TakeOver } from '../peers.ts';
+import type { Wait } from './causes.ts';
 import type { Election } from './election.ts';
 import { Forwarding, markSent, type Outgoing } from './forwarding.ts';
-import type { Leader } from './leader.ts';
-import type { Leaders } from './leaders.ts';
+import type { LogProposer } from './log-proposer.ts';
+import type { LogProposers } from './log-proposers.ts';
 import { answer, judged, refuse } from './proposals.ts';
-import { backoffMs, type Context, type Proposal } from './types.ts';
-
-export const SHUTTING_DOWN = 'this proposer is shutting down';
+import { backoffMs, type Context, type Proposal } from './context.ts';
 
 /** How many logs without proposals are taken over at a time. A log with a proposal waits behind at most so many. */
 export const TAKE_OVERS_MAX = 256;
@@ -28,7 +27,7 @@ interface Orphan {
 export class Routing {
   readonly #ctx: Context;
   readonly #election: Election;
-  readonly #leaders: Leaders;
+  readonly #proposers: LogProposers;
   readonly forwarding: Forwarding;
   /** Logs that wait for their turn to be taken over, or for a proposal. */
   readonly #orphans = new Map<string, Orphan>();
@@ -37,16 +36,16 @@ export class Routing {
   /** Logs of peers that are gone, by the peer that is to take them over. It may be gone too, and be found out a moment later. */
   readonly #leftTo = new Map<number, { readonly until: number; readonly logs: Map<string, LedLog> }>();
 
-  constructor(ctx: Context, election: Election, leaders: Leaders) {
+  constructor(ctx: Context, election: Election, proposers: LogProposers) {
     this.#ctx = ctx;
     this.#election = election;
-    this.#leaders = leaders;
+    this.#proposers = proposers;
     this.forwarding = new Forwarding(ctx);
   }
 
   /** The live proposer that leads the log, as far as is known here. */
   leaderOf(log: string): number | undefined {
-    const leader = this.#leaders.find(log);
+    const leader = this.#proposers.find(log);
     if (leader?.isServing === true) return this.#ctx.self.proposer;
     return this.#election.ledBy(log) ?? leader?.candidacy.leader;
   }
@@ -54,7 +53,7 @@ export class Routing {
   // ── at the end of a turn ─────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Sends what waits for a log to its leader, or campaigns. */
-  route(leader: Leader): void {
+  route(leader: LogProposer): void {
     const { candidacy, log } = leader;
     const { self, isDraining } = this.#ctx;
     if (leader.queued > 0) this.#adopt(log);
@@ -66,9 +65,9 @@ export class Routing {
     if (target === self.proposer) return this.#campaign(leader, 'proposals wait');
     const stays = leader.takeQueue().filter((proposal) => !this.#send(proposal, leader, target));
     if (stays.length === 0) return;
-    if (isDraining && this.#leaders.mayResign(log)) {
+    if (isDraining && this.#proposers.mayResign(log)) {
       // If this proposer won the log, it would resign at once, and the peer would send the proposals here again.
-      for (const proposal of stays) refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
+      for (const proposal of stays) refuse(this.#ctx, proposal, { kind: 'draining' });
       return;
     }
     // No leader is known, and the peer that forwarded these proposals could only send them here again.
@@ -79,7 +78,7 @@ export class Routing {
   }
 
   /** The proposer that gets the proposals of clients: the leader, or the first that campaigns. */
-  #target({ log, candidacy }: Leader): number {
+  #target({ log, candidacy }: LogProposer): number {
     const self = this.#ctx.self.proposer;
     if (candidacy.ignoresGrace) return self;
     const known = candidacy.leader ?? this.#election.ledBy(log);
@@ -88,7 +87,7 @@ export class Routing {
   }
 
   /** False when the proposal has to stay here. */
-  #send(proposal: Proposal, leader: Leader, target: number): boolean {
+  #send(proposal: Proposal, leader: LogProposer, target: number): boolean {
     if (proposal.done) return true;
     if (proposal.via !== undefined) return this.#handOn(proposal, proposal.via.peer, leader);
     this.forwarding.forward(proposal, target);
@@ -99,31 +98,31 @@ export class Routing {
    * A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is known.
    * A proposal from the successor of a move goes back to it.
    */
-  #handOn(proposal: Proposal, from: number, { log, candidacy }: Leader): boolean {
+  #handOn(proposal: Proposal, from: number, { log, candidacy }: LogProposer): boolean {
     if (candidacy.successor === from && this.#election.isAlive(from)) {
       // A campaign for its proposals would take the log back.
-      refuse(this.#ctx, proposal, 'UNAVAILABLE', `log "${log}" was moved to proposer ${from}`, from);
+      refuse(this.#ctx, proposal, { kind: 'led-elsewhere', proposer: from }, from);
       return true;
     }
     const named = candidacy.refusedFor ?? candidacy.successor;
     const leads =
       this.#election.ledBy(log) ?? (named !== undefined && this.#election.isAlive(named) ? named : undefined);
     if (leads === undefined || leads === from || leads === this.#ctx.self.proposer) return false;
-    if (proposal.relayed) refuse(this.#ctx, proposal, 'UNAVAILABLE', `proposer ${leads} leads log "${log}"`, leads);
+    if (proposal.relayed) refuse(this.#ctx, proposal, { kind: 'led-elsewhere', proposer: leads }, leads);
     else this.forwarding.forward(proposal, leads);
     return true;
   }
 
-  #campaign(leader: Leader, why: string): void {
+  #campaign(leader: LogProposer, why: string): void {
     leader.campaign(why);
-    this.#leaders.touch(leader);
+    this.#proposers.touch(leader);
   }
 
   // ── after a campaign ─────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Something happened to a leader. If its campaign failed or it was deposed, decides when the next campaign begins, and who leads. */
-  review(leader: Leader): void {
-    this.#leaders.touch(leader);
+  review(leader: LogProposer): void {
+    this.#proposers.touch(leader);
     const { candidacy } = leader;
     if (!candidacy.takeEnd()) return;
     const ctx = this.#ctx;
@@ -146,8 +145,8 @@ export class Routing {
   onLedChange(from: number, message: LedChange): void {
     this.#election.onLedChange(from, message);
     for (const { log } of message.added) {
-      const leader = this.#leaders.find(log);
-      if (leader?.isLeading === true) this.#leaders.touch(leader);
+      const leader = this.#proposers.find(log);
+      if (leader?.isLeading === true) this.#proposers.touch(leader);
     }
   }
 
@@ -170,13 +169,13 @@ export class Routing {
     const { log } = proposal;
     // A peer names this proposer only if it has moved the log here. Until the move has failed, it sends every proposal back.
     const isSuccessor = leads === this.#ctx.self.proposer;
-    if (isSuccessor && this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
-    const { candidacy } = this.#leaders.of(log);
+    if (isSuccessor && this.#ctx.isDraining) return refuse(this.#ctx, proposal, { kind: 'draining' });
+    const { candidacy } = this.#proposers.of(log);
     const named = leads === peer ? undefined : leads;
     candidacy.follow(named);
     if (named !== undefined && !this.#election.isAlive(named)) candidacy.onLeaderUnreachable();
     candidacy.waitAtLeast(backoffMs(this.#ctx, leads === undefined ? 2 : 0));
-    this.#leaders.enqueue(proposal);
+    this.#proposers.enqueue(proposal);
     // The hand-over may have been lost.
     if (isSuccessor && !candidacy.isEager && !this.#isLed(log)) this.onTakeOver(peer, { kind: 'take-over', log });
   }
@@ -184,7 +183,7 @@ export class Routing {
   /** A peer hands over a log that it led. */
   onTakeOver(from: number, { log }: TakeOver): void {
     const ballot = this.#election.ballotOf(from, log);
-    if (ballot !== undefined) this.#leaders.find(log)?.learn(ballot);
+    if (ballot !== undefined) this.#proposers.find(log)?.learn(ballot);
     if (!this.#ctx.isDraining) this.#succeedInTurn(log, { peer: from, ballot, isHandedOver: true });
   }
 
@@ -196,16 +195,16 @@ export class Routing {
       const next = this.#election.first(log);
       if (next !== undefined && next !== this.#ctx.self.proposer) this.#leaveTo(next, { log, ballot });
       const isNext = !this.#ctx.isDraining && next === this.#ctx.self.proposer;
-      const leader = this.#leaders.find(log);
+      const leader = this.#proposers.find(log);
       leader?.candidacy.unfollow(peer);
       leader?.learn(ballot);
       if (isNext) this.#succeedInTurn(log, { peer, ballot, isHandedOver: false });
     }
     for (const proposal of this.forwarding.takeBack((outgoing) => outgoing.peer === peer)) {
-      const { candidacy } = this.#leaders.of(proposal.log);
+      const { candidacy } = this.#proposers.of(proposal.log);
       candidacy.unfollow(peer);
       candidacy.stopWaiting();
-      this.#leaders.enqueue(proposal);
+      this.#proposers.enqueue(proposal);
     }
   }
 
@@ -216,7 +215,7 @@ export class Routing {
   }
 
   #isLed(log: string): boolean {
-    return this.#election.ledBy(log) !== undefined || this.#leaders.find(log)?.isLeading === true;
+    return this.#election.ledBy(log) !== undefined || this.#proposers.find(log)?.isLeading === true;
   }
 
   #succeedInTurn(log: string, orphan: Orphan): void {
@@ -225,7 +224,7 @@ export class Routing {
   }
 
   #succeed(log: string, { peer, ballot, isHandedOver }: Orphan): void {
-    const leader = this.#leaders.of(log);
+    const leader = this.#proposers.of(log);
     if (ballot !== undefined) leader.learn(ballot);
     this.#takeOvers.set(log, this.#ctx.now + EAGER_TIMEOUTS * this.#ctx.options.timeoutMs);
     if (isHandedOver) this.takeOver(leader, `handed over by proposer ${peer}`);
@@ -243,7 +242,7 @@ export class Routing {
   /** A take-over has ended when the session table is there, or when it was given up. Others begin in its place. */
   #adoptNext(): void {
     for (const [log, until] of this.#takeOvers)
-      if (this.#ctx.now >= until || this.#leaders.find(log)?.hasTable !== false) this.#takeOvers.delete(log);
+      if (this.#ctx.now >= until || this.#proposers.find(log)?.hasTable !== false) this.#takeOvers.delete(log);
     for (const log of this.#orphans.keys()) {
       if (this.#takeOvers.size >= TAKE_OVERS_MAX) return;
       this.#adopt(log);
@@ -251,7 +250,7 @@ export class Routing {
   }
 
   /** Campaigns for a log that has no leader any more, also when nothing waits for it. */
-  takeOver(leader: Leader, why: string, suspectsDeath = false): void {
+  takeOver(leader: LogProposer, why: string, suspectsDeath = false): void {
     leader.candidacy.beEager(EAGER_TIMEOUTS * this.#ctx.options.timeoutMs, suspectsDeath);
     if (leader.state === 'idle') this.#campaign(leader, why);
   }
@@ -262,32 +261,26 @@ export class Routing {
     // Those that are answered already are only forgotten (R14).
     const isOver = ({ at, proposal }: Outgoing): boolean => proposal.done || now - at >= 2 * options.timeoutMs;
     for (const proposal of this.forwarding.takeBack(isOver)) {
-      this.#leaders.of(proposal.log).candidacy.ignoreGrace();
-      this.#leaders.enqueue(proposal);
+      this.#proposers.of(proposal.log).candidacy.ignoreGrace();
+      this.#proposers.enqueue(proposal);
     }
     this.#adoptNext();
     for (const [peer, { until }] of this.#leftTo) if (now >= until) this.#leftTo.delete(peer);
   }
 
-  /** Why a proposal has no answer yet. */
-  whyLate(proposal: Proposal): string {
-    const leader = this.#leaders.find(proposal.log);
+  waitOf(proposal: Proposal): Wait {
+    const leader = this.#proposers.find(proposal.log);
     switch (leader?.state) {
       case 'leading':
         // Without the table nothing is sent from here, also not what went to an earlier leader.
-        if (!leader.hasTable)
-          return "this proposer leads, but no learner has sent the log's sessions: none is reachable, or none has applied the log far enough";
-        return proposal.sent
-          ? 'no quorum of acceptors voted for it'
-          : 'this proposer leads, but had no room to send it';
+        if (!leader.hasTable) return 'session-table';
+        return proposal.sent ? 'votes' : 'pipeline';
       case 'asking':
       case 'preparing':
-        return 'no quorum of acceptors answered';
+        return 'promises';
       default:
-        if (proposal.sent) return 'the leader did not answer, reaches no quorum of acceptors, or waits for a learner';
-        return leader?.candidacy.wasRefusedAsLed === true
-          ? 'acceptors say that another proposer leads, and the proposal could not be passed on to it'
-          : 'no leader could be found or elected';
+        if (proposal.sent) return 'leader-answer';
+        return leader?.candidacy.wasRefusedAsLed === true ? 'leader-unreachable' : 'election';
     }
   }
 }

@@ -171,7 +171,7 @@ function readLedLog(led: wire.LedLog): LedLog {
 }
 
 function writeForward(m: Forward): wire.Forward {
-  const { id, log, entry, retry, relayed, progress, fast = false, caller = '' } = m;
+  const { id, log, entry, retry, relayed, progress, fast = false } = m;
   const incarnation = bytesOf(m.incarnation, INCARNATION_BYTES, 'forward.incarnation');
   return {
     id,
@@ -182,13 +182,9 @@ function writeForward(m: Forward): wire.Forward {
     relayed,
     progress,
     fast,
-    caller,
     timeoutMs: Math.min(0xffffffff, Math.max(0, Math.floor(m.timeoutMs))),
   };
 }
-
-/** Longer names of callers are cut, because the receiver keeps them. A mere `slice` would keep the whole name. */
-const CALLER_LENGTH_MAX = 1_024;
 
 function readForward(m: wire.Forward): Forward {
   if (m.entry.length === 0) refuse('forward.entry is empty');
@@ -205,7 +201,6 @@ function readForward(m: wire.Forward): Forward {
     retry,
     relayed,
     fast,
-    caller: m.caller === '' ? undefined : shortened(m.caller, CALLER_LENGTH_MAX),
     timeoutMs,
     progress,
   };

@@ -28,10 +28,7 @@ let client: SynodClient | undefined;
 // Each test has logs of its own.
 beforeAll(async () => {
   // The tests count on the leader that they found, also after a stall of the machine.
-  cluster = await TestCluster.startAll(
-    {},
-    { 'round.timeout': '60s', 'peer.silence.min': '60s', 'peer.silence.max': '60s' },
-  );
+  cluster = await TestCluster.startAll({}, { 'round.timeout': '60s', 'peer.silence.min': '60s' });
 });
 afterEach(() => {
   client?.close();

@@ -2,11 +2,12 @@
  * Goal: what a proposer asks of learners is answered by one that has it, or that gets it.
  * Method: a real learner on acceptors with faults to plant, real gRPC in one process; every wait is for a condition.
  */
-import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { LearnerLinks } from '../../../services/proposer/grpc/learners.ts';
 import { decodeEntry } from '../../../shared/machine/entry.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { Budget } from '../../../shared/base/budget.ts';
+import { Scheduler } from '../../../shared/base/scheduler.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { realClock } from '../../../shared/process/clock.ts';
@@ -23,13 +24,12 @@ import { SECRET } from '../../support/secret.ts';
 let cluster: TestCluster;
 let links: LearnerLinks;
 let posted: ProposerEvent[];
-let readers: { log: string; caller: string }[];
 
 beforeEach(async () => {
   cluster = await TestCluster.start();
   const learner = await cluster.startLearner();
   await until(() => cluster.acceptors.every((a) => a.followers === 1));
-  [posted, readers] = [[], []];
+  posted = [];
   const configuration = configurationId('test', [1, 2, 3], 'majority');
   const incarnation = '00000000000000aa';
   const header: Header = { cluster: 'test', configuration, role: 'proposer', id: 1, incarnation };
@@ -39,7 +39,8 @@ beforeEach(async () => {
   links = new LearnerLinks(new Map([[1, learner.address]]), {
     header,
     post,
-    slotReaders: () => readers,
+    scheduler: new Scheduler({ now: () => 0, nextTick: setImmediate }),
+    memory: new Budget('tables', 64 << 20, silentLog, realClock),
     log: silentLog,
     clock: realClock,
     faults,
@@ -59,7 +60,7 @@ test('the entry of a slot that is chosen, and that the learner did not hear of y
   // A learner has two seconds for its answer. Only a read that ran out of time is repeated.
   for (let isLate = true; isLate;) {
     asking.mockClear();
-    links.readSlot('x', 0, 60_000);
+    links.readSlot('x', 0);
     await until(() => (event = posted.pop()) !== undefined);
     const reads = asking.mock.results.filter((_, at) => asking.mock.calls[at]?.[0].path.endsWith('/Read'));
     const ends = await Promise.allSettled(reads.map(({ value }) => value));
@@ -72,7 +73,7 @@ test('the entry of a slot that is chosen, and that the learner did not hear of y
 });
 
 test('the entry of a slot that nobody voted for is not there', async () => {
-  links.readSlot('x', 0, 60_000);
+  links.readSlot('x', 0);
   await until(() => posted.length === 1);
   expect(posted[0]).toEqual({ kind: 'slot', log: 'x', slot: 0, entry: undefined });
 });
@@ -86,29 +87,6 @@ test('a session table that did not come in time gets twice as long: every attemp
     return timeouts().length === 2;
   });
   expect(timeouts()).toEqual([2_000, 4_000]);
-  asking.mockRestore();
-});
-
-test('logs whose session tables never come leave places for other logs', async () => {
-  const { serverStream } = Connection.prototype;
-  const asking = jest.spyOn(Connection.prototype, 'serverStream');
-  // Second attempts never end, so that no timing decides.
-  asking.mockImplementation(function (this: Connection, method, request, call) {
-    if (call?.timeoutMs === 2_000) return serverStream.call(this, method, request, call);
-    return Object.assign(new PassThrough(), { cancel: () => undefined }) as never;
-  });
-  const timeouts = (): unknown[] => asking.mock.calls.map(([, , call]) => call?.timeoutMs);
-  const hopeless = Array.from({ length: 64 }, (_, i) => `hopeless${i}`);
-  for (const log of hopeless) links.loadSessions(log, 1);
-  await until(() => {
-    for (const log of hopeless) links.loadSessions(log, 1);
-    return timeouts().length >= 64 + 32;
-  });
-  await until(() => {
-    for (const log of [...hopeless, 'x']) links.loadSessions(log, 1);
-    return asking.mock.calls.some(([, request]) => (request as { log: string }).log === 'x');
-  });
-  expect(timeouts().filter((ms) => ms !== 2_000).length).toBe(32);
   asking.mockRestore();
 });
 
@@ -142,40 +120,12 @@ test('a session table that is not at the slot that its learner names is not used
   importing.mockRestore();
 });
 
-test('a slot is read once for all who ask, a few for one caller, and not when nobody waits any more', async () => {
+test('a slot is read once for all who ask, and only so many at a time as fit into the memory', async () => {
   const asking = jest.spyOn(Connection.prototype, 'unary');
-  // The links also ask for the status of learners now and then, which names no log.
   const asked = (): unknown[] => asking.mock.calls.flatMap(([, request]) => (request as { log?: string }).log ?? []);
-  for (let i = 0; i < 100; i++) links.readSlot(`a${i % 4}`, 0, 60_000, 'greedy');
-  for (let i = 0; i < 100; i++) links.readSlot(`over${i}`, 0, -1, 'greedy');
-  links.readSlot('last', 0, 60_000, 'greedy');
-  expect(asked()).toEqual(['a0', 'a1', 'a2', 'a3']);
-  // The control: another caller does not wait, even for a slot that stands in the line of the first.
-  links.readSlot('over99', 0, 60_000, 'modest');
-  expect(asked().slice(4)).toEqual(['over99']);
-  await until(() => posted.length === 6);
-  expect(asked().slice(5)).toEqual(['last']);
-  asking.mockRestore();
-});
-
-test('reads leave their line when their callers have gone, and those of others stay (R14)', async () => {
-  const fail: ((error: Error) => void)[] = [];
-  const asking = jest.spyOn(Connection.prototype, 'unary');
-  asking.mockImplementation(() => new Promise((_, reject) => fail.push(reject)));
-  const asked = (): unknown[] => asking.mock.calls.flatMap(([, request]) => (request as { log?: string }).log ?? []);
-  for (const caller of ['ann', 'bob'])
-    for (const log of ['1', '2', '3', '4', 'left', 'shared'])
-      links.readSlot(log === 'shared' ? log : caller + log, 0, 60_000, caller);
-  readers = [{ log: 'shared', caller: 'bob' }];
-  const after = jest.spyOn(realClock, 'after').mockReturnValue(() => undefined);
-  links.start();
-  after.mock.calls.at(-1)![1]();
-  after.mockRestore();
-  // It can be asked for again.
-  links.readSlot('annleft', 0, 60_000, 'ann');
-  asking.mockRejectedValue(new SynodError('NOT_FOUND', 'not here'));
-  for (const each of fail) each(new SynodError('NOT_FOUND', 'not here'));
-  await until(() => posted.length === 10);
-  expect(asked().slice(8).sort()).toEqual(['annleft', 'shared']);
+  for (let i = 0; i < 100; i++) links.readSlot(`a${i % 25}`, 0);
+  expect(asked()).toHaveLength(20);
+  await until(() => posted.length === 25);
+  expect(asked()).toHaveLength(25);
   asking.mockRestore();
 });

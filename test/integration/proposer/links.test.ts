@@ -8,7 +8,7 @@ import type { SynodError } from '../../../shared/base/errors.ts';
 import { firstLeader } from '../../../shared/paxos/hash.ts';
 import { ConfigError, loadConfig } from '../../../shared/process/config/load.ts';
 import { Member } from '../../../shared/host/member.ts';
-import { proposerSettings, silenceMsMax } from '../../../services/proposer/config.ts';
+import { proposerSettings } from '../../../services/proposer/config.ts';
 import { encodePeerHello } from '../../../shared/wire/codec/peers.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
@@ -128,7 +128,7 @@ describe('peers', () => {
     ['control: one that can be called leads the logs for which it is first in line', false, 1],
   ])('%s', async (_, isCut, leader) => {
     const [one, two] = [cluster.addressOf(1), cluster.addressOf(2)];
-    const patient = { 'peer.silence.min': '3000ms', 'peer.silence.max': '3000ms', 'round.timeout': '30s' };
+    const patient = { 'peer.silence.min': '3000ms', 'round.timeout': '30s' };
     await cluster.startProposer(1, patient);
     const second = await cluster.startProposer(2, {
       ...patient,
@@ -161,7 +161,7 @@ describe('peers', () => {
 
   test('one that is gone refuses connections, which is silence at once', async () => {
     // Silence alone would take a minute.
-    const patient = { 'peer.silence.min': '60000ms', 'peer.silence.max': '60000ms' };
+    const patient = { 'peer.silence.min': '60000ms' };
     await Promise.all([cluster.startProposer(1, patient), cluster.startProposer(2, patient)]);
     await cluster.ready();
     await cluster.propose(1);
@@ -188,20 +188,10 @@ describe('peers', () => {
 });
 
 describe('settings', () => {
-  test.each([
-    [{}, 600],
-    [{ 'peer.silence.min': '3s' }, 4_000],
-    [{ 'peer.silence.min': '3s', 'peer.silence.max': '3s' }, 3_000],
-  ])('peer.silence.max follows peer.silence.min unless it is given: %j', (given, ms) => {
-    const members = { acceptors: '1=h:1,2=h:2,3=h:3', proposers: '1=h:4', learners: '1=h:5' };
-    const config = proposerSettings.parse({ cluster: 'c', id: '1', listen: '127.0.0.1:1', ...members, ...given });
-    expect(silenceMsMax(config)).toBe(ms);
-  });
-
   test('every fault is named at once', () => {
     const argv = [
       ...['--cluster', 'c', '--id', '3', '--listen', '127.0.0.1:1', '--acceptors', '1=h:1', '--proposers', '1=h:2'],
-      ...['--learners', '1=h:3', '--peer-silence-min', '100ms', '--peer-silence-max', '50ms'],
+      ...['--learners', '1=h:3', '--peer-silence-min', '100ms'],
     ];
     let faults: readonly string[] = [];
     try {
@@ -212,7 +202,6 @@ describe('settings', () => {
     expect(faults).toEqual([
       expect.stringContaining('--id 3'),
       expect.stringContaining('--acceptors names 1'),
-      expect.stringContaining('--peer-silence-max'),
       expect.stringContaining('two heartbeats'),
     ]);
   });

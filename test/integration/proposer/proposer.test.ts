@@ -334,37 +334,13 @@ describe('leadership', () => {
   });
 });
 
-test('in a cluster with many logs, a caller that has had its share makes no more in any way, and still uses old ones', async () => {
-  await cluster.propose(2, { log: 'old', protocol: BASIC });
-  await cluster.killProposer(1);
-  const { links, newLogs } = await cluster.startProposer(1, { 'logs.caller.max': '1' });
-  await cluster.ready();
-  expect((await links.acceptors.countLogs(120_000))?.logs).toBeGreaterThan(0);
-  jest.spyOn(links.acceptors, 'countLogs').mockResolvedValue({ logs: 80_000, max: 100_000 });
-  await until(() => newLogs.isInDoubt('first'));
-  await cluster.propose(1, { log: 'first' });
-  const stream = cluster.client(1).bidi(Service.proposeStream);
-  stream.write({ hello: { header: undefined, log: 'd', protocol: 2, client: CLIENT, session: 0 }, proposals: [] });
-  const refusals = await Promise.all([
-    failure(cluster.propose(1, { log: 'a', protocol: BASIC })),
-    failure(cluster.propose(1, { log: 'b' })),
-    failure(cluster.openSession(1, 'c')),
-    new Promise((resolve) => stream.on('error', resolve).resume()),
-  ]);
-  for (const error of refusals) expect(String(error)).toContain('logs.caller.max is 1');
-  expect((await cluster.propose(1, { log: 'old', protocol: BASIC })).own).toBe(false);
-  await cluster.propose(1, { log: 'first' });
-});
-
-test('acceptors refuse new logs beyond logs.max and tell proposers of it, and the logs that they have go on', async () => {
+test('acceptors refuse new logs beyond logs.max, and the logs that they have go on', async () => {
   await cluster.propose(1, { log: 'old' });
   for (const id of [1, 2, 3]) await cluster.stopAcceptor(id);
   await Promise.all([1, 2, 3].map((id) => cluster.startAcceptor(id, undefined, { 'logs.max': '1' })));
-  // The share of the caller must not end first.
   await cluster.killProposer(1);
-  await cluster.startProposer(1, { 'logs.caller.max': '10' });
+  await cluster.startProposer(1);
   await cluster.ready();
-  await until(() => cluster.proposers.get(1)?.newLogs.isInDoubt('new') === true);
   for (const change of [{ log: 'new' }, { log: 'decree', protocol: BASIC }] as const) {
     const error = await failure(cluster.propose(1, change));
     expect(error).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
@@ -495,30 +471,6 @@ describe('a stream of proposals', () => {
 });
 
 describe('for operators', () => {
-  test.each([
-    ['1', 2],
-    ['3', 0],
-  ])('with proposals.logs.max %s, the gauge shows %d of three logs of one caller as waiting', async (max, waiting) => {
-    await cluster.killProposer(2);
-    const { node, http } = await cluster.startProposer(2, { 'proposals.logs.max': max });
-    // Otherwise a log would give up its place after a second.
-    const tick = jest.spyOn(node.busyLogs, 'tick').mockReturnValue();
-    const origin = { source: 'greedy', isCancelled: false };
-    for (const log of ['a', 'b', 'c'])
-      node.busyLogs.enter({
-        log,
-        origin,
-        bytes: 1,
-        timeoutMs: 60_000,
-        retry: false,
-        start: jest.fn(),
-        expire: jest.fn(),
-      });
-    const metrics = await (await getPage(`http://${http}/metrics`)).text();
-    tick.mockRestore();
-    expect(/^synod_proposer_waiting_for_logs\{.*\} (\d+)$/m.exec(metrics)?.[1]).toBe(String(waiting));
-  });
-
   test('status, logs, pages and series are there', async () => {
     await cluster.propose(1);
     const leader = await cluster.leaderOf('a');

@@ -9,7 +9,7 @@ import { Proposer } from '../../../shared/paxos/proposer/proposer.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import type { Prepare } from '../../../shared/paxos/messages.ts';
 import type { LedLog } from '../../../shared/paxos/peers.ts';
-import type { ProposerEffect } from '../../../shared/paxos/proposer/types.ts';
+import type { ProposerEffect } from '../../../shared/paxos/proposer/context.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';

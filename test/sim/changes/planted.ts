@@ -33,8 +33,8 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   },
   {
     name: 'change 6: a leader goes on with its Accepts in the next configuration',
-    find: '[this.#leaders, this.#decrees, this.#fast, this.#finishing, this.#probe]',
-    replace: '[this.#decrees, this.#fast, this.#finishing, this.#probe]',
+    find: '[this.#proposers, this.#decrees, this.#fast, this.#gapFill, this.#probe]',
+    replace: '[this.#decrees, this.#fast, this.#gapFill, this.#probe]',
   },
   {
     name: 'change 7: an inherited value is told to learners as a vote',

@@ -12,7 +12,6 @@ import { streamRange } from '../../../services/learner/etcd/range-stream.ts';
 import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../../services/learner/grpc/subscriptions.ts';
-import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
@@ -123,36 +122,6 @@ test('a digest that differs does not keep its message', async () => {
   const agreement = new Agreement(3);
   for (const learner of [2, 3]) agreement.compare(learner, 'x', 256, new Uint8Array(32), inLarge(utf8('other')));
   expect([await stillKept(), agreement.isDisputed()]).toEqual([0, true]);
-});
-
-test('a stream of proposals keeps none of its messages while its session opens', async () => {
-  const stream = new Stream();
-  const payloads: string[] = [];
-  let opened = (_chosen: { slot: number }): void => undefined;
-  const ports = {
-    expected: { cluster: 'test', configuration: '' },
-    open: () => new Promise((resolve) => (opened = resolve)),
-    roomFor: () => ({ take: () => undefined }),
-    leaderOf: () => undefined,
-    intake: {
-      submit: ({ entry }: { entry: Uint8Array }) => {
-        const decoded = decodeEntry(entry);
-        return payloads.push('payload' in decoded ? Buffer.from(decoded.payload).toString() : '');
-      },
-    },
-    queueBytesMax: LARGE,
-  };
-  stream.open(() => new ProposeStreams(ports as never).open(stream));
-  const send = (message: Partial<ProposeStreamRequest>): void => {
-    const bytes = ProposeStreamRequest.encode({ hello: undefined, proposals: [], ...message }).finish();
-    stream.write(ProposeStreamRequest.decode(inLarge(bytes)));
-  };
-  send({ hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a', client: new Uint8Array(32).fill(7) } });
-  send({ proposals: [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }] });
-  expect(await stillKept()).toBe(0);
-  opened({ slot: 0 });
-  await turn();
-  expect(payloads).toEqual(['one', 'two']);
 });
 
 test('a snapshot reads only a few thousand keys at a time, however short they are', async () => {

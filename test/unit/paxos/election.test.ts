@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
 import { firstLeader } from '../../../shared/paxos/hash.ts';
 import type { Heartbeat, PeerMessage } from '../../../shared/paxos/peers.ts';
-import { createContext, type Context } from '../../../shared/paxos/proposer/types.ts';
+import { createContext, type Context } from '../../../shared/paxos/proposer/context.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { classic, owner } from './support.ts';
 

@@ -12,7 +12,7 @@ import {
   type Context,
   type ProposerOptions,
   type Verdict,
-} from '../../../shared/paxos/proposer/types.ts';
+} from '../../../shared/paxos/proposer/context.ts';
 import { bySize, explicit, grid, majority, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, letResign, NO_OP, ProposerRig, table } from './hearts.ts';
 import {
@@ -402,23 +402,6 @@ describe('a FAST proposal in a log', () => {
     expect(rig.take('accept').map((m) => [m.first, m.watermark])).toContainEqual([1, 1]);
     for (const a of [1, 2, 3]) rig.from(a, voted(ZERO, 1, 'y'));
     expect(said(rig, next)).toEqual([1, 'fast', 1]);
-  });
-
-  test('waits for one proposal of each other caller, however many they have', () => {
-    const chosenWith = (caller: string): string[] => {
-      const rig = rigOf();
-      for (const value of ['a', 'b', 'c', 'd']) rig.propose(value, { protocol: 'fast', caller: 'greedy' });
-      rig.propose('x', { protocol: 'fast', caller });
-      sessions(rig, 0);
-      return [0, 1, 2, 3, 4].map((slot) => {
-        const value = Buffer.from(rig.take('accept')[0]!.batch.values()[0]!).toString();
-        for (const a of [0, 1, 2]) rig.from(a, voted(ZERO, slot, value));
-        return value;
-      });
-    };
-    expect(chosenWith('modest')).toEqual(['a', 'b', 'x', 'c', 'd']);
-    // The control: the proposals of one caller keep their order.
-    expect(chosenWith('greedy')).toEqual(['a', 'b', 'c', 'd', 'x']);
   });
 
   test('says who voted for it as it happens, where its caller asks', () => {

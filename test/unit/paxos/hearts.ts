@@ -1,11 +1,12 @@
 /** Proposers and acceptors of the shipped kind around a network in memory: in order, without loss, cut where a test says so. */
+import { explain } from '../../../services/proposer/explain.ts';
 import { Acceptor, type AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { FromAcceptor, ToAcceptor, VoteRange, AcceptorRecord } from '../../../shared/paxos/messages.ts';
 import type { Note } from '../../../shared/paxos/notes.ts';
 import type { Answer, PeerMessage } from '../../../shared/paxos/peers.ts';
 import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
-import type { Admission, ProposerEffect, ProposerOptions, Verdict } from '../../../shared/paxos/proposer/types.ts';
+import type { Admission, ProposerEffect, ProposerOptions, Verdict } from '../../../shared/paxos/proposer/context.ts';
 import { majority, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { bytes, LOG, owner } from './support.ts';
 
@@ -52,7 +53,11 @@ export class ProposerRig {
     acceptors: number | QuorumSystem = 3,
   ) {
     this.quorum = typeof acceptors === 'number' ? majority(acceptors) : acceptors;
-    this.machine = new Proposer(self, this.quorum, [self.proposer, ...peers], NO_OP, { probeMs: 1e9, ...options });
+    this.machine = new Proposer(self, this.quorum, [self.proposer, ...peers], NO_OP, {
+      probeMs: 1e9,
+      explain,
+      ...options,
+    });
     // The first tick says how late later ones are, and begins the wait for the first probe.
     this.tick(0);
     this.out.length = 0;

@@ -4,11 +4,11 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { Acceptor, type AcceptorEffect, type AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
-import { Leader } from '../../../shared/paxos/proposer/leader.ts';
+import { LogProposer } from '../../../shared/paxos/proposer/log-proposer.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import type { Accept, FromAcceptor, Prepare, Promised, ToAcceptor, VoteRange } from '../../../shared/paxos/messages.ts';
-import { createContext, type Context, type ProposerEffect } from '../../../shared/paxos/proposer/types.ts';
+import { createContext, type Context, type ProposerEffect } from '../../../shared/paxos/proposer/context.ts';
 import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';
@@ -147,7 +147,7 @@ test('finishing while a load runs does not choose a second value (R8, R10)', () 
 
 test('a late page of an earlier finish does not answer a later one (R10, R2)', () => {
   const ctx = context(1);
-  const leader = new Leader(ctx, LOG);
+  const leader = new LogProposer(ctx, LOG);
   leader.onAcceptor(0, {
     kind: 'rejected',
     log: LOG,
@@ -369,7 +369,7 @@ describe('routing', () => {
 
 test('a leader that one acceptor refused for space still gives up without a quorum', () => {
   const ctx = context(1);
-  const leader = new Leader(ctx, LOG);
+  const leader = new LogProposer(ctx, LOG);
   leader.campaign('test');
   const b = (ctx.out[1] as { message: Prepare }).message.ballot;
   for (const i of [0, 1])
@@ -416,14 +416,14 @@ test('a leader that one acceptor refused for space still gives up without a quor
   });
   for (let i = 0; i < 1_000; i++) {
     ctx.now += 25;
-    leader.onTick();
+    leader.onTick(Infinity);
   }
   expect(leader.isLeading).toBe(false);
 });
 
 test('a deposed leader does not refuse a session that it has not heard of with outcome none (R12)', () => {
   const ctx = context(1);
-  const leader = new Leader(ctx, LOG);
+  const leader = new LogProposer(ctx, LOG);
   leader.campaign('test');
   const b = (ctx.out[1] as { message: Prepare }).message.ballot;
   for (const i of [0, 1])
@@ -470,7 +470,7 @@ test('a deposed leader does not refuse a session that it has not heard of with o
 
 test('a leader does not gather without bound to finish what a learner lacks (R14)', () => {
   const ctx = context(1);
-  const leader = new Leader(ctx, LOG);
+  const leader = new LogProposer(ctx, LOG);
   leader.campaign('test');
   const b = (ctx.out[1] as { message: Prepare }).message.ballot;
   for (const i of [0, 1])
@@ -713,12 +713,12 @@ test('names of logs that the cluster refuses are not kept', () => {
   p.step({ kind: 'turn' }, { now, random: 0.5 });
   // acceptor-up walks over everything that is kept.
   let visited = 0;
-  const leaders: unknown = Leader.prototype.onAcceptorUp;
-  Leader.prototype.onAcceptorUp = function () {
+  const leaders: unknown = LogProposer.prototype.onAcceptorUp;
+  LogProposer.prototype.onAcceptorUp = function () {
     visited++;
   };
   p.step({ kind: 'acceptor-up', acceptor: 0 }, { now, random: 0.5 });
-  Leader.prototype.onAcceptorUp = leaders as typeof Leader.prototype.onAcceptorUp;
+  LogProposer.prototype.onAcceptorUp = leaders as typeof LogProposer.prototype.onAcceptorUp;
   expect(visited).toBeLessThan(100);
 });
 

@@ -4,7 +4,7 @@ import { describe, expect, test } from '@jest/globals';
 import { sumsOf } from '../../../services/proposer/grpc/status.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
-import type { Admission, Verdict } from '../../../shared/paxos/proposer/types.ts';
+import type { Admission, Verdict } from '../../../shared/paxos/proposer/context.ts';
 import { bySize, majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
 import { accepted, bytes, classic, LOG, owner, prepare, promised, rejected, vote, words } from './support.ts';

@@ -8,14 +8,13 @@ import type { Prepare, Promised } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Campaign } from '../../../shared/paxos/proposer/campaign.ts';
 import { LeaderFlights, portionsOf } from '../../../shared/paxos/proposer/flights.ts';
-import { Leadership } from '../../../shared/paxos/proposer/leadership.ts';
+import { Phase2 } from '../../../shared/paxos/proposer/phase2.ts';
 import { Watched } from '../../../shared/paxos/proposer/progress.ts';
 import { admit, refuse } from '../../../shared/paxos/proposer/proposals.ts';
-import { PromiseRoom } from '../../../shared/paxos/proposer/promise-room.ts';
 import { HeardRound } from '../../../shared/paxos/proposer/rounds.ts';
 import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
 import { Round } from '../../../shared/paxos/proposer/round.ts';
-import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/types.ts';
+import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/context.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ProposerRig, table } from './hearts.ts';
 import { batch, bytes, classic, LOG, owner, promised, vote } from './support.ts';
@@ -38,11 +37,10 @@ describe('what a proposer keeps of the votes of one acceptor', () => {
   const value = Batch.of([new Uint8Array(100_000)]);
   const PAGES = 10;
 
-  /** A proposer with room for `PAGES` pages of each acceptor. */
-  function proposing(logs: readonly string[], decree = false): ProposerRig {
+  /** A proposer that takes promises of up to `PAGES` pages. */
+  function proposing(logs: readonly string[]): ProposerRig {
     const rig = new ProposerRig(owner(1), [], { promisedBytesMax: MIB });
-    for (const log of logs)
-      rig.propose('x', { log, timeoutMs: 60_000, ...(decree ? { decree, protocol: 'basic' } : {}) });
+    for (const log of logs) rig.propose('x', { log, timeoutMs: 60_000 });
     return rig;
   }
 
@@ -70,93 +68,31 @@ describe('what a proposer keeps of the votes of one acceptor', () => {
     return sent;
   }
 
-  test('its promises have one limit over all logs, and the other acceptors still elect', () => {
-    const rig = proposing(['a', 'b', 'c']);
-    expect(answer(rig, [0], 100)).toBeLessThan(3 * PAGES);
-    rig.tick(200);
-    answer(rig, [1, 2], 3);
-    expect(rig.machine.ledCount).toBe(3);
-  });
-
-  test('campaigns that each need all of the room are elected one after the other', () => {
-    const rig = proposing(['a', 'b', 'c', 'd']);
-    const led = Array.from({ length: 4 }, () => {
-      answer(rig, [0, 1], PAGES);
-      rig.tick(200);
-      return rig.machine.ledCount;
-    });
-    expect(led).toEqual([1, 2, 3, 4]);
-  });
-
-  test.each([
-    ['is reported once if it is above the limit by itself', ['a'], [{ log: 'a', bytesMax: MIB }]],
-    ['is not reported if it only waits for the room of another log', ['a', 'b'], []],
-  ])('its promise %s', (_, logs, expected) => {
-    const rig = proposing(logs);
-    for (const { log, ballot } of rig.take('prepare'))
-      for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
-    for (const asked of rig.take('prepare'))
-      for (let from = 0; from <= PAGES / logs.length; from++)
-        for (let again = 0; again < 2; again++) rig.from(0, pageOf({ ...asked, from }, 100));
-    expect(rig.notes().filter(({ kind }) => kind === 'large-promise')).toMatchObject(expected);
-  });
-
-  test('the room of a campaign that was dropped comes back', () => {
+  test('a promise above the limit is reported once and not read on, and the other acceptors still elect', () => {
     const rig = proposing(['a']);
-    answer(rig, [0], PAGES);
-    rig.step({ kind: 'log-ended', log: 'a' });
-    rig.tick(2_000);
-    rig.propose('x');
-    answer(rig, [0, 1], PAGES);
+    const [{ log, ballot }] = rig.take('prepare') as [Prepare];
+    for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+    const [asked] = rig.take('prepare') as [Prepare];
+    for (let from = 0; from < 2 * PAGES; from++) rig.from(0, pageOf({ ...asked, from }, 2 * PAGES));
+    expect(rig.notes().filter(({ kind }) => kind === 'large-promise')).toMatchObject([{ log, bytesMax: MIB }]);
+    expect(rig.take('prepare')).toHaveLength(PAGES);
+    rig.tick(200);
+    answer(rig, [1], PAGES);
+    expect(rig.machine.ledCount).toBe(0);
+    rig.tick(400);
+    answer(rig, [2], PAGES);
     expect(rig.machine.ledCount).toBe(1);
-  });
-
-  test('an opener that finds votes leaves its room to the campaign that must finish them', () => {
-    const ctx = { ...context(), promiseRoom: new PromiseRoom(150_000) };
-    const found = { highest: 0, votes: [{ first: 0, ballot: classic(0, 2), batch: value }] };
-    const opener = new Opener(ctx, LOG, classic(1));
-    const next = new Phase1(classic(2), majority(3), 0, true);
-    const heard = [0, 1].map((a) => {
-      opener.onPromised(a, promised(opener.ballot, found));
-      return ctx.promiseRoom.offer(next, 0, promised(classic(2), found), ctx.now).kind;
-    });
-    expect(heard).toEqual(['ignored', 'counted']);
-  });
-
-  test('decrees share the limit, and give their room back at once', () => {
-    const logs = Array.from({ length: PAGES + 2 }, (_, i) => String(i));
-    const rig = proposing(logs, true);
-    const asked = rig.take('prepare');
-    for (const a of [0, 1]) for (const each of asked) rig.from(a, pageOf(each, 1));
-    expect(rig.take('accept').length).toBe(PAGES);
-    for (const each of asked) rig.from(0, pageOf(each, 1));
-    expect(rig.take('accept').length).toBe(2);
-  });
-
-  test('a promise that had to make room counts no more, and is read again from its beginning (R10)', () => {
-    const phase1 = new Phase1(classic(2), majority(3), 0, true);
-    phase1.onPromised(0, promised(classic(2), { highest: 0, votes: [vote(0, classic(1), 'x')] }));
-    phase1.forget(0);
-    phase1.onPromised(1, promised(classic(2)));
-    phase1.onPromised(0, promised(classic(2), { from: 1 }));
-    expect([phase1.reached, phase1.nextFrom(0)]).toEqual([false, 0]);
   });
 
   test.each([
     ['a value that another promise has is kept once', 'x', true],
     ['another value in the same slot is kept by itself (control)', 'y', false],
   ])('%s', (_, other, isShared) => {
-    const { promiseRoom } = context();
     const phase1 = new Phase1(classic(3), majority(3), 0, true);
     const offer = (acceptor: number, round: number, voted: string): unknown =>
-      promiseRoom.offer(
-        phase1,
-        acceptor,
-        promised(classic(3), { highest: 0, votes: [vote(0, classic(round), voted)] }),
-        0,
-      );
+      phase1.onPromised(acceptor, promised(classic(3), { highest: 0, votes: [vote(0, classic(round), voted)] }));
     offer(0, 1, 'x');
-    promiseRoom.offer(phase1, 2, promised(classic(3)), 0);
+    phase1.onPromised(2, promised(classic(3)));
     const before = phase1.choose(0, 1)[0]?.batch;
     offer(1, 2, other);
     const after = phase1.choose(0, 1)[0]?.batch;
@@ -196,7 +132,7 @@ test('a leader forgets retries that wait for a slot once their time is up, and h
   const ctx = context();
   const phase1 = new Phase1(classic(1), ctx.quorum, 0, true);
   for (const a of [0, 1]) phase1.onPromised(a, promised(classic(1)));
-  const leadership = new Leadership(ctx, LOG, phase1, 0, new Watched(ctx));
+  const leadership = new Phase2(ctx, LOG, phase1, 0, new Watched(ctx));
   leadership.onSessions(0, table());
   const first = admit(ctx, 1, { log: LOG, entry: bytes('x'), retry: true, timeoutMs: 1 }, undefined);
   const retries = Array.from({ length: 200_000 }, () => ({ ...first }));
@@ -204,8 +140,8 @@ test('a leader forgets retries that wait for a slot once their time is up, and h
   for (const proposal of [first, ...retries]) queue.push(proposal);
   leadership.pump(queue);
   expect(leadership.unanswered()).toHaveLength(200_001);
-  for (const retry of retries.slice(1)) refuse(ctx, retry, 'DEADLINE_EXCEEDED', 'late');
-  leadership.onTick();
+  for (const retry of retries.slice(1)) refuse(ctx, retry, { kind: 'late', ms: 1, wait: 'votes', sawFullDisk: false });
+  leadership.onTick(Infinity);
   expect(leadership.unanswered()).toHaveLength(2);
 });
 

@@ -529,75 +529,18 @@ describe('failover', () => {
 });
 
 describe('limits', () => {
-  test('a proposal above the limit in flight is refused before it enters a log, with the setting', () => {
-    const rig = new ProposerRig(owner(1), [], { inFlightMax: 2 });
-    rig.propose('a');
-    rig.propose('b');
-    const token = rig.propose('c');
-    expect(rig.answerTo(token)).toEqual(expect.objectContaining({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' }));
-    const answer = rig.answerTo(token);
-    expect(answer?.kind === 'refused' ? answer.message : '').toContain('proposals.in-flight.max');
-    expect(rig.machine.pending).toBe(2);
-  });
-
-  describe('one caller gets half of a leader, through all proposers together', () => {
-    const FORWARD = { kind: 'forward', id: 1, incarnation: 'b'.repeat(16), log: LOG, entry: bytes('12345') } as const;
-    const FLAGS = { retry: false, relayed: false, progress: false, timeoutMs: 5_000 };
-    function refusalOf(rig: ProposerRig, caller: string, log = LOG): Answer | undefined {
-      rig.out.length = 0;
-      rig.peer(2, { ...FORWARD, ...FLAGS, caller, log });
-      return toPeers(rig, 'forwarded')[0]?.answer;
-    }
-
-    test.each([{ inFlightMax: 4 }, { inFlightBytesMax: 20 }])('with %j, and others get the rest', (limit) => {
-      const rig = new ProposerRig(owner(1), [2], { ...limit, hasReserve: (log) => log === 'store' });
-      const token = rig.propose('12345', { caller: 'ann' });
-      expect(refusalOf(rig, 'ann')).toBeUndefined();
-      expect(refusalOf(rig, 'ann')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
-      expect(refusalOf(rig, 'bob')).toBeUndefined();
-      expect(refusalOf(rig, 'ann', 'store')).toBeUndefined();
-      rig.step({ kind: 'cancel', token });
-      rig.tick(1);
-      expect(refusalOf(rig, 'ann')).toBeUndefined();
-    });
-
-    test('because a forwarded proposal names its caller', () => {
-      const rig = two();
-      rig.propose('a', { log: HERS, caller: 'ann' });
-      expect(toPeers(rig, 'forward')).toMatchObject([{ caller: 'ann' }]);
-    });
-  });
-
-  test('a proposer that is full still takes a quarter more for logs with a reserve', () => {
-    const rig = new ProposerRig(owner(1), [], { inFlightMax: 4, hasReserve: (log) => log === 'store' });
-    for (const value of 'abcd') rig.propose(value);
-    const answers = [LOG, 'store', 'store'].map((log) => rig.answerTo(rig.propose('e', { log }))?.kind);
-    expect(answers).toEqual(['refused', undefined, 'refused']);
-  });
-
-  test('proposals with too many bytes are refused like too many proposals, also those that a peer forwards', () => {
-    const rig = new ProposerRig(owner(1), [2], { inFlightBytesMax: 10 });
-    const first = rig.propose('123456');
-    const second = rig.propose('123456');
-    expect(rig.answerTo(second)).toEqual(expect.objectContaining({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' }));
-    const its = { id: 1, incarnation: 'b'.repeat(16), log: LOG, entry: bytes('123456') };
-    rig.peer(2, {
-      kind: 'forward',
-      ...its,
-      retry: true,
-      relayed: false,
-      fast: false,
-      timeoutMs: 5_000,
-      progress: false,
-    });
-    const refused = expect.objectContaining({ code: 'RESOURCE_EXHAUSTED', outcome: 'unknown' });
-    expect(rig.out).toContainEqual(
-      expect.objectContaining({ kind: 'to-peer', message: expect.objectContaining({ answer: refused }) }),
-    );
-    // What has its answer takes no room.
-    rig.tick(6_000);
-    expect(rig.answerTo(first)).toBeDefined();
-    expect(rig.answerTo(rig.propose('123456'))).toBeUndefined();
+  test('a proposal that the role refuses enters no log, and only a retry has an unknown outcome', () => {
+    const rig = new ProposerRig();
+    const refusal = {
+      kind: 'refused',
+      code: 'RESOURCE_EXHAUSTED',
+      message: '',
+      outcome: 'none',
+      leader: undefined,
+    } as const;
+    const answers = [false, true].map((retry) => rig.answerTo(rig.propose('a', { refusal, retry })));
+    expect(answers).toEqual([refusal, { ...refusal, outcome: 'unknown' }]);
+    expect([rig.machine.pending, rig.take('prepare')]).toEqual([0, []]);
   });
 
   test('one log too many refuses its proposals with outcome none', () => {
@@ -921,10 +864,10 @@ describe('a proposer under load', () => {
   test.each([
     [0, true],
     [4_000, false],
-  ])('with %i ms added, it takes a forwarded proposal back within two seconds: %s', (extraMs, takesBack) => {
+  ])('with %i ms added, it takes a forwarded proposal back within two seconds: %s', (roundMs, takesBack) => {
     const rig = two();
-    rig.step({ kind: 'load', extraMs: 4_000, lateMs: 0 });
-    rig.step({ kind: 'load', extraMs, lateMs: 0 });
+    rig.step({ kind: 'slack', roundMs: 4_000, silenceMs: 0 });
+    rig.step({ kind: 'slack', roundMs, silenceMs: 0 });
     const entry = bytes('a');
     rig.step({ kind: 'propose', token: 1, log: HERS, entry, protocol: 'multi', retry: false, timeoutMs: 60_000 });
     for (let i = 0; i < 20; i++) {
@@ -935,11 +878,11 @@ describe('a proposer under load', () => {
   });
 
   test.each([
-    [{ extraMs: 4_000, lateMs: 0 }, false],
-    [{ extraMs: 0, lateMs: 4_000 }, true],
+    [{ roundMs: 4_000, silenceMs: 0 }, false],
+    [{ roundMs: 0, silenceMs: 4_000 }, true],
   ])('with %j, a peer that was silent for two seconds counts as alive: %s', (added, isAlive) => {
     const rig = two();
-    rig.step({ kind: 'load', ...added });
+    rig.step({ kind: 'slack', ...added });
     for (let i = 0; i < 20; i++) rig.tick(100);
     expect(rig.machine.peers()).toMatchObject([{ alive: isAlive }]);
   });

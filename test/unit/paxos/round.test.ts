@@ -4,7 +4,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
-import type { ProposerOptions } from '../../../shared/paxos/proposer/types.ts';
+import type { ProposerOptions } from '../../../shared/paxos/proposer/context.ts';
 import { bySize } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, NO_OP, ProposerRig, text } from './hearts.ts';
 import { accept, accepted, classic, LOG, owner, prepare, promised, rejected, vote, words } from './support.ts';
@@ -125,7 +125,7 @@ describe('a decree', () => {
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
-    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0, timeoutMs: 5_000 });
+    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0 });
     rig.step({ kind: 'slot', log: LOG, slot: 0, entry: new TextEncoder().encode('first') });
     const answer = rig.answerTo(token);
     expect(answer?.kind === 'chosen' ? text(answer.entry ?? NO_OP) : answer).toBe('first');
@@ -136,10 +136,8 @@ describe('a decree', () => {
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
-    expect([...rig.machine.slotReaders()]).toMatchObject([{ log: LOG }]);
     rig.tick(6_000);
     expect(rig.answerTo(token)).toMatchObject({ message: expect.stringContaining('no learner has sent its value') });
-    expect([...rig.machine.slotReaders()]).toEqual([]);
   });
 
   test('below the floor, as a promise tells, is read from a learner too', () => {
@@ -147,7 +145,7 @@ describe('a decree', () => {
     decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     for (const a of [0, 1]) rig.from(a, promised(ballot, { from: 1, floor: 1, watermark: 1 }));
-    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0, timeoutMs: 5_000 });
+    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0 });
     expect(rig.take('accept')).toEqual([]);
   });
 

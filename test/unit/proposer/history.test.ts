@@ -4,7 +4,7 @@ import { status as codes } from '@grpc/grpc-js';
 import { History } from '../../../services/proposer/history.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
-import type { Proposal } from '../../../shared/paxos/proposer/types.ts';
+import type { Proposal } from '../../../shared/paxos/proposer/context.ts';
 import { writeBallot } from '../../../shared/wire/codec/fields.ts';
 import { ProposalEnd } from '../../../shared/wire/gen/synod/v1/history.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
@@ -14,8 +14,8 @@ import { classic } from '../paxos/support.ts';
 const CLIENT = 'ab'.repeat(16);
 const ballot = classic(2);
 
-function history(proposalsMax = 8, bytesMax = 1 << 20): History {
-  return new History({ proposalsMax, bytesMax, wallNow: () => 1_000, steadyNow: () => 0 });
+function history(proposalsMax = 8): History {
+  return new History({ proposalsMax, wallNow: () => 1_000, steadyNow: () => 0 });
 }
 
 function proposal(sequence: number, change: Partial<Proposal> = {}): Proposal {
@@ -74,7 +74,7 @@ describe('a record', () => {
   });
 
   test('says id, slot, ballot, leader, time and how often it was sent', () => {
-    const ring = new History({ proposalsMax: 8, bytesMax: 1 << 20, wallNow: () => 1_000, steadyNow: () => 12.5 });
+    const ring = new History({ proposalsMax: 8, wallNow: () => 1_000, steadyNow: () => 12.5 });
     ring.add(proposal(7, { lastSlot: 9, earlierSlot: 4, rounds: 2, cameAsRetry: true }), chosen(9));
     expect(ring.read(ALL).records).toEqual([
       {
@@ -159,27 +159,6 @@ describe('the ring', () => {
     expect(ring.read(ALL)).toMatchObject({ ended: 10, kept: 4, keptMax: 4, counts: [{ count: 10 }] });
   });
 
-  test('forgets the oldest when their texts take more bytes than it may hold (negative control: short ones stay)', () => {
-    const long = history(100, 64 * 1024);
-    const short = history(100, 64 * 1024);
-    for (let i = 1; i <= 100; i++) {
-      long.add(proposal(i), refused({ message: 'x'.repeat(1_000) }));
-      short.add(proposal(i), refused());
-    }
-    expect(long.read(ALL).kept).toBeLessThanOrEqual(32);
-    expect(long.read(ALL).records[0]).toMatchObject({ number: 100 });
-    expect(long.read(ALL).records).toHaveLength(long.read(ALL).kept);
-    expect(short.read(ALL).kept).toBe(100);
-  });
-
-  test('keeps nothing of a record that is too long by itself, and everything that comes after', () => {
-    const ring = history(10, 64 * 1024);
-    ring.add(proposal(1), refused({ message: 'x'.repeat(100_000) }));
-    expect(ring.read(ALL).kept).toBe(0);
-    ring.add(proposal(2), refused());
-    expect(ring.read(ALL).records.map(({ sequence }) => sequence)).toEqual([2]);
-  });
-
   test('with room for none counts all the same', () => {
     const ring = history(0);
     ring.add(proposal(1), chosen(1));
@@ -243,7 +222,7 @@ test('counts by outcome and reason are of those whose clients asked here: what w
 
 test('a wall clock that was wrong for a while leaves no wrong time behind', () => {
   let [wall, steady] = [1_000_000, 10];
-  const kept = new History({ proposalsMax: 8, bytesMax: 1 << 20, wallNow: () => wall, steadyNow: () => steady });
+  const kept = new History({ proposalsMax: 8, wallNow: () => wall, steadyNow: () => steady });
   const chosen: Answer = { kind: 'chosen', slot: 1, ballot, leader: 1 } as Answer;
   wall += 63_000_000_000;
   kept.add(proposal(1), chosen);

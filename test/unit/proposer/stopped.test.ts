@@ -6,6 +6,8 @@ import { createAdmission } from '../../../services/proposer/admission.ts';
 import { Intake } from '../../../services/proposer/intake.ts';
 import { LearnerLinks } from '../../../services/proposer/grpc/learners.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { Budget } from '../../../shared/base/budget.ts';
+import { Scheduler } from '../../../shared/base/scheduler.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { BrokenLog } from '../../../shared/paxos/broken-log.ts';
 import { Proposer } from '../../../shared/paxos/proposer/proposer.ts';
@@ -40,15 +42,20 @@ describe('a leader that finds what cannot be applied', () => {
 test('proposals for a log that is stopped at all learners are refused, with the reason; others pass', () => {
   const posted: ProposerEvent[] = [];
   const stoppedBecause = (log: string): string | undefined => (log === 'bad' ? 'a reason' : undefined);
-  const intake = new Intake({ post: (event) => posted.push(event), stoppedBecause });
+  const intake = new Intake({
+    post: (event) => posted.push(event),
+    stoppedBecause,
+    clock: new ManualClock(),
+    proposalsMax: 9,
+  });
   const demand = { entry, protocol: 'multi', retry: false, timeoutMs: 1_000 } as const;
-  const caller = { onAnswer: (): void => undefined };
-  const token = intake.submit({ ...demand, log: 'bad' }, caller);
+  const caller = (): void => undefined;
+  intake.submit({ ...demand, log: 'bad' }, caller);
   intake.submit({ ...demand, log: 'good' }, caller);
   const proposer = new Proposer({ proposer: 1, incarnation: 'ab'.repeat(8) }, majority(3), [], entry);
   const effects = posted.flatMap((event) => proposer.step(event, { now: 0, random: 0 }));
   const refused = { code: 'FAILED_PRECONDITION', outcome: 'none', message: expect.stringContaining('a reason') };
-  expect(effects.filter(({ kind }) => kind === 'answer')).toMatchObject([{ token, answer: refused }]);
+  expect(effects.filter(({ kind }) => kind === 'answer')).toMatchObject([{ token: 1, answer: refused }]);
   expect(proposer.pending).toBe(1);
 });
 
@@ -116,7 +123,8 @@ test('a log takes no values once every learner has stopped or lost it; one that 
       log: { ...silentLog, error: (fields) => void errors.push(fields) },
       membership: new MembershipSecret(SECRET),
       post: () => undefined,
-      slotReaders: () => [],
+      scheduler: new Scheduler({ now: () => 0, nextTick: setImmediate }),
+      memory: new Budget('tables', 64 << 20, silentLog, clock),
       faults: new Faults({ on: false, self: header, log: silentLog }),
     },
   );
@@ -159,24 +167,4 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   await untilLooking(() => JSON.stringify(errors).includes(`learner 1 answers at ${one.address}`));
   expect(renew).toHaveBeenCalledTimes(1);
   expect(links.answers(3)).toBe(false);
-});
-
-test('a proposal with a long deadline is cancelled when its caller has gone, and not before', () => {
-  const posted: string[] = [];
-  const intake = new Intake({ post: ({ kind }) => posted.push(kind), stoppedBecause: () => undefined });
-  const origin = { source: 'ann', isCancelled: false };
-  void intake.ask({
-    log: 'x',
-    entry: new Uint8Array(1),
-    protocol: 'multi',
-    retry: false,
-    timeoutMs: 86_400_000,
-    origin,
-  });
-  intake.tick();
-  expect(posted).toEqual(['propose']);
-  origin.isCancelled = true;
-  intake.tick();
-  intake.tick();
-  expect(posted).toEqual(['propose', 'cancel']);
 });

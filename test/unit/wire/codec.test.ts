@@ -174,7 +174,6 @@ const peerMessages: PeerMessage[] = [
     timeoutMs: 5000,
     progress: true,
     fast: true,
-    caller: 'ann',
   },
   { kind: 'progress', id: 1, incarnation, progress: { kind: 'forwarded', to: 2 } },
   { kind: 'progress', id: 1, incarnation, progress: { kind: 'promised', acceptor: 0, ballot } },

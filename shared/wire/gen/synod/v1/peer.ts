@@ -68,8 +68,6 @@ export interface Forward {
   progress: boolean;
   /** The client asked for FAST, so the leader opens the log for fast voting again when possible. */
   fast: boolean;
-  /** Names the caller, who gets at most half of the receiver's room for proposals. Empty: it counts for no caller. */
-  caller: string;
 }
 
 export interface Forwarded {
@@ -430,7 +428,6 @@ function createBaseForward(): Forward {
     relayed: false,
     progress: false,
     fast: false,
-    caller: "",
   };
 }
 
@@ -462,9 +459,6 @@ export const Forward: MessageFns<Forward> = {
     }
     if (message.fast !== false) {
       writer.uint32(72).bool(message.fast);
-    }
-    if (message.caller !== "") {
-      writer.uint32(82).string(message.caller);
     }
     return writer;
   },
@@ -552,14 +546,6 @@ export const Forward: MessageFns<Forward> = {
             }
 
             message.fast = reader.bool();
-            continue;
-          }
-          case 10: {
-            if (tag !== 82) {
-              break;
-            }
-
-            message.caller = reader.string();
             continue;
           }
         }

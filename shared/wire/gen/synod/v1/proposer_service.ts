@@ -253,7 +253,7 @@ export interface HistoryResponse {
   counts: ProposalCount[];
   /** The number of proposals that ended at this proposer since its start. Records are numbered from 1 to this. */
   ended: number;
-  /** The number of records kept, and its maximum (history.proposals; history.bytes may lower it). */
+  /** The number of records kept, and its maximum (history.proposals). */
   kept: number;
   keptMax: number;
   uptimeMs: number;

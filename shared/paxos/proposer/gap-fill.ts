@@ -1,19 +1,19 @@
 /**
  * Slots that have votes, but too few for a learner to know what is chosen. It asks a proposer to finish them. The leader of the log sends
- * them again (`LeaderFinishing`); where no proposer leads, a Basic round has them chosen.
+ * them again (`LeaderGapFill`); where no proposer leads, a Basic round has them chosen.
  */
 import type { FromAcceptor } from '../messages.ts';
 import type { Finish } from '../peers.ts';
 import { deliver } from './attempt.ts';
 import type { Election } from './election.ts';
 import { Round } from './round.ts';
-import type { Context } from './types.ts';
+import type { Context } from './context.ts';
 
 /** Slots that one round finishes, and rounds that finish at once. */
 const SLOTS_MAX = 1_000;
 const ROUNDS_MAX = 16;
 
-export class Finishing {
+export class GapFill {
   readonly #ctx: Context;
   readonly #election: Election;
   /** By log. */

@@ -1,14 +1,13 @@
 /** What the parts of a proposer share: its options, events and effects, and the context of the present step. */
 import { BusyMap } from '../../base/busy-map.ts';
 import { ballotIn, CLASSIC, type Ballot, type Owner } from '../ballot.ts';
-import type { FromAcceptor, ToAcceptor } from '../messages.ts';
-import type { Note } from '../notes.ts';
+import type { FromAcceptor, Promised, ToAcceptor } from '../messages.ts';
+import type { Note, NoteEffect } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
+import type { Heard, Phase1 } from '../phase1.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
-import { CallerShares, Expired } from './caller-shares.ts';
-import { PromiseRoom } from './promise-room.ts';
+import type { Cause } from './causes.ts';
 import { Rounds, type HeardRound } from './rounds.ts';
-import type { NoteEffect } from '../notes.ts';
 
 export interface ProposerOptions {
   readonly heartbeatMs: number;
@@ -32,20 +31,18 @@ export interface ProposerOptions {
   readonly pipeline: number;
   readonly batchValuesMax: number;
   readonly batchBytesMax: number;
-  /** Proposals that this proposer holds at once, over all logs. */
-  readonly inFlightMax: number;
-  /** Their bytes, with those of expired proposals that are still in flight. */
-  readonly inFlightBytesMax: number;
-  /** Logs whose proposals may exceed both limits by a quarter, so that those of other logs cannot keep them out. */
-  readonly hasReserve: (log: string) => boolean;
+  /** What all leaders that wait for space in the journals may keep in flight for proposals that have expired. */
+  readonly abandonedBytesMax: number;
   /** Memory for the session tables of all logs; fast voting gets half at most. What is above it is loaded again when it is needed. */
   readonly tableBytesMax: number;
-  /** Memory for the promises of one acceptor, over all logs. A promise that is larger by itself never counts. */
+  /** The largest promise that counts. */
   readonly promisedBytesMax: number;
   /** Random, growing wait between tries of a round. Milliseconds. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   readonly probeMs: number;
+  /** The message of a refusal. */
+  readonly explain: (log: string, cause: Cause) => string;
 }
 
 export const PROPOSER_DEFAULTS: ProposerOptions = {
@@ -62,14 +59,13 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
   pipeline: 4,
   batchValuesMax: 1_000,
   batchBytesMax: 1024 * 1024,
-  hasReserve: () => false,
-  inFlightMax: 10_000,
-  inFlightBytesMax: 256 * 1024 * 1024,
+  abandonedBytesMax: 64 * 1024 * 1024,
   tableBytesMax: 256 * 1024 * 1024,
   promisedBytesMax: 512 * 1024 * 1024,
   backoffMsMin: 10,
   backoffMsMax: 1_000,
   probeMs: 10_000,
+  explain: (_log, { kind }) => kind,
 };
 
 /**
@@ -123,8 +119,6 @@ export interface Proposal {
   deadline: number;
   /** The peer that forwarded it, with that peer's number for it. Undefined if a client sent it. */
   readonly via: { readonly peer: number; readonly id: number; readonly incarnation: string } | undefined;
-  /** The caller that sent it, to this proposer or to the peer. Undefined if it counts for no caller. */
-  readonly caller?: string | undefined;
   /** Its progress is reported to its caller. */
   readonly progress: boolean;
   // The rest is for people, and decides nothing.
@@ -159,10 +153,8 @@ export type ProposerEvent =
       readonly timeoutMs: number;
       /** Report its progress to its caller. Default false. */
       readonly progress?: boolean;
-      /** Names the caller, whose proposals count together. */
-      readonly caller?: string | undefined;
-      /** Why the learners do not continue the log; undefined if they do. */
-      readonly stopped?: string | undefined;
+      /** The role refuses it. It passes through only to end like every other proposal. */
+      readonly refusal?: Refused | undefined;
     }
   /** The caller is gone. The proposal ends with the next tick, as if its time were over. */
   | { readonly kind: 'cancel'; readonly token: number }
@@ -193,11 +185,8 @@ export type ProposerEvent =
   | { readonly kind: 'configured'; readonly quorum: QuorumSystem }
   /** Resign from all logs and hand them over; ends in `drained`. */
   | { readonly kind: 'drain' }
-  /**
-   * From now on, `timeoutMs` and `resendMs` are longer by the greater of two times: `extraMs` for large values that are on their way, and
-   * `lateMs` because the members are overloaded. A peer may be silent for `lateMs` longer.
-   */
-  | { readonly kind: 'load'; readonly extraMs: number; readonly lateMs: number }
+  /** The members are slow. From now on, answers may take `roundMs` longer than the options say, and heartbeats `silenceMs`. */
+  | { readonly kind: 'slack'; readonly roundMs: number; readonly silenceMs: number }
   | { readonly kind: 'tick' }
   /** The inbox is empty: the values that have gathered can be sent. */
   | { readonly kind: 'turn' };
@@ -214,14 +203,7 @@ export type ProposerEffect =
   /** Get the session table of a log that is applied at least up to the slot, from any learner. */
   | { readonly kind: 'load-sessions'; readonly log: string; readonly slot: number }
   /** Get the entry of a slot that the acceptors no longer hold, from any learner. */
-  | {
-      readonly kind: 'read-slot';
-      readonly log: string;
-      readonly slot: number;
-      /** Nobody waits for the answer after so many milliseconds. */
-      readonly timeoutMs: number;
-      readonly caller: string | undefined;
-    }
+  | { readonly kind: 'read-slot'; readonly log: string; readonly slot: number }
   /** R17: messages to acceptors before this effect are for the configuration before, and those after it for the new one. */
   | { readonly kind: 'configured' }
   /** All led logs are handed over, nothing is in flight. */
@@ -230,7 +212,7 @@ export type ProposerEffect =
 
 export interface Context {
   readonly self: Owner;
-  /** Replaced on `load`: do not keep it. */
+  /** Replaced on `slack`: do not keep it. */
   options: ProposerOptions;
   /** Replaced on `configured`, when all that was made with it is dropped. */
   quorum: QuorumSystem;
@@ -246,21 +228,10 @@ export interface Context {
   isDraining: boolean;
   /** Proposals that wait for their answer, by token. */
   readonly pending: BusyMap<Proposal>;
-  /** Their bytes. */
-  pendingBytes: number;
-  /** How many of them, and of their bytes, each caller has. */
-  readonly shares: CallerShares;
-  /** What leaders have in flight for proposals that wait no more. Counted anew at each tick. */
-  expired: Expired;
   /** How many pending proposals report their progress. */
   watched: number;
   /** Logs that could not go on here when they were last tried, and why. */
   readonly stopped: Map<string, string>;
-  readonly promiseRoom: PromiseRoom;
-  /** The memory of the expired proposals that leaders keep while they wait for space. Counted anew at each tick. */
-  stuckBytes: number;
-  /** When an acceptor last refused something for lack of space. For people: it decides nothing. */
-  refusedForSpaceAt?: number;
   /** The effects of the present step. */
   readonly out: ProposerEffect[];
 }
@@ -271,7 +242,6 @@ export function createContext(
   noOp: Uint8Array,
   options: Partial<ProposerOptions> = {},
 ): Context {
-  const out: ProposerEffect[] = [];
   return {
     self,
     options: { ...PROPOSER_DEFAULTS, ...options },
@@ -283,16 +253,9 @@ export function createContext(
     down: 0,
     isDraining: false,
     pending: new BusyMap(),
-    pendingBytes: 0,
-    shares: new CallerShares(),
-    expired: new Expired(),
     watched: 0,
     stopped: new Map(),
-    promiseRoom: new PromiseRoom(options.promisedBytesMax ?? PROPOSER_DEFAULTS.promisedBytesMax, (n) => {
-      out.push({ kind: 'note', note: n });
-    }),
-    stuckBytes: 0,
-    out,
+    out: [],
   };
 }
 
@@ -307,6 +270,20 @@ export function sendTo(ctx: Context, to: number | undefined, message: ToAcceptor
 
 export function note(ctx: Context, n: Note): void {
   ctx.out.push({ kind: 'note', note: n });
+}
+
+/** Gives a page of a promise to its phase 1. */
+export function hearPromise(
+  ctx: Context,
+  phase1: Phase1,
+  acceptor: number,
+  page: Promised,
+): Exclude<Heard, { kind: 'too-large' }> {
+  const bytesMax = ctx.options.promisedBytesMax;
+  const heard = phase1.onPromised(acceptor, page, bytesMax);
+  if (heard.kind !== 'too-large') return heard;
+  note(ctx, { kind: 'large-promise', log: page.log, bytes: heard.bytes, bytesMax });
+  return { kind: 'ignored' };
 }
 
 /**

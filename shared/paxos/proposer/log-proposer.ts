@@ -1,35 +1,27 @@
 /**
  * One log at one proposer, under Multi-Paxos: idle → asking → preparing → leading. A leader runs phase 1 once (`Campaign`), then
- * phase 2 for all slots that follow (`Leadership`). What it cannot send waits in its queue, from which the proposer may also route it to
+ * phase 2 for all slots that follow (`Phase2`). What it cannot send waits in its queue, from which the proposer may also route it to
  * another leader.
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { Fifo } from '../../base/fifo.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor, Promised, Rejected } from '../messages.ts';
 import { Campaign, leadPrepare } from './campaign.ts';
 import { Candidacy } from './candidacy.ts';
 import { Watched } from './progress.ts';
-import { NO_NEW_LOG, refuse } from './proposals.ts';
+import { CAUSE_OF, refuse } from './proposals.ts';
 import { HeardRound } from './rounds.ts';
-import { Leadership } from './leadership.ts';
-import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './types.ts';
+import { Phase2 } from './phase2.ts';
+import { freshBallot, note, sendTo, type Admission, type Context, type Proposal } from './context.ts';
 
-const REFUSALS = {
-  logs: NO_NEW_LOG,
-  own: `the cluster has ${String(LIMITS.ownLogsMax)} logs whose names begin with "${RESERVED_LOG_PREFIX}" (the limit) and takes no new one; synodctl logs --all lists them. synodctl log end --empty ends those whose names Synod could not have made`,
-  space:
-    'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk), or this log has used its part of them: learners hold too little of it, or it is stopped there (synodctl status says which)',
-};
-
-export class Leader {
+export class LogProposer {
   readonly log: string;
   /** When the next campaign may begin, and who leads the log otherwise. */
   readonly candidacy: Candidacy;
   readonly #ctx: Context;
   #campaign: Campaign | undefined;
-  #leadership: Leadership | undefined;
+  #phase2: Phase2 | undefined;
   readonly #queue = new Fifo<Proposal>();
   readonly #heardRound = new HeardRound();
   readonly #watched: Watched;
@@ -46,23 +38,23 @@ export class Leader {
   }
 
   get state(): 'idle' | 'asking' | 'preparing' | 'leading' {
-    if (this.#leadership !== undefined) return 'leading';
+    if (this.#phase2 !== undefined) return 'leading';
     if (this.#campaign === undefined) return 'idle';
     return this.#campaign.isPreparing ? 'preparing' : 'asking';
   }
 
   /** The ballot that this proposer leads at. */
   get ballot(): Ballot | undefined {
-    return this.#leadership?.ballot;
+    return this.#phase2?.ballot;
   }
 
   get isLeading(): boolean {
-    return this.#leadership !== undefined;
+    return this.#phase2 !== undefined;
   }
 
   /** Leads, and takes new proposals. */
   get isServing(): boolean {
-    return this.#leadership !== undefined && !this.#leadership.isResigning;
+    return this.#phase2 !== undefined && !this.#phase2.isResigning;
   }
 
   /** It is to resign, and does as soon as it is certain that somebody could follow. */
@@ -72,22 +64,22 @@ export class Leader {
 
   /** When it began to lead; undefined while it does not. */
   get since(): number | undefined {
-    return this.#leadership?.since;
+    return this.#phase2?.since;
   }
 
   get isResigning(): boolean {
-    return this.#leadership?.isResigning === true;
+    return this.#phase2?.isResigning === true;
   }
 
   /** Whether all that waits or is under way here was proposed FAST, and so needs no leader. */
   get hasOnlyFast(): boolean {
     const isFast = (proposal: Proposal): boolean => proposal.fast === true;
-    return this.#queue.toArray().every(isFast) && this.#leadership?.isOnly(isFast) !== false;
+    return this.#queue.toArray().every(isFast) && this.#phase2?.isOnly(isFast) !== false;
   }
 
   /** Time matters to it: it campaigns, leads with something under way, or remembers what the next campaign needs to know. */
   get needsTick(): boolean {
-    if (this.#leadership !== undefined) return this.#leadership.needsTick || this.#poll !== undefined;
+    if (this.#phase2 !== undefined) return this.#phase2.needsTick || this.#poll !== undefined;
     const { isEager, ignoresGrace, mayBegin } = this.candidacy;
     if (this.#expectsRetries && !mayBegin) return true;
     // If this proposer forgot its successor, it might campaign for the next proposal, and take the log back.
@@ -100,34 +92,34 @@ export class Leader {
   }
 
   get inFlight(): number {
-    return this.#leadership?.inFlight ?? 0;
+    return this.#phase2?.inFlight ?? 0;
   }
 
   get hasTable(): boolean {
-    return this.#leadership?.tableBytes !== undefined;
+    return this.#phase2?.tableBytes !== undefined;
   }
 
   /** Memory of its session table. */
   get tableBytes(): number {
-    return this.#leadership?.tableBytes ?? 0;
+    return this.#phase2?.tableBytes ?? 0;
   }
 
   /** Values wait, or are in flight. */
   get isBusy(): boolean {
-    return this.#queue.length > 0 || this.#leadership?.hasFlights === true;
+    return this.#queue.length > 0 || this.#phase2?.hasFlights === true;
   }
 
   /** Forgets the session table until a proposal needs it. */
   forgetTable(): void {
-    this.#leadership?.forgetTable();
+    this.#phase2?.forgetTable();
   }
 
   get watermark(): number {
-    return this.#leadership?.watermark ?? 0;
+    return this.#phase2?.watermark ?? 0;
   }
 
   get next(): number {
-    return this.#leadership?.next ?? 0;
+    return this.#phase2?.next ?? 0;
   }
 
   /** Another proposer led at this ballot: a campaign begins above it. */
@@ -155,7 +147,7 @@ export class Leader {
     note(this.#ctx, { kind: 'quorum', phase: 'prepare', protocol: 'multi', outcome, log: this.log, ballot, ms });
     if (result.kind === 'elected') {
       // This throws if phase 1 found what stops the log. The campaign's ballot is then still known to `abandon`.
-      this.#leadership = new Leadership(this.#ctx, this.log, result.phase1, campaign.sentAt, this.#watched);
+      this.#phase2 = new Phase2(this.#ctx, this.log, result.phase1, campaign.sentAt, this.#watched);
       this.#campaign = undefined;
       return this.candidacy.onElected();
     }
@@ -173,30 +165,29 @@ export class Leader {
   enqueue(proposal: Proposal): void {
     this.#queue.push(proposal);
     if (!proposal.progress) return;
-    const at = this.#leadership ?? this.#campaign;
+    const at = this.#phase2 ?? this.#campaign;
     this.#watched.add(proposal, at?.ballot, at?.promised ?? 0);
   }
 
   /** The session table as a learner has it, with all slots below `next` applied; undefined when no learner could send one. True when it is taken. */
   onSessions(next: number, admission: Admission | undefined): boolean {
-    const isTaken = this.#leadership?.onSessions(next, admission) === true;
+    const isTaken = this.#phase2?.onSessions(next, admission) === true;
     if (isTaken) this.pump();
-    this.#endLeadership();
+    this.#endPhase2();
     return isTaken;
   }
 
   /** Sends what has gathered while the pipeline has room. Called when the inbox is empty. */
   pump(): void {
-    const full = this.#leadership?.fullFor;
+    const full = this.#phase2?.fullFor;
     if (full !== undefined) this.#refuseAll(full);
-    else this.#leadership?.pump(this.#queue);
+    else this.#phase2?.pump(this.#queue);
     // R14: what was answered without a vote may be followed by no tick.
     if (!this.needsTick) this.#watched.dropDone();
   }
 
   #refuseAll(reason: 'logs' | 'space'): void {
-    const text = REFUSALS[reason === 'logs' && this.log.startsWith(RESERVED_LOG_PREFIX) ? 'own' : reason];
-    for (const proposal of this.#queue.drain()) refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', text);
+    for (const proposal of this.#queue.drain()) refuse(this.#ctx, proposal, { kind: CAUSE_OF[reason] });
   }
 
   /** All that waits here, for the proposer to send elsewhere. */
@@ -215,11 +206,11 @@ export class Leader {
       if (message.kind === 'would-promise') this.#onWilling(this.#poll, acceptor);
       return true;
     }
-    const asking = this.#leadership ?? this.#campaign;
+    const asking = this.#phase2 ?? this.#campaign;
     if (asking === undefined || !sameBallot(asking.ballot, message.ballot)) return false;
     switch (message.kind) {
       case 'accepted':
-        this.#leadership?.onAccepted(acceptor, message);
+        this.#phase2?.onAccepted(acceptor, message);
         return true;
       case 'promised':
         this.#onPromised(acceptor, message);
@@ -238,8 +229,8 @@ export class Leader {
   }
 
   #onPromised(acceptor: number, page: Promised): void {
-    this.#leadership?.onPromised(acceptor, page);
-    this.#endLeadership();
+    this.#phase2?.onPromised(acceptor, page);
+    this.#endPhase2();
     const campaign = this.#campaign;
     if (campaign === undefined) return;
     if (campaign.onPromised(acceptor, page)) this.#watched.promised(campaign.ballot, acceptor);
@@ -249,8 +240,8 @@ export class Leader {
   #onRejected(acceptor: number, message: Rejected): void {
     const isLed = message.reason === 'led';
     if (isLed || message.state === 'led') this.candidacy.onLeaderNamed(message.leader, isLed);
-    this.#leadership?.onRejected(acceptor, message);
-    this.#endLeadership();
+    this.#phase2?.onRejected(acceptor, message);
+    this.#endPhase2();
     if (this.#campaign === undefined) return;
     this.#campaign.onRejected(acceptor, message);
     this.#endCampaign(this.#campaign);
@@ -258,46 +249,49 @@ export class Leader {
 
   /** A peer says that it leads the log at this ballot. */
   onClaim(peer: number, ballot: Ballot): void {
-    this.#leadership?.onClaim(peer, ballot);
+    this.#phase2?.onClaim(peer, ballot);
   }
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */
   onAcceptorUp(acceptor: number): void {
-    (this.#leadership ?? this.#campaign)?.onAcceptorUp(acceptor);
+    (this.#phase2 ?? this.#campaign)?.onAcceptorUp(acceptor);
   }
 
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  onTick(): void {
+  /** Takes and returns bytes as `Phase2.onTick` does. */
+  onTick(spareBytes: number): number {
     // R14: answered proposals count against no limit, so they must not stay here or cause a campaign.
     if (this.#queue.drop(({ done }) => done) > 0) this.#expectsRetries = true;
     this.#watched.dropDone();
     if (this.#poll !== undefined && this.#ctx.now - this.#poll.since >= this.#ctx.options.timeoutMs)
       this.#poll = undefined;
-    this.#leadership?.onTick();
-    this.#endLeadership();
-    if (this.#campaign === undefined) return;
-    this.#campaign.onTick();
-    this.#endCampaign(this.#campaign);
+    const abandonedBytes = this.#phase2?.onTick(spareBytes) ?? 0;
+    this.#endPhase2();
+    if (this.#campaign !== undefined) {
+      this.#campaign.onTick();
+      this.#endCampaign(this.#campaign);
+    }
+    return abandonedBytes;
   }
 
   // ── the end of it ──────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Looks whether another proposer has the log, after something happened to the leadership. */
-  #endLeadership(): void {
-    const why = this.#leadership?.lostBecause;
-    if (this.#leadership === undefined || why === undefined) return;
-    this.#leadership.noteLoss(why);
-    this.#takeBack(this.#leadership);
+  #endPhase2(): void {
+    const why = this.#phase2?.lostBecause;
+    if (this.#phase2 === undefined || why === undefined) return;
+    this.#phase2.noteLoss(why);
+    this.#takeBack(this.#phase2);
     this.candidacy.onDeposed();
   }
 
   /** What the leadership did not answer goes back to the head of the queue. */
-  #takeBack(leadership: Leadership): void {
-    this.#leadership = undefined;
+  #takeBack(phase2: Phase2): void {
+    this.#phase2 = undefined;
     this.#poll = undefined;
     this.#watched.unsent();
-    for (const proposal of [...leadership.unanswered(), ...this.#queue.drain()])
+    for (const proposal of [...phase2.unanswered(), ...this.#queue.drain()])
       if (!proposal.done) this.#queue.push(proposal);
   }
 
@@ -306,7 +300,7 @@ export class Leader {
    * acceptors are asked first, without effect, whether they would promise a new ballot. If too few do, this leader stays.
    */
   askToResign(): void {
-    if (this.#leadership === undefined || this.#poll !== undefined) return;
+    if (this.#phase2 === undefined || this.#poll !== undefined) return;
     const ballot = freshBallot(this.#ctx, this.log, this.#heardRound);
     this.#poll = { ballot, since: this.#ctx.now, willing: 0 };
     sendTo(this.#ctx, undefined, leadPrepare(this.log, ballot, { ask: true, override: true }));
@@ -321,17 +315,17 @@ export class Leader {
 
   /** Takes nothing new; resigns once nothing is in flight (see `tryResign`). */
   startResigning(): void {
-    this.#leadership?.startResigning();
+    this.#phase2?.startResigning();
   }
 
   /** Resigns if nothing is in flight any more. True when it did. */
   tryResign(why: string): boolean {
-    const leadership = this.#leadership;
-    if (leadership === undefined || leadership.hasFlights) return false;
-    leadership.tellWatermark();
-    sendTo(this.#ctx, undefined, { kind: 'resign', log: this.log, ballot: leadership.ballot });
-    note(this.#ctx, { kind: 'leader', log: this.log, change: 'resigned', ballot: leadership.ballot, why });
-    this.#takeBack(leadership);
+    const phase2 = this.#phase2;
+    if (phase2 === undefined || phase2.hasFlights) return false;
+    phase2.tellWatermark();
+    sendTo(this.#ctx, undefined, { kind: 'resign', log: this.log, ballot: phase2.ballot });
+    note(this.#ctx, { kind: 'leader', log: this.log, change: 'resigned', ballot: phase2.ballot, why });
+    this.#takeBack(phase2);
     return true;
   }
 
@@ -343,7 +337,7 @@ export class Leader {
     const promised = ballot ?? this.#campaign?.ballot;
     if (promised !== undefined) sendTo(this.#ctx, undefined, { kind: 'resign', log: this.log, ballot: promised });
     if (ballot !== undefined) note(this.#ctx, { kind: 'leader', log: this.log, change, ballot, why });
-    this.#leadership = undefined;
+    this.#phase2 = undefined;
     this.#campaign = undefined;
     this.#poll = undefined;
     this.candidacy.onStopped();
@@ -352,18 +346,18 @@ export class Leader {
 
   /** A learner cannot count the votes of the slots [from, to): has them voted again. */
   finish(from: number, to: number): void {
-    this.#leadership?.finish(from, to);
+    this.#phase2?.finish(from, to);
   }
 
   /** What holds between two steps. Tests call it; production does not. */
   checkInvariants(): void {
     assert(
-      this.#leadership === undefined || this.#campaign === undefined,
+      this.#phase2 === undefined || this.#campaign === undefined,
       'R2',
       () => `${this.log}: it leads and campaigns`,
     );
-    assert(this.#leadership?.lostBecause === undefined, 'R2', () => `${this.log}: a leadership goes on that was lost`);
+    assert(this.#phase2?.lostBecause === undefined, 'R2', () => `${this.log}: a leadership goes on that was lost`);
     assert(this.#campaign?.result === undefined, 'R2', () => `${this.log}: a campaign goes on that is over`);
-    this.#leadership?.checkInvariants();
+    this.#phase2?.checkInvariants();
   }
 }

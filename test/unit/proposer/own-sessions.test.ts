@@ -4,18 +4,13 @@
  * Method: the sessions over an intake whose machine is this test.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { ProposeStreams } from '../../../services/proposer/grpc/propose-stream.ts';
-import type { StreamPorts } from '../../../services/proposer/grpc/propose-stream.ts';
-import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { ProposeStreamResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { RESERVED_CLIENT_PREFIX } from '../../../shared/base/limits.ts';
-import { Intake, ProposalRoom, proposalRooms } from '../../../services/proposer/intake.ts';
+import { Intake } from '../../../services/proposer/intake.ts';
 import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
 import type { OwnAnswer } from '../../../services/proposer/own-sessions.ts';
 import { decodeEntry } from '../../../shared/machine/entry.ts';
 import type { Command } from '../../../shared/machine/entry.ts';
 import type { Answer, Refused } from '../../../shared/paxos/peers.ts';
-import { MemoryStream } from '../../support/calls.ts';
 
 interface Sent {
   readonly token: number;
@@ -39,6 +34,8 @@ beforeEach(() => {
         sent.push({ token: event.token, entry: decodeEntry(event.entry), timeoutMs: event.timeoutMs });
     },
     stoppedBecause: () => undefined,
+    clock: { now: () => now },
+    proposalsMax: 10_000,
   });
   let ids = 0;
   sessions = new OwnSessions({
@@ -46,7 +43,6 @@ beforeEach(() => {
     clock: { now: () => now, after: () => () => undefined },
     newId: () => String(++ids).padStart(32, '0'),
     openMs: 5_000,
-    waitingMax: 2_000,
   });
 });
 
@@ -114,14 +110,6 @@ describe('the sessions of a proposer', () => {
     for (const { sequence, acknowledged } of next) expect(sequence - acknowledged).toBeLessThanOrEqual(1_024);
   });
 
-  test('what does not fit in the queue is refused with none (R14)', async () => {
-    for (let i = 0; i < 2_001; i++) propose();
-    await settled();
-    expect(answers.map(({ answer }) => answer)).toEqual([
-      expect.objectContaining({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' }),
-    ]);
-  });
-
   test.each([
     ['that expired', 'FAILED_PRECONDITION'],
     ['whose client id somebody else has', 'ALREADY_EXISTS'],
@@ -167,63 +155,5 @@ describe('the sessions of a proposer', () => {
     expect(answers[0]?.answer).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'none' });
     open(5);
     expect(take()).toEqual([]);
-  });
-});
-
-describe('the room for what clients propose', () => {
-  const room = new ProposalRoom(10, 1_000);
-  const isFree = (caller: string, proposals: number, bytes: number): boolean => {
-    try {
-      room.take(caller, proposals, bytes, false);
-    } catch {
-      return false;
-    }
-    room.giveBack(caller, proposals, bytes);
-    return true;
-  };
-
-  test('is half for one caller, by number and by bytes', () => {
-    expect([isFree('a', 5, 500), isFree('a', 6, 6), isFree('a', 1, 501)]).toEqual([true, false, false]);
-  });
-
-  test('is another for stores, so two clients that fill it keep no learner out', () => {
-    const roomFor = proposalRooms(2);
-    for (const caller of ['a', 'b']) roomFor('orders').take(caller, 1, 1, false);
-    const learner = (log: string) => () => {
-      roomFor(log).take('learner', 1, 1, false);
-    };
-    expect(learner('other')).toThrow('proposals.in-flight.max');
-    expect(learner('synod.machine.store.1')).not.toThrow();
-  });
-
-  test('is taken by what waits for the session of a stream, until the stream ends', async () => {
-    const wire = new MemoryStream<ProposeStreamResponse, unknown>({ source: 'a' });
-    const ports = {
-      roomFor: () => room,
-      expected: {},
-      open: () => new Promise(() => undefined),
-      queueBytesMax: 1_000,
-      timeoutMs: 1,
-    };
-    const streams = new ProposeStreams(ports as unknown as StreamPorts);
-    wire.open(() => streams.open(wire));
-    const none = new Uint8Array(0);
-    const hello = { header: undefined, log: 's', protocol: 2, client: none, session: undefined };
-    const proposals = {
-      firstSequence: 1,
-      payloads: [new Uint8Array(300)],
-      acknowledged: 0,
-      retry: false,
-      progress: false,
-    };
-    wire.write({ hello, proposals: [proposals] });
-    expect(isFree('a', 1, 201)).toBe(false);
-    wire.write({ hello: undefined, proposals: [proposals] });
-    await settled();
-    expect(wire.received.flatMap(({ refused }) => refused)).toMatchObject([
-      { firstSequence: 1, count: 1, code: 8, outcome: Outcome.OUTCOME_NONE },
-    ]);
-    wire.cancel();
-    expect(isFree('a', 5, 500)).toBe(true);
   });
 });

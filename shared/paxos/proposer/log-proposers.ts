@@ -1,23 +1,22 @@
-/** The logs that this proposer leads, or has work for: one `Leader` each, and which of them time or the end of a turn may move. */
+/** The logs that this proposer leads, or has work for: one `LogProposer` each, and which of them time or the end of a turn may move. */
 import { assert } from '../../base/assert.ts';
-import { Expired } from './caller-shares.ts';
 import type { Election } from './election.ts';
-import { Leader } from './leader.ts';
-import { note } from './types.ts';
-import type { Context, Proposal } from './types.ts';
+import { LogProposer } from './log-proposer.ts';
+import { note } from './context.ts';
+import type { Context, Proposal } from './context.ts';
 
 const NOTE_MS = 60_000;
 
-export class Leaders {
+export class LogProposers {
   readonly #ctx: Context;
   readonly #election: Election;
-  readonly #byLog = new Map<string, Leader>();
+  readonly #byLog = new Map<string, LogProposer>();
   /** Those that time may move. */
-  readonly #active = new Set<Leader>();
+  readonly #active = new Set<LogProposer>();
   /** Those to which something happened since the last turn. */
-  readonly #touched = new Set<Leader>();
+  readonly #touched = new Set<LogProposer>();
   /** Memory of the session tables, by the last use of their logs: people may open thousands of sessions in every log (R14). */
-  readonly #tables = new Map<Leader, number>();
+  readonly #tables = new Map<LogProposer, number>();
   #tableBytes = 0;
   #noteAt = 0;
 
@@ -27,21 +26,21 @@ export class Leaders {
   }
 
   /** The leader of the log, if there is work in it. */
-  find(log: string): Leader | undefined {
+  find(log: string): LogProposer | undefined {
     return this.#byLog.get(log);
   }
 
   /** The leader of the log, made if there is none. It is forgotten at the end of the turn if it got no work. */
-  of(log: string): Leader {
+  of(log: string): LogProposer {
     const known = this.#byLog.get(log);
     if (known !== undefined) return known;
-    const leader = new Leader(this.#ctx, log);
+    const leader = new LogProposer(this.#ctx, log);
     this.#byLog.set(log, leader);
     this.#touched.add(leader);
     return leader;
   }
 
-  all(): IterableIterator<Leader> {
+  all(): IterableIterator<LogProposer> {
     return this.#byLog.values();
   }
 
@@ -53,7 +52,7 @@ export class Leaders {
   }
 
   /** Something happened to it: the end of the turn looks what follows. */
-  touch(leader: Leader): void {
+  touch(leader: LogProposer): void {
     this.#touched.add(leader);
     this.#active.add(leader);
     this.#state(leader);
@@ -67,12 +66,12 @@ export class Leaders {
   }
 
   /** Tells the election whether the log is led here. */
-  #state(leader: Leader): void {
+  #state(leader: LogProposer): void {
     this.#election.setLed(leader.log, leader.isServing ? leader.ballot : undefined);
   }
 
   /** Ends a turn: acts on every leader to which something happened in it. */
-  endTurn(act: (leader: Leader) => void): void {
+  endTurn(act: (leader: LogProposer) => void): void {
     for (const leader of this.#touched) {
       act(leader);
       // A claim may also have come before this one was elected.
@@ -87,7 +86,7 @@ export class Leaders {
     this.#touched.clear();
   }
 
-  #measure(leader: Leader): void {
+  #measure(leader: LogProposer): void {
     const { tableBytes } = leader;
     this.#tableBytes += tableBytes - (this.#tables.get(leader) ?? 0);
     this.#tables.delete(leader);
@@ -109,16 +108,15 @@ export class Leaders {
     }
   }
 
-  #forgetTable(leader: Leader): void {
+  #forgetTable(leader: LogProposer): void {
     leader.forgetTable();
     this.#measure(leader);
   }
 
-  onTick(act: (leader: Leader) => void): void {
-    this.#ctx.stuckBytes = 0;
-    if (this.#ctx.expired.bytes > 0) this.#ctx.expired = new Expired();
+  onTick(act: (leader: LogProposer) => void): void {
+    let spareBytes = this.#ctx.options.abandonedBytesMax;
     for (const leader of this.#active) {
-      leader.onTick();
+      spareBytes -= leader.onTick(spareBytes);
       act(leader);
       if (!leader.needsTick) this.#active.delete(leader);
       this.#forget(leader);
@@ -126,7 +124,7 @@ export class Leaders {
   }
 
   /** Clients choose the names of logs, so a log that is not led here, and has nothing waiting, is forgotten. */
-  #forget(leader: Leader): void {
+  #forget(leader: LogProposer): void {
     if (leader.state !== 'idle' || leader.needsTick) return;
     // It must not be ticked again: by then another leader may stand under the name of its log.
     this.#active.delete(leader);

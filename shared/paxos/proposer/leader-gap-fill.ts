@@ -7,9 +7,9 @@ import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, ChosenAt, Promised } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
 import { countVote, newFlights, type Flight } from './flights.ts';
-import { note, type Context } from './types.ts';
+import { hearPromise, note, type Context } from './context.ts';
 
-export type FinishStep =
+export type GapFillStep =
   | { readonly kind: 'waits' }
   /** A promise holds no more than the slots below `to`: ask for these alone, the learner asks again for the rest. */
   | { readonly kind: 'too-long'; readonly to: number }
@@ -19,10 +19,10 @@ export type FinishStep =
   | { readonly kind: 'spent' }
   | { readonly kind: 'over' };
 
-const WAITS: FinishStep = { kind: 'waits' };
-const OVER: FinishStep = { kind: 'over' };
+const WAITS: GapFillStep = { kind: 'waits' };
+const OVER: GapFillStep = { kind: 'over' };
 
-export class LeaderFinishing {
+export class LeaderGapFill {
   readonly from: number;
   readonly to: number;
   readonly since: number;
@@ -43,15 +43,9 @@ export class LeaderFinishing {
   }
 
   /** The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is added there. */
-  onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): FinishStep {
+  onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): GapFillStep {
     if (this.#flights !== undefined) return WAITS;
-    const step = this.#read(acceptor, page, start, finished);
-    if (step.kind !== 'waits') this.#ctx.promiseRoom.release(this.#phase1);
-    return step;
-  }
-
-  #read(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): FinishStep {
-    const heard = this.#ctx.promiseRoom.offer(this.#phase1, acceptor, page, this.#ctx.now);
+    const heard = hearPromise(this.#ctx, this.#phase1, acceptor, page);
     if (heard.kind === 'more') return heard.from > this.from ? { kind: 'too-long', to: heard.from } : WAITS;
     if (heard.kind !== 'counted' || !this.#phase1.reached) return WAITS;
     const from = Math.max(this.from, this.#phase1.floor);
@@ -83,7 +77,7 @@ export class LeaderFinishing {
     if (this.#flights === undefined && this.#phase1.reached) this.#unfound(OVER);
   }
 
-  #unfound(step: FinishStep): FinishStep {
+  #unfound(step: GapFillStep): GapFillStep {
     note(this.#ctx, { kind: 'unfound', log: this.#log, from: Math.max(this.from, this.#phase1.floor), to: this.to });
     return step;
   }

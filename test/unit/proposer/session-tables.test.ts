@@ -1,14 +1,13 @@
 /** Goal: session tables take bounded memory at a proposer, whatever a learner sends. Method: messages by hand. */
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import {
-  LEARNER_BYTES_MAX,
-  SMALL_TABLE_BYTES,
-  TableReader,
-  tableMemory,
-} from '../../../services/proposer/grpc/table-reader.ts';
+import { SMALL_TABLE_BYTES, TableReader } from '../../../services/proposer/session-tables.ts';
+import { Budget } from '../../../shared/base/budget.ts';
 import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { silentLog } from '../../support/silent-log.ts';
 
+const tableMemory = (): Budget => new Budget('tables', 4 * SMALL_TABLE_BYTES, silentLog, new ManualClock());
 const SUM = createHash('sha256').update('abcd').digest();
 
 function message(bytes: number, chunk: string, sum: Uint8Array = new Uint8Array(0)): SessionsResponse {
@@ -31,16 +30,15 @@ test('a table is taken only with the size and the sum that its learner names', (
   expect(() => read()).toThrow('broke off');
 });
 
-test('large tables of one learner keep out neither its small ones nor those of another, and give their room back', () => {
+test('large tables stay within their budget, keep no small ones out, and give their permits back', () => {
   const memory = tableMemory();
   const begin = (learner: number, bytes: number): TableReader => {
     const reader = new TableReader(memory, learner);
     reader.add(message(bytes, ''));
     return reader;
   };
-  expect(() => begin(1, LEARNER_BYTES_MAX + 1)).toThrow('one learner gets half');
-  const readers = [begin(1, LEARNER_BYTES_MAX), begin(2, LEARNER_BYTES_MAX), begin(1, SMALL_TABLE_BYTES)];
-  expect(() => begin(1, SMALL_TABLE_BYTES + 1)).toThrow('one learner gets half');
+  const readers = [begin(1, 2 * SMALL_TABLE_BYTES), begin(2, 2 * SMALL_TABLE_BYTES), begin(1, SMALL_TABLE_BYTES)];
+  expect(() => begin(1, SMALL_TABLE_BYTES + 1)).toThrow(expect.objectContaining({ code: 'RESOURCE_EXHAUSTED' }));
   for (const reader of [...readers, ...readers]) reader.close();
-  expect(memory.taken).toBe(0);
+  expect(memory.used).toBe(0);
 });

@@ -15,16 +15,15 @@ import type { Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
 import { Claims } from './claims.ts';
 import { countVote, feed, LeaderFlights, portionsOf, type Flight, type LeaderFlight, transferMs } from './flights.ts';
-import { FullAcceptors } from './full-acceptors.ts';
-import { LeaderFinishing } from './leader-finishing.ts';
+import { LeaderGapFill } from './leader-gap-fill.ts';
 import type { Watched } from './progress.ts';
 import { answer, dropDone, judged, markRetry } from './proposals.ts';
-import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './types.ts';
+import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './context.ts';
 
 /** Slots below the watermark that are finished at once. */
 const FINISH_SLOTS = 1_000;
 
-export class Leadership {
+export class Phase2 {
   readonly ballot: Ballot;
   readonly since: number;
   readonly #ctx: Context;
@@ -56,7 +55,7 @@ export class Leadership {
   #trimmed = 0;
   readonly #full = new FullAcceptors();
   #isResigning = false;
-  #finishing: LeaderFinishing | undefined;
+  #gapFill: LeaderGapFill | undefined;
   /** The slots below `#start` that it has sent to finish them (R2). */
   readonly #finished = new RangeMap<true>(() => true);
   /** The end of the slots that a learner last asked to be finished. */
@@ -88,8 +87,6 @@ export class Leadership {
     this.#askedSessionsAt = ctx.now;
     this.#tableFrom = start;
     note(ctx, { kind: 'leader', log, change: 'taken', ballot: this.ballot, why: 'a phase-1 quorum promised' });
-    // First, so that small votes are freed as they are joined.
-    ctx.promiseRoom.release(phase1);
     for (const portion of portionsOf(ctx, log, found)) this.#recovered.push(this.#send(portion, undefined));
     ctx.out.push({ kind: 'load-sessions', log, slot: start });
   }
@@ -132,7 +129,7 @@ export class Leadership {
       this.#told < this.watermark ||
       this.#isResigning ||
       this.#claims?.awaitsAnswers === true ||
-      this.#finishing !== undefined
+      this.#gapFill !== undefined
     );
   }
 
@@ -279,11 +276,11 @@ export class Leadership {
     this.#promised |= 1 << acceptor;
     this.#claims?.onAnswer(acceptor);
     this.#fillUpTo(page.highest + 1);
-    if (this.#finishing === undefined) return;
-    const step = this.#finishing.onPromised(acceptor, page, this.#start, this.#finished);
-    if (step.kind === 'over') this.#finishing = undefined;
+    if (this.#gapFill === undefined) return;
+    const step = this.#gapFill.onPromised(acceptor, page, this.#start, this.#finished);
+    if (step.kind === 'over') this.#gapFill = undefined;
     else if (step.kind === 'spent') this.#lostBecause = 'slots that it sent to finish them have no votes at its ballot';
-    else if (step.kind === 'too-long') this.#beginFinishing(this.#finishing.from, step.to);
+    else if (step.kind === 'too-long') this.#beginGapFill(this.#gapFill.from, step.to);
     else if (step.kind === 'found')
       for (const { first, batch } of step.flights) this.#sendAccept(undefined, first, batch);
   }
@@ -306,9 +303,9 @@ export class Leadership {
     this.#full.remove(acceptor);
     this.#watched.accepted(this.ballot, acceptor, message.first, message.first + message.count);
     countVote(this.#ctx, this.#flights.all, acceptor, message);
-    const finished = this.#finishing?.onAccepted(acceptor, message);
+    const finished = this.#gapFill?.onAccepted(acceptor, message);
     if (finished !== undefined) {
-      this.#finishing = undefined;
+      this.#gapFill = undefined;
       // Its Accepts have named the slots from `#start` on.
       if (finished.from < this.#start) this.#tell(finished);
     }
@@ -382,7 +379,7 @@ export class Leadership {
     // One refusal does not depose a leader that still has its quorum.
     this.#rejected |= 1 << acceptor;
     const promised = formatBallot(message.promised);
-    if (this.#finishing !== undefined && this.#finishing.to > this.next)
+    if (this.#gapFill !== undefined && this.#gapFill.to > this.next)
       this.#lostBecause = `others have slots that it never sent, and ${promised} is promised`;
     else if (!isReachable(this.#ctx.quorum, 2, this.#rejected | this.#trimmed))
       this.#lostBecause = `a quorum promised ${promised}`;
@@ -393,7 +390,7 @@ export class Leadership {
    * refusals depose it: the claim may be outdated, or from another configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
-    if (this.#finishing !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
+    if (this.#gapFill !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
     if ((this.#claims ??= new Claims()).add(peer, ballot, this.#ctx.now)) this.#prepareNext(undefined);
   }
 
@@ -403,7 +400,8 @@ export class Leadership {
 
   // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  onTick(): void {
+  /** Returns the memory that it keeps for expired proposals while it waits for space. Above `spareBytes`, it gives up instead. */
+  onTick(spareBytes: number): number {
     const { now, options } = this.#ctx;
     dropDone(this.#waiting);
     for (const acceptor of this.#claims?.onTick(this.#ctx) ?? []) this.#prepareNext(acceptor);
@@ -416,17 +414,18 @@ export class Leadership {
     // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the log up.
     if (this.#flights.stuckMs >= patienceMs && isReachable(this.#ctx.quorum, 2, this.#full.positions)) {
       this.#lostBecause = this.#rejected !== 0 ? 'acceptors refused its ballot' : 'no phase-2 quorum answered';
-      return;
+      return 0;
     }
-    if (this.#flights.stuckMs >= patienceMs && !this.#flights.mayWait()) {
+    const abandonedBytes = this.#flights.stuckMs >= patienceMs ? this.#flights.abandonedBytes : 0;
+    if (abandonedBytes > spareBytes) {
       this.#lostBecause = 'too many expired proposals wait for space in the journals';
-      return;
+      return 0;
     }
-    this.#flights.countExpired(this.#log);
     for (const flight of this.#flights.dueAgain(resendMs)) this.#resend(flight);
     // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
     if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();
-    if (this.#finishing !== undefined && now - this.#finishing.since >= 2 * options.timeoutMs) this.#endFinishing();
+    if (this.#gapFill !== undefined && now - this.#gapFill.since >= 2 * options.timeoutMs) this.#endGapFill();
+    return abandonedBytes;
   }
 
   tellWatermark(): void {
@@ -488,14 +487,14 @@ export class Leadership {
    */
   finish(from: number, to: number): void {
     this.#wantedBelow = to;
-    if (this.#finishing !== undefined) return;
+    if (this.#gapFill !== undefined) return;
     const end = Math.min(to, this.watermark, from + FINISH_SLOTS);
-    if (from < end) this.#beginFinishing(from, end);
-    else if (to > this.next) this.#beginFinishing(Math.max(from, this.next), to);
+    if (from < end) this.#beginGapFill(from, end);
+    else if (to > this.next) this.#beginGapFill(Math.max(from, this.next), to);
   }
 
-  #beginFinishing(from: number, to: number): void {
-    this.#finishing = new LeaderFinishing(this.#ctx, this.#log, this.ballot, from, to);
+  #beginGapFill(from: number, to: number): void {
+    this.#gapFill = new LeaderGapFill(this.#ctx, this.#log, this.ballot, from, to);
     sendTo(this.#ctx, undefined, this.#prepare({ from, to }));
   }
 
@@ -508,9 +507,9 @@ export class Leadership {
   }
 
   /** The slots could not be finished in time. */
-  #endFinishing(): void {
-    this.#finishing?.onTimeout();
-    this.#finishing = undefined;
+  #endGapFill(): void {
+    this.#gapFill?.onTimeout();
+    this.#gapFill = undefined;
     // Acceptors that promised a higher ballot never answer at this one. A new ballot is needed, if a quorum is there to promise it.
     const { quorum, down } = this.#ctx;
     if (this.#rejected !== 0 && quorum.isPhase1(((1 << quorum.size) - 1) & ~down))
@@ -535,5 +534,35 @@ export class Leadership {
     hold(!hasOwn || this.#admission !== undefined, 'R12', 'values were sent without a session table');
     for (const waitsFor of this.#waiting.keys())
       hold(waitsFor >= this.watermark, 'R12', 'a retry waits for a chosen slot');
+  }
+}
+
+/** The acceptors that have told a leader that they have no space for new slots. */
+class FullAcceptors {
+  /** As a set of bits. */
+  positions = 0;
+  /** The last reason that one gave. */
+  reason: 'space' | 'logs' = 'space';
+  /** When each last said so, by position. */
+  readonly #saidAt: number[] = [];
+
+  add(acceptor: number, reason: 'space' | 'logs', now: number): void {
+    this.positions |= 1 << acceptor;
+    this.reason = reason;
+    this.#saidAt[acceptor] = now;
+  }
+
+  remove(acceptor: number): void {
+    this.positions &= ~(1 << acceptor);
+  }
+
+  /**
+   * A full acceptor says so each time that a batch is sent again. One that has not since `time` is cut off or has promised a higher
+   * ballot, and a leader that waited for its space would keep the log for ever.
+   */
+  forgetUpTo(time: number): void {
+    this.#saidAt.forEach((saidAt, acceptor) => {
+      if (saidAt <= time) this.remove(acceptor);
+    });
   }
 }

@@ -1,0 +1,305 @@
+/**
+ * Streams of proposals: many in a message, pipelined, all of one session. The answers of a turn leave together, as ranges. A message keeps
+ * its permit until all its proposals are answered, and a client that does not read its answers is not read from (R14).
+ */
+import { copyOf } from '../../shared/base/bytes.ts';
+import { SynodError, shortened } from '../../shared/base/errors.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
+import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
+import { encodeEntry } from '../../shared/machine/entry.ts';
+import { sameBallot } from '../../shared/paxos/ballot.ts';
+import type { Ballot } from '../../shared/paxos/ballot.ts';
+import type { Answer, Progress, Refused } from '../../shared/paxos/peers.ts';
+import type { Listener, Stream } from '../../shared/wire/calls.ts';
+import { readProposals, readProposeStreamHello } from '../../shared/wire/codec/client.ts';
+import type { ProposalsDemand } from '../../shared/wire/codec/client.ts';
+import { bytesOf, writeBallot } from '../../shared/wire/codec/fields.ts';
+import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
+import { writeProgress } from '../../shared/wire/codec/progress.ts';
+import type {
+  Progress as WireProgress,
+  Proposals,
+  ProposalsChosen,
+  ProposalsRefused,
+} from '../../shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeNumber } from '../../shared/wire/status.ts';
+import type { ProposerNode } from './node.ts';
+import { audit, checkProposing, leaderElsewhere, Propose } from './propose.ts';
+import type { ProposePorts } from './propose.ts';
+
+/** Proposals of one stream that wait for an answer. A correct client stays within the session window. */
+const UNANSWERED_MAX = 4 * LIMITS.sessionWindow;
+/** Lists of proposals in one message, which is handled in one step. Thousands would keep a leader from its heartbeats. */
+const LISTS_MAX = 256;
+/** If more bytes wait for a client, it gets answers, but no progress. */
+const PROGRESS_BYTES_MAX = 1024 * 1024;
+
+interface Answered {
+  readonly sequence: number;
+  readonly answer: Answer;
+}
+
+interface Session {
+  readonly log: string;
+  readonly client: string;
+  readonly session: number;
+}
+
+type State =
+  | { readonly kind: 'new' }
+  /** Proposals that arrive before the session is open wait for it; without a session, the stream has closed. */
+  | { readonly kind: 'opening'; readonly held: ((session: Session | undefined) => void)[] }
+  | ({ readonly kind: 'open' } & Session)
+  | { readonly kind: 'closed' };
+
+export class ProposeStream implements Listener<ProposeStreamRequest> {
+  readonly #node: ProposerNode;
+  readonly #ports: ProposePorts;
+  readonly #stream: Stream<ProposeStreamResponse>;
+  #state: State = { kind: 'new' };
+  /** Of this turn. */
+  #answers: Answered[] = [];
+  #progress: WireProgress[] = [];
+  /** The client has been told that some progress is missing. */
+  #saysUntold = false;
+  #unanswered = 0;
+  #hasEnded = false;
+
+  constructor(node: ProposerNode, ports: ProposePorts, stream: Stream<ProposeStreamResponse>) {
+    this.#node = node;
+    this.#ports = ports;
+    this.#stream = stream;
+    stream.onDrain = () => {
+      stream.resume();
+    };
+    // Proposals in flight continue. This stream no longer reports them, but the client can retry them under the same ids.
+    stream.onCancelled(() => {
+      this.#enter({ kind: 'closed' });
+    });
+  }
+
+  onMessage(message: ProposeStreamRequest): Promise<void> | undefined {
+    if (this.#state.kind === 'closed') return undefined;
+    if (message.proposals.length > LISTS_MAX)
+      throw new SynodError(
+        'INVALID_ARGUMENT',
+        `a message has ${message.proposals.length} lists of proposals, and the limit is ${LISTS_MAX}; put consecutive values into one list, or send more messages`,
+        'unknown',
+      );
+    if (this.#state.kind === 'new') this.#greet(message);
+    else if (message.hello !== undefined)
+      throw new SynodError('INVALID_ARGUMENT', 'a stream of proposals has one hello, in its first message', 'unknown');
+    const demands = message.proposals.flatMap((proposals) => this.#take(proposals) ?? []);
+    if (demands.length === 0) return undefined;
+    return new Promise((resolve) => {
+      const propose = (session: Session | undefined): void => {
+        if (session === undefined) resolve();
+        else this.#propose(session, demands, resolve);
+      };
+      if (this.#state.kind === 'opening') this.#state.held.push(propose);
+      else propose(this.#state.kind === 'open' ? this.#state : undefined);
+    });
+  }
+
+  onEnd(): void {
+    this.#hasEnded = true;
+    this.#endIfAnswered();
+  }
+
+  #greet(message: ProposeStreamRequest): void {
+    if (message.hello === undefined)
+      throw new SynodError('INVALID_ARGUMENT', 'the first message of a stream of proposals needs a hello');
+    const { expected, newId, timeoutMs } = this.#ports;
+    const hello = readProposeStreamHello(message.hello);
+    checkProposing(hello.header, expected, this.#stream);
+    // A copy: a view would keep its whole message.
+    const key =
+      hello.client === undefined
+        ? bytesOf(newId() + newId(), CLIENT_KEY_BYTES, 'client')
+        : copyOf(message.hello.client);
+    const { log, client = clientIdOf(key), session } = hello;
+    if (session !== undefined) return this.#welcome({ log, client, session }, key);
+    this.#state = { kind: 'opening', held: [] };
+    new Propose(this.#node, this.#ports).open(log, client, this.#stream, timeoutMs, 'multi').then(
+      (opened) => {
+        if (this.#state.kind === 'opening') this.#welcome({ log, client, session: opened }, key);
+      },
+      (error: unknown) => {
+        this.#stream.fail(error);
+      },
+    );
+  }
+
+  /** `key`: what the caller must send to continue the session. */
+  #welcome(open: Session, key: Uint8Array): void {
+    const leader = this.#ports.leaderOf(open.log);
+    const leaderAddress = leaderElsewhere(leader, this.#ports);
+    this.#send({
+      welcome: { client: key, session: open.session, window: LIMITS.sessionWindow, leader, leaderAddress },
+    });
+    this.#enter({ kind: 'open', ...open });
+    this.#endIfAnswered();
+  }
+
+  #enter(state: State): void {
+    const held = this.#state.kind === 'opening' ? this.#state.held : [];
+    this.#state = state;
+    for (const propose of held) propose(state.kind === 'open' ? state : undefined);
+  }
+
+  /** Undefined if the proposals are refused. */
+  #take(proposals: Proposals): ProposalsDemand | undefined {
+    const { payloads, firstSequence, retry } = proposals;
+    const count = payloads.length;
+    if (count === 0) throw new SynodError('INVALID_ARGUMENT', 'a message of proposals has none', 'unknown');
+    try {
+      const demand = readProposals(proposals);
+      if (this.#unanswered + count > UNANSWERED_MAX)
+        throw new SynodError(
+          'RESOURCE_EXHAUSTED',
+          `${this.#unanswered} proposals of this stream wait for their answers, and its limit is ${UNANSWERED_MAX}; wait for answers`,
+        );
+      this.#unanswered += count;
+      return demand;
+    } catch (error) {
+      // A refusal needs sequence numbers; without them the stream ends.
+      if (!(error instanceof SynodError) || firstSequence < 1) throw error;
+      // R15: an earlier attempt may have taken effect.
+      const outcome = retry ? 'unknown' : error.outcome;
+      const answer = {
+        kind: 'refused',
+        code: error.code,
+        message: shortened(error.message),
+        outcome,
+        leader: undefined,
+      } as const;
+      this.#send({ refused: [{ ...refusedOf(firstSequence, answer, this.#ports.addressOf), count }] });
+      return undefined;
+    }
+  }
+
+  #propose({ log, client, session }: Session, demands: readonly ProposalsDemand[], onAnswered: () => void): void {
+    const { timeoutMs } = this.#ports;
+    const origin = this.#stream;
+    let left = 0;
+    for (const { payloads, firstSequence, acknowledged, retry, progress } of demands)
+      for (const [at, payload] of payloads.entries()) {
+        const sequence = firstSequence + at;
+        const entry = encodeEntry({ kind: 'command', client, session, sequence, acknowledged, payload });
+        const onProgress = progress ? this.#onProgress.bind(this, sequence) : undefined;
+        audit(this.#ports, log, origin);
+        left++;
+        this.#node.intake.submit({ log, entry, protocol: 'multi', retry, timeoutMs, onProgress, origin }, (answer) => {
+          this.#flushLater();
+          this.#answers.push({ sequence, answer });
+          this.#unanswered--;
+          if (--left === 0) onAnswered();
+        });
+      }
+  }
+
+  #onProgress(sequence: number, progress: Progress): void {
+    const { acceptorAt } = this.#ports;
+    const isBehind = this.#stream.unsentBytes > PROGRESS_BYTES_MAX;
+    if (isBehind && this.#saysUntold) return;
+    this.#saysUntold ||= isBehind;
+    this.#flushLater();
+    this.#progress.push(
+      isBehind ? writeProgress({ kind: 'untold' }, acceptorAt) : writeProgress(progress, acceptorAt, sequence),
+    );
+  }
+
+  #flushLater(): void {
+    if (this.#answers.length === 0 && this.#progress.length === 0) this.#node.afterTurn(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    if (this.#state.kind !== 'closed')
+      this.#send({ ...rangesOf(this.#answers, this.#ports.addressOf), progress: this.#progress });
+    this.#answers = [];
+    this.#progress = [];
+    this.#endIfAnswered();
+  };
+
+  #send(parts: Partial<ProposeStreamResponse>): void {
+    if (!this.#stream.send({ welcome: undefined, chosen: [], refused: [], progress: [], ...parts }))
+      this.#stream.pause();
+  }
+
+  #endIfAnswered(): void {
+    const { kind } = this.#state;
+    if (!this.#hasEnded || this.#unanswered > 0 || this.#answers.length > 0 || kind === 'opening' || kind === 'closed')
+      return;
+    this.#state = { kind: 'closed' };
+    this.#stream.end();
+  }
+}
+
+/** Joins neighbouring answers of the same kind to ranges. */
+function rangesOf(
+  answers: readonly Answered[],
+  addressOf: (proposer: number) => string | undefined,
+): { chosen: ProposalsChosen[]; refused: ProposalsRefused[] } {
+  const chosen: ProposalsChosen[] = [];
+  const refused: ProposalsRefused[] = [];
+  let run: { ballot: Ballot | undefined; message: ProposalsChosen } | undefined;
+  let refusal: { answer: Refused; message: ProposalsRefused } | undefined;
+  for (const { sequence, answer } of answers) {
+    if (answer.kind === 'chosen') {
+      const { slot, ballot, leader } = answer;
+      const message = run?.message;
+      if (
+        run !== undefined &&
+        message !== undefined &&
+        message.firstSequence + message.count === sequence &&
+        message.firstSlot + message.count === slot &&
+        message.leader === leader &&
+        isSame(run.ballot, ballot)
+      ) {
+        message.count++;
+        continue;
+      }
+      const wire = ballot === undefined ? undefined : writeBallot(ballot);
+      run = { ballot, message: { firstSequence: sequence, count: 1, firstSlot: slot, ballot: wire, leader } };
+      chosen.push(run.message);
+    } else if (refusal !== undefined && continues(refusal, sequence, answer)) refusal.message.count++;
+    else {
+      refusal = { answer, message: refusedOf(sequence, answer, addressOf) };
+      refused.push(refusal.message);
+    }
+  }
+  return { chosen, refused };
+}
+
+function isSame(a: Ballot | undefined, b: Ballot | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return sameBallot(a, b);
+}
+
+function continues(last: { answer: Refused; message: ProposalsRefused }, sequence: number, answer: Refused): boolean {
+  const { code, message, outcome, leader } = last.answer;
+  return (
+    last.message.firstSequence + last.message.count === sequence &&
+    code === answer.code &&
+    message === answer.message &&
+    outcome === answer.outcome &&
+    leader === answer.leader
+  );
+}
+
+function refusedOf(
+  firstSequence: number,
+  answer: Refused,
+  addressOf: (proposer: number) => string | undefined,
+): ProposalsRefused {
+  const { code, message, outcome, leader } = answer;
+  return {
+    firstSequence,
+    count: 1,
+    code: codeNumber(code),
+    message,
+    outcome: OUTCOMES.indexOf(outcome) as ProposalsRefused['outcome'],
+    leader: (leader === undefined ? undefined : addressOf(leader)) ?? '',
+  };
+}

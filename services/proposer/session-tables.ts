@@ -1,0 +1,175 @@
+/** Gets the session table of a log from learners (R12), in bounded memory (R14). */
+import { createHash } from 'node:crypto';
+import type { Budget, Permit } from '../../shared/base/budget.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import type { Log } from '../../shared/base/log.ts';
+import type { Scheduler } from '../../shared/base/scheduler.ts';
+import { Sessions } from '../../shared/machine/sessions.ts';
+import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
+import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { createAdmission } from './admission.ts';
+
+/** Every load has a permit for so many bytes. Only larger tables need one of their own, so they never keep the small ones out. */
+export const SMALL_TABLE_BYTES = 256 * 1024;
+/** How long a learner may take to apply the slot and send the table. Milliseconds. */
+export const LOAD_MS = 2_000;
+/** A large table takes longer, and each attempt costs the learners the same work: the time doubles up to this. Milliseconds. */
+const LOAD_MS_MAX = 8 * LOAD_MS;
+/** Logs whose failed loads are remembered. */
+const FAILED_MAX = 1_000;
+
+export interface Table {
+  /** It covers all slots below. */
+  readonly next: number;
+  readonly bytes: Uint8Array;
+}
+
+export interface TableRequest {
+  readonly log: string;
+  /** The learner must have applied all slots below. */
+  readonly slot: number;
+  readonly timeoutMs: number;
+  readonly abort: AbortController;
+  /** For each learner that is asked. */
+  readonly newReader: (learner: number) => TableReader;
+}
+
+export interface TablePorts {
+  readonly clock: Pick<Clock, 'now'>;
+  readonly log: Log;
+  readonly scheduler: Scheduler;
+  /** For the loads under way, and for the large tables among them. */
+  readonly loads: Budget;
+  readonly largeTables: Budget;
+  readonly post: (event: ProposerEvent) => void;
+  /** The table from any learner; `ended` if the log was ended. */
+  readonly fetch: (request: TableRequest) => Promise<Table | 'ended'>;
+}
+
+export class SessionTables {
+  readonly #ports: TablePorts;
+  readonly #loads = new Map<string, { readonly slot: number; readonly abort: AbortController }>();
+  /** The next attempt of each log whose last one failed. */
+  readonly #failed = new Map<string, { readonly timeoutMs: number; readonly notBefore: number }>();
+
+  constructor(ports: TablePorts) {
+    this.#ports = ports;
+  }
+
+  /** Posts the table of a log once a learner has applied all slots below `slot`. The machine asks again while it needs the table. */
+  load(log: string, slot: number): void {
+    const { post, clock, loads } = this.#ports;
+    // A new log has no slots below 0: its session table is empty.
+    if (slot === 0) return post({ kind: 'sessions', log, next: 0, admission: createAdmission(new Sessions()) });
+    const running = this.#loads.get(log);
+    if (running?.slot === slot || clock.now() < (this.#failed.get(log)?.notBefore ?? -Infinity)) return;
+    running?.abort.abort();
+    const load = { slot, abort: new AbortController() };
+    this.#loads.set(log, load);
+    loads.take(log, SMALL_TABLE_BYTES, (permit) => {
+      if (this.#loads.get(log) !== load) return permit.release();
+      void this.#load(log, slot, load.abort).finally(() => {
+        if (this.#loads.get(log) === load) this.#loads.delete(log);
+        permit.release();
+      });
+    });
+  }
+
+  close(): void {
+    for (const { abort } of this.#loads.values()) abort.abort();
+    this.#loads.clear();
+  }
+
+  async #load(log: string, slot: number, abort: AbortController): Promise<void> {
+    const { post, fetch, scheduler, largeTables } = this.#ports;
+    const timeoutMs = this.#failed.get(log)?.timeoutMs ?? LOAD_MS;
+    const readers: TableReader[] = [];
+    const newReader = (learner: number): TableReader => {
+      const reader = new TableReader(largeTables, learner);
+      readers.push(reader);
+      return reader;
+    };
+    try {
+      const table = await fetch({ log, slot, timeoutMs, abort, newReader });
+      this.#failed.delete(log);
+      if (table === 'ended') return post({ kind: 'log-ended', log });
+      // A table near the limits takes seconds to read.
+      const sessions = await scheduler.run('member', log, Sessions.importInSteps(table.bytes));
+      if (sessions.next !== table.next)
+        throw new SynodError('DATA_LOSS', `it is at slot ${sessions.next}, and not at ${table.next} as said`);
+      post({ kind: 'sessions', log, next: table.next, admission: createAdmission(sessions) });
+    } catch (error) {
+      this.#onFailed(log, timeoutMs, error instanceof SynodError ? error.code : undefined);
+      this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the session table of a log');
+    } finally {
+      for (const reader of readers) reader.close();
+    }
+  }
+
+  #onFailed(log: string, timeoutMs: number, code: SynodError['code'] | undefined): void {
+    if (this.#failed.size >= FAILED_MAX) this.#failed.clear();
+    this.#failed.set(log, {
+      timeoutMs: code === 'DEADLINE_EXCEEDED' ? Math.min(LOAD_MS_MAX, 2 * timeoutMs) : timeoutMs,
+      // A refusal comes at once, and the machine asks several times a second.
+      notBefore: code === 'RESOURCE_EXHAUSTED' ? this.#ports.clock.now() + LOAD_MS : -Infinity,
+    });
+  }
+}
+
+/** One table from one learner. Close it in any case, once the table is no longer used. */
+export class TableReader {
+  readonly #memory: Budget;
+  readonly #learner: string;
+  readonly #hash = createHash('sha256');
+  #table: Table | undefined;
+  #filled = 0;
+  #permit: Permit | undefined;
+  #isWhole = false;
+  #isClosed = false;
+
+  constructor(memory: Budget, learner: number) {
+    this.#memory = memory;
+    this.#learner = `learner ${learner}`;
+  }
+
+  /** Throws RESOURCE_EXHAUSTED if there is no memory for the table now, and DATA_LOSS if it is not as its learner says. */
+  add(message: SessionsResponse): void {
+    if (this.#isClosed) return;
+    const { bytes } = (this.#table ??= this.#begin(message));
+    const { chunk, sum } = message;
+    if (this.#isWhole || this.#filled + chunk.length > bytes.length)
+      throw this.#fault(`goes on after the ${bytes.length} bytes that it was to have`);
+    bytes.set(chunk, this.#filled);
+    this.#filled += chunk.length;
+    this.#hash.update(chunk);
+    if (sum.length === 0) return;
+    if (this.#filled < bytes.length || !this.#hash.digest().equals(sum)) throw this.#fault('was damaged in transit');
+    this.#isWhole = true;
+  }
+
+  /** Throws DATA_LOSS if not all of it has come. */
+  table(): Table {
+    if (this.#table === undefined || !this.#isWhole) throw this.#fault('broke off');
+    return this.#table;
+  }
+
+  close(): void {
+    this.#permit?.release();
+    this.#isClosed = true;
+    this.#table = undefined;
+  }
+
+  #begin({ applied, bytes }: SessionsResponse): Table {
+    if (bytes > SMALL_TABLE_BYTES && (this.#permit = this.#memory.tryTake(bytes)) === undefined)
+      throw new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `the session table from ${this.#learner} has ${bytes} bytes, and other tables hold ${this.#memory.used} of ${this.#memory.max} (memory). It will be asked for again`,
+      );
+    return { next: applied, bytes: new Uint8Array(bytes) };
+  }
+
+  #fault(what: string): SynodError {
+    return new SynodError('DATA_LOSS', `the session table from ${this.#learner} ${what}`);
+  }
+}

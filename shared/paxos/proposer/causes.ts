@@ -1,0 +1,59 @@
+/** Why a proposer refuses a proposal or a move. The role puts a cause into words (`ProposerOptions.explain`). */
+import type { Refused } from '../peers.ts';
+
+/** What a proposal waited for when its time ended. */
+export type Wait =
+  | 'decree-quorum'
+  | 'decree-value'
+  | 'session-table'
+  | 'votes'
+  | 'pipeline'
+  | 'promises'
+  | 'leader-answer'
+  | 'leader-unreachable'
+  | 'election';
+
+export type Cause =
+  /** `sawFullDisk`: an acceptor refused something for lack of space meanwhile. */
+  | { readonly kind: 'late'; readonly ms: number; readonly wait: Wait; readonly sawFullDisk: boolean }
+  | { readonly kind: 'log-stopped'; readonly why: string }
+  | {
+      readonly kind:
+        | 'draining'
+        | 'log-ended'
+        | 'too-many-logs'
+        | 'no-space'
+        | 'not-a-decree'
+        | 'decree-unreadable'
+        | 'no-successor'
+        | 'lost-before-move';
+    }
+  | {
+      readonly kind:
+        | 'decree-in-led-log'
+        | 'led-elsewhere'
+        | 'move-to-unreachable'
+        | 'move-at-follower'
+        | 'move-in-progress'
+        | 'move-late';
+      readonly proposer: number;
+    };
+
+export const CODE_OF: Readonly<Record<Cause['kind'], Refused['code']>> = {
+  late: 'DEADLINE_EXCEEDED',
+  draining: 'UNAVAILABLE',
+  'log-stopped': 'FAILED_PRECONDITION',
+  'log-ended': 'NOT_FOUND',
+  'too-many-logs': 'RESOURCE_EXHAUSTED',
+  'no-space': 'RESOURCE_EXHAUSTED',
+  'led-elsewhere': 'UNAVAILABLE',
+  'not-a-decree': 'FAILED_PRECONDITION',
+  'decree-in-led-log': 'FAILED_PRECONDITION',
+  'decree-unreadable': 'UNAVAILABLE',
+  'move-to-unreachable': 'FAILED_PRECONDITION',
+  'move-at-follower': 'FAILED_PRECONDITION',
+  'move-in-progress': 'FAILED_PRECONDITION',
+  'move-late': 'UNAVAILABLE',
+  'no-successor': 'FAILED_PRECONDITION',
+  'lost-before-move': 'ABORTED',
+};

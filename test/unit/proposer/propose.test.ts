@@ -1,0 +1,163 @@
+/** Goal: calls, streams and the proposer's own sessions give each proposal its answer. Method: the handlers, before a machine that the test plays. */
+import { expect, jest, test } from '@jest/globals';
+import { ProposeStream } from '../../../services/proposer/propose-stream.ts';
+import { Propose } from '../../../services/proposer/propose.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
+import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { Intake } from '../../../services/proposer/intake.ts';
+import type { Origin } from '../../../services/proposer/intake.ts';
+import { OwnSessions } from '../../../services/proposer/own-sessions.ts';
+import { decodeEntry } from '../../../shared/machine/entry.ts';
+import type { Answer } from '../../../shared/paxos/peers.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type {
+  ProposeStreamRequest,
+  ProposeStreamResponse,
+} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { MemoryStream } from '../../support/calls.ts';
+
+const CLIENT = 'ab'.repeat(16);
+const CHOSEN = { kind: 'chosen', slot: 0, ballot: undefined, entry: undefined, leader: 1 } as const;
+const FULL: Answer = { kind: 'refused', code: 'RESOURCE_EXHAUSTED', message: '', outcome: 'none', leader: undefined };
+const from = (source: string): Origin => ({ source, isCancelled: false });
+
+/** `callers`: the payload of each proposal that the machine got. */
+function rig(): { readonly intake: Intake; readonly callers: unknown[] } {
+  const callers: unknown[] = [];
+  const intake = new Intake({
+    clock: new ManualClock(),
+    post: (event) => {
+      const entry = event.kind === 'propose' ? decodeEntry(event.entry) : undefined;
+      callers.push(entry?.kind === 'command' ? Buffer.from(entry.payload).toString() : 'opening');
+    },
+    stoppedBecause: () => undefined,
+    proposalsMax: LIMITS.inFlightMax,
+  });
+  return { intake, callers };
+}
+
+test('callers are served round robin with the numbers of that session, and the time of each runs out by itself', async () => {
+  const { intake, callers } = rig();
+  const clock = new ManualClock();
+  const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1 });
+  const propose = (caller: string, ms: number): Promise<unknown> =>
+    sessions.propose('a', Buffer.from(caller), ms, undefined, 'fast', from(caller));
+  for (let i = 0; i < LIMITS.sessionWindow + 100; i++) void propose('greedy', 1_000);
+  intake.settle(1, CHOSEN);
+  void propose('modest', 1_000);
+  const hasty = propose('hasty', 0);
+  sessions.tick();
+  // The control: the others wait on.
+  expect(sessions.waiting).toBe(101);
+  expect(await hasty).toMatchObject({ answer: { code: 'DEADLINE_EXCEEDED', outcome: 'none' } });
+  for (const token of [2, 3, 4]) intake.settle(token, CHOSEN);
+  expect(callers.slice(-3)).toEqual(['greedy', 'modest', 'greedy']);
+});
+
+test.each(['FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const)(
+  'that session ends with %s also if the outcome is unknown: the caller is told, and only those who wait move on',
+  async (code) => {
+    const { intake, callers } = rig();
+    const clock = new ManualClock();
+    const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1 });
+    const propose = (caller: string): Promise<unknown> =>
+      sessions.propose('a', Buffer.from(caller), 1_000, undefined, 'fast', from(caller));
+    const over: Answer = { ...FULL, code, outcome: 'unknown' };
+    const first = propose('sent');
+    intake.settle(1, CHOSEN);
+    for (let i = 1; i < LIMITS.sessionWindow; i++) void propose('sent');
+    const waiting = propose('waiting');
+    const before = callers.length;
+    intake.settle(2, over);
+    intake.settle(before + 1, { ...CHOSEN, slot: 7 });
+    // A late refusal in the old session does not end the new one.
+    intake.settle(3, over);
+    const later = propose('later');
+    expect(callers.slice(before)).toEqual(['opening', 'waiting', 'later']);
+    for (const token of [before + 2, before + 3]) intake.settle(token, CHOSEN);
+    expect([await first, await waiting, await later]).toMatchObject([
+      { answer: over, session: 0 },
+      { answer: CHOSEN, session: 7, sequence: 1 },
+      { answer: CHOSEN, session: 7, sequence: 2 },
+    ]);
+  },
+);
+
+test.each([
+  [RETENTION_LOG, 2],
+  [STORES_LOG, 2],
+  [machineLog('counters'), 0],
+])('of a call and a stream that propose to %s, %i leave an audit line', (log, count) => {
+  const lines: object[] = [];
+  const expected = { cluster: 'test', configuration: 'ab'.repeat(8) };
+  const header = writeHeader({ ...expected, role: 'learner', id: 3, incarnation: 'cd'.repeat(8) });
+  const ports = {
+    expected,
+    leaderOf: () => undefined,
+    log: { info: (line: object) => lines.push(line) },
+  };
+  const node = { intake: rig().intake, ownSessions: { propose: () => new Promise(() => undefined) } } as never;
+  const call = new MemoryStream<unknown, unknown>({ source: 'learner', peer: 'there', timeoutMs: 1_000 });
+  const payload = Uint8Array.of(1);
+  const request = { ...ProposeRequest.decode(new Uint8Array(0)), header, log, payload };
+  void new Propose(node, ports as never).propose(request, call);
+  call
+    .open((stream) => new ProposeStream(node, ports as never, stream))
+    .write({
+      hello: { header, log, protocol: 0, client: new Uint8Array(32), session: 0 },
+      proposals: [{ firstSequence: 1, acknowledged: 0, payloads: [payload] }],
+    });
+  expect(lines).toMatchObject(Array.from({ length: count }, () => ({ audit: true, log, peer: 'there' })));
+});
+
+function streamRig() {
+  const { intake, callers } = rig();
+  const afterTurn: (() => void)[] = [];
+  const node = { intake, afterTurn: (callback: () => void) => afterTurn.push(callback) };
+  const ports = { expected: {}, leaderOf: () => undefined, newId: () => CLIENT, timeoutMs: 1_000 };
+  const wire = new MemoryStream<ProposeStreamResponse, ProposeStreamRequest>();
+  const stream = new ProposeStream(node as never, ports as never, wire);
+  const payloads = ['one', 'two'].map((text) => Buffer.from(text));
+  const released = jest.fn();
+  void stream
+    .onMessage({
+      hello: { header: undefined, log: 'a', protocol: 0, client: new Uint8Array(0), session: undefined },
+      proposals: [{ firstSequence: 1, acknowledged: 0, payloads, retry: false, progress: false }],
+    })
+    ?.then(released);
+  const choose = async (token: number): Promise<void> => {
+    intake.settle(token, { ...CHOSEN, slot: token });
+    for (const callback of afterTurn.splice(0)) callback();
+    await new Promise(setImmediate);
+  };
+  return { callers, wire, stream, released, choose };
+}
+
+test('a message of a stream keeps its permit while it waits for the session, and until its last answer', async () => {
+  const { callers, wire, stream, released, choose } = streamRig();
+  stream.onEnd();
+  await choose(1);
+  await choose(2);
+  expect([callers, released.mock.calls.length, wire.ending]).toEqual([['opening', 'one', 'two'], 0, undefined]);
+  await choose(3);
+  expect([released.mock.calls.length, wire.ending]).toEqual([1, 'ended']);
+  expect(wire.received.flatMap(({ chosen }) => chosen.map(({ firstSlot }) => firstSlot))).toEqual([2, 3]);
+});
+
+test('what waits for the session of a stream whose client has left is released, and never proposed', async () => {
+  const { callers, wire, released, choose } = streamRig();
+  wire.cancel();
+  await choose(1);
+  expect([callers, released.mock.calls.length]).toEqual([['opening'], 1]);
+});
+
+test('a stream is not read while its client does not read', async () => {
+  const { wire, choose } = streamRig();
+  wire.isReading = false;
+  await choose(1);
+  expect(wire.isPaused).toBe(true);
+  wire.onDrain?.();
+  expect(wire.isPaused).toBe(false);
+});
