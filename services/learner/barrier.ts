@@ -8,12 +8,12 @@ import type { Clock } from '../../shared/base/clock.ts';
 import { endedError } from '../../shared/replica/damage.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import type { StoppedLogs } from './stopped.ts';
-import type { Tips } from './read-index.ts';
+import type { ReadIndex } from './read-index.ts';
 import type { Waiting } from './waiting.ts';
 
 export interface BarrierPorts {
   readonly store: LearnerStore;
-  readonly tips: Tips;
+  readonly readIndex: ReadIndex;
   readonly waiting: Waiting;
   readonly stopped: StoppedLogs;
   readonly clock: Clock;
@@ -44,8 +44,8 @@ export class Barrier {
    * ended.
    */
   end(log: string, timeoutMs: number): Promise<number> {
-    const { waiting, tips } = this.#ports;
-    return waiting.within(log, async () => endAbove(log, await tips.ask(log, beforeDeadline(timeoutMs))));
+    const { waiting, readIndex } = this.#ports;
+    return waiting.within(log, async () => endAbove(log, await readIndex.ask(log, beforeDeadline(timeoutMs))));
   }
 
   /**
@@ -53,12 +53,12 @@ export class Barrier {
    * DEADLINE_EXCEEDED or FAILED_PRECONDITION (a stopped log) when the slots are not applied.
    */
   linearizable(log: string, to: number, timeoutMs: number, waiter: WaiterKind = 'reader'): Promise<number> {
-    const { tips, clock } = this.#ports;
+    const { readIndex, clock } = this.#ports;
     return this.#within(log, waiter, async () => {
       const until = clock.now() + beforeDeadline(timeoutMs);
       for (;;) {
         const changes = this.#changes;
-        const end = endAbove(log, await tips.ask(log, Math.max(1, until - clock.now())));
+        const end = endAbove(log, await readIndex.ask(log, Math.max(1, until - clock.now())));
         if (changes !== this.#changes) continue;
         try {
           await this.#applied(log, Math.min(end, to), until, true, waiter);

@@ -2,7 +2,7 @@
  * A learner without sockets: it counts votes, applies what is chosen in the order of the slots, compares its state with other
  * learners, and copies from them what acceptors no longer have. The service connects it by gRPC, the simulator by its network.
  */
-import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../shared/machine/machines.ts';
+import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { Learner } from '../../shared/paxos/learner.ts';
 import type { LearnerOptions } from '../../shared/paxos/learner-options.ts';
 import { idsOf, quorumOf } from '../../shared/membership/configuration.ts';
@@ -12,31 +12,35 @@ import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
+import type { Scheduler } from '../../shared/base/scheduler.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { Hash } from '../../shared/replica/digest.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
-import type { Stopped } from '../../shared/replica/types.ts';
+import type { ReplicaEvent, Stopped } from '../../shared/replica/types.ts';
 import type { FromLearner } from '../../shared/wire/codec/learner.ts';
 import { everyMs } from '../../shared/base/every.ts';
 import type { LearnerTrace } from './trace.ts';
 import { Acceptors } from './acceptors.ts';
 import { Agreement } from './compare/agreement.ts';
 import { Applier } from './apply/applier.ts';
+import { Backlog } from './apply/backlog.ts';
+import { DiskCheck, Saving } from './apply/disk.ts';
 import { Barrier } from './barrier.ts';
 import { Comparison } from './compare/comparison.ts';
 import type { Comparisons } from './compare/comparison.ts';
 import { CopySource } from './copy/source.ts';
-import { COPY_LIMITS, Copying, SWEPT_ROWS } from './copy/copying.ts';
+import { COPY_LIMITS, Copying } from './copy/copying.ts';
 import type { CopyLimits, Outcome } from './copy/copying.ts';
 import type { Copy, CopyQuestion } from './copy/parts.ts';
+import { MissingLogs } from './copy/missing.ts';
 import { Floors } from './apply/floors.ts';
 import { EndedLogs } from './trim/ended.ts';
 import { HeldReports } from './trim/held.ts';
-import { Keeping } from './trim/retention.ts';
+import { Retention } from './trim/retention.ts';
 import { ReplicatedLogs } from './replicated-log.ts';
 import type { Proposers } from './replicated-log.ts';
 import { StoppedLogs } from './stopped.ts';
-import { Tips } from './read-index.ts';
+import { ReadIndex } from './read-index.ts';
 import { Waiting } from './waiting.ts';
 
 export interface LearnerNodeOptions {
@@ -53,7 +57,7 @@ export interface LearnerNodeOptions {
   readonly saveMs: number;
   /** `check.interval`: how often everything on disk is read to find damage. Milliseconds. */
   readonly checkMs: number;
-  /** `apply.queue.max`, bytes. */
+  /** Memory for values that wait to be applied or saved. Paused commands may have as much again. */
   readonly queueBytesMax: number;
   /** `compare.interval`, milliseconds. */
   readonly compareMs: number;
@@ -70,6 +74,7 @@ export interface LearnerNodePorts {
   readonly random: Random;
   readonly log: Log;
   readonly timing: Timing;
+  readonly scheduler: Scheduler;
   readonly proposers: Proposers;
   /** Draws the secret of a new session. */
   readonly newKey: () => Uint8Array;
@@ -86,7 +91,7 @@ export interface LearnerNodePorts {
   readonly knowsAllLogs?: () => boolean;
   readonly copy: (learner: number, question: CopyQuestion) => Copy;
   /** Asks a proposer to complete the slots [from, to) of a log. */
-  readonly finish: (log: string, from: number, to: number) => void;
+  readonly fillGap: (log: string, from: number, to: number) => void;
   /** Why chosen slots are not applied yet, for people. */
   readonly lateBecause: () => string;
   readonly note: (note: Note) => void;
@@ -95,20 +100,13 @@ export interface LearnerNodePorts {
   /** Default: no trace. */
   readonly trace?: LearnerTrace;
   /** See `ApplierOptions`. */
-  readonly onUnfinished?: (() => void) | undefined;
+  readonly onPaused?: (() => void) | undefined;
   /** The process must end. */
   readonly onFatal: (error: unknown) => void;
 }
 
-const SWEEP_MS = 100;
-const DROP_MS = 1_000;
-/** Acceptors name all their logs when a stream begins. After so many ticks of `DROP_MS`, they have done so. */
+/** Acceptors name all their logs when a stream begins. After so many ticks, they have done so. */
 const WHOLE_TICKS = 60;
-const CHECK_STEP_MS = 10;
-const TICK_MS = 20;
-const WANTED_MS = 50;
-const HELD_MS = 250;
-const SOURCE_MS = 1_000;
 
 export class LearnerNode {
   /** Called after every command of a state machine, before the next one. One listener. */
@@ -118,41 +116,35 @@ export class LearnerNode {
   readonly acceptors: Acceptors;
   readonly agreement: Agreement;
   readonly applier: Applier;
+  readonly backlog: Backlog;
   readonly barrier: Barrier;
   readonly comparison: Comparison;
   readonly copies: CopySource;
   readonly ended: EndedLogs;
   /** How stores and state machines reach consensus. */
   readonly logs: ReplicatedLogs;
+  readonly missing: MissingLogs;
+  readonly retention: Retention;
+  readonly saving: Saving;
   readonly stopped: StoppedLogs;
   readonly waiting: Waiting;
   #options: LearnerNodeOptions;
   readonly #limits: CopyLimits;
   readonly #ports: LearnerNodePorts;
   readonly #copying: Copying;
-  /** Logs of which other learners have given slots, or shall, that acceptors no longer hold: all below the one given here. */
-  readonly #copied = new Map<string, number>();
   /** Logs that were outvoted and copied since the start. One that differs again has a cause that no copy removes, and stays stopped. */
   readonly #settled = new Set<string>();
   readonly #floors: Floors;
   readonly #held: HeldReports;
-  readonly #keeping: Keeping;
-  readonly #tips: Tips;
+  readonly #readIndex: ReadIndex;
   #stops: (() => void)[] = [];
-  /** When the save under way began. */
-  #savingSince: number | undefined;
-  /** False from the removal of rows until the next save. */
-  #maySweep = true;
   /** Ticks in a row at which no log was known to lack anything. */
   #wholeTicks = 0;
-  /** Ends the check of the disk that is under way. */
-  #stopCheck: (() => void) | undefined;
-  /** Another check was asked for since that one began. It may have passed the log that has damage. */
-  #checksAgain = false;
+  readonly #check: DiskCheck;
 
   constructor(options: LearnerNodeOptions, ports: LearnerNodePorts) {
     const { id, quorum, store, newHash } = options;
-    const { clock, log } = ports;
+    const { clock, log, scheduler } = ports;
     this.#limits = { ...COPY_LIMITS, ...options.copies };
     const source = (id - 1) % quorum.size;
     this.#options = options;
@@ -165,21 +157,24 @@ export class LearnerNode {
     this.agreement = new Agreement(1, store.checkpointSlots);
     this.acceptors = this.#makeAcceptors(source);
     this.ended = this.#makeEnded();
-    this.#tips = new Tips({
+    this.#readIndex = new ReadIndex({
       quorum,
       clock,
       send: (acceptor, question) => this.acceptors.send(acceptor, question),
       connected: () => bitCount(this.acceptors.connected),
     });
+    this.backlog = new Backlog(store, options.queueBytesMax, log, clock);
+    this.saving = new Saving(store, clock, ports.onTransaction);
+    this.#check = new DiskCheck(store, ports);
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();
     this.#held = new HeldReports(store, this.agreement, this.acceptors, this.stopped);
     this.copies = new CopySource(store, this.stopped, newHash, this.#limits, {
       ...ports,
       onDamage: () => {
-        this.#check();
+        this.#check.begin();
       },
-      isLost: (name) => this.isLost(name, ports.learners()),
+      isLost: (name) => this.missing.isLost(name, ports.learners()),
     });
     this.#copying = new Copying({
       store,
@@ -191,7 +186,10 @@ export class LearnerNode {
       learners: ports.learners,
       open: ports.copy,
       stopped: this.stopped,
-      soon: ports.soon,
+      scheduler,
+      halt: (stopped) => {
+        this.halt(stopped);
+      },
       floor: (name) => this.machine.floor(name),
       onSettled: (name) => {
         this.#settled.add(name);
@@ -200,14 +198,25 @@ export class LearnerNode {
       },
       onDone: ports.onCopied,
     });
+    this.missing = new MissingLogs({
+      id,
+      hasDns: options.hasDns === true,
+      store,
+      machine: this.machine,
+      stopped: this.stopped,
+      agreement: this.agreement,
+      copying: this.#copying,
+      others: ports.others ?? ports.learners,
+      recorded: () => this.acceptors.recordedLearners(this.quorum),
+    });
     this.barrier = new Barrier({
       store,
       clock,
-      tips: this.#tips,
+      readIndex: this.#readIndex,
       waiting: this.waiting,
       stopped: this.stopped,
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
-      isLost: (name) => this.isLost(name),
+      isLost: (name) => this.missing.isLost(name),
     });
     this.logs = new ReplicatedLogs({
       ...ports,
@@ -223,14 +232,17 @@ export class LearnerNode {
       },
     });
     const { keptBytesMax } = options;
-    this.#keeping = new Keeping(this, {
+    this.retention = new Retention(this, {
       nearSlots: this.#limits.nearSlots,
       keptBytesMax,
-      soon: ports.soon,
+      scheduler,
       onFatal: ports.onFatal,
     });
     this.#floors = new Floors(this);
-    this.#listen();
+    store.listen((event) => {
+      this.#onReplica(event);
+    });
+    for (const stopped of store.stopped()) this.halt(stopped);
   }
 
   get quorum(): QuorumSystem {
@@ -249,18 +261,13 @@ export class LearnerNode {
     this.store.save().catch(this.#ports.onFatal);
     this.acceptors.begin(acceptors, source);
     this.applier.post({ kind: 'configured', quorum, source });
-    for (const part of [this.#tips, this.ended, this.barrier]) part.reconfigure(quorum);
+    for (const part of [this.#readIndex, this.ended, this.barrier]) part.reconfigure(quorum);
   }
 
   /** A stream to another learner is open. */
   onLearnerUp(learner: number): void {
     this.comparison.up(learner);
-    this.#copying.askAgain(learner, this.lacking());
-  }
-
-  /** How long the disk has taken for the save under way, 0 if there is none. Milliseconds. */
-  get savingMs(): number {
-    return this.#savingSince === undefined ? 0 : this.#ports.clock.now() - this.#savingSince;
+    this.#copying.askAgain(learner, this.missing.all());
   }
 
   /** What a log waits for, for people; empty if it waits for nothing. */
@@ -294,146 +301,46 @@ export class LearnerNode {
     return lag;
   }
 
-  /**
-   * The logs that must be copied from other learners, and saved: acceptors have dropped what is missing, or the data here is damaged. `others`: all
-   * other learners. Logs that none of them can give do not count: there is nothing to wait for.
-   */
-  toCopy(others: readonly number[]): string[] {
-    return this.lacking().filter((log) => !this.#isNowhere(log, others));
-  }
-
-  /**
-   * Why this learner lacks state that others have, and cannot copy it: it was started without a module. Undefined if there is nothing
-   * like that.
-   */
-  withoutModule(others: readonly number[]): string | undefined {
-    const log = this.stoppedWithoutModule().find(
-      (each) => this.#heldElsewhere(each, others) > (this.store.progress(each)?.held ?? 0),
-    );
-    return log === undefined ? undefined : this.store.missingMachine(log);
-  }
-
-  stoppedWithoutModule(): string[] {
-    return this.stopped.names(MACHINE_LOG_PREFIX).filter((log) => !this.store.hasMachine(log));
-  }
-
-  /** A learner that has not answered, or that DNS does not list, may hold all that acceptors have dropped. */
-  #heldElsewhere(log: string, others: readonly number[]): number {
-    const floor = this.machine.floor(log);
-    const isAbsent = (others.length === 0 && !this.agreement.isAlone) || this.whyAbsent() !== undefined;
-    // A learner that is not listed may hold more than acceptors have dropped.
-    const absent = isAbsent ? Math.max(floor, this.agreement.heldByUnlisted(log)) : 0;
-    return Math.max(absent, ...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
-  }
-
-  /** Logs of which this learner lacks values that no other one has. */
-  lost(others: readonly number[]): string[] {
-    return this.lacking().filter((log) => this.#isNowhere(log, others));
-  }
-
-  /** Whether `lost` has the log, without a look at all the others. By default, `others` are all other learners. */
-  isLost(log: string, others = (this.#ports.others ?? this.#ports.learners)()): boolean {
-    return this.lacks(log) && this.#isNowhere(log, others);
-  }
-
-  #isNowhere(log: string, others: readonly number[]): boolean {
-    return this.#isLackedByAll(log, others) && this.whyAbsent() === undefined;
-  }
-
-  /** R10: why a learner that is not known here may hold trimmed values, for people. Undefined if there is no such learner. */
-  whyAbsent(): string | undefined {
-    if (this.#options.hasDns !== true) return undefined;
-    const recorded = this.acceptors.recordedLearners(this.quorum);
-    if (recorded === undefined) return 'too few acceptors have said which learners hold trimmed values';
-    const known = [this.#options.id, ...(this.#ports.others ?? this.#ports.learners)()];
-    const absent = recorded.find(({ learner }) => !known.includes(learner));
-    if (absent === undefined) return undefined;
-    return (
-      `learner ${absent.learner}, which DNS does not list, may hold what is missing: start it. ` +
-      `Only if its disk is lost for good, give the values up: synodctl learner forget ${absent.disk} --force`
-    );
-  }
-
-  /** While no other learner is known, one may still be found. */
-  #isLackedByAll(log: string, others: readonly number[]): boolean {
-    return (others.length > 0 || this.agreement.isAlone) && this.#copying.isLost(log, others);
-  }
-
-  /** The logs that this learner `lacks`. Every check of readiness asks, and there may be 100,000: keep the work for each one small. */
-  lacking(): string[] {
-    const known = new Set([...this.stopped.damaged(), ...this.stopped.disputed(), ...this.#copied.keys()]);
-    const lacking = [...known].filter((log) => this.lacks(log));
-    if (this.machine.behind > 0)
-      for (const { log, next, floor } of this.machine.belowFloor())
-        if (next < floor && !known.has(log)) lacking.push(log);
-    return lacking;
-  }
-
-  /** Whether a log is damaged here, or lacks values that acceptors have dropped, until a copy is on disk. Forgets a copy that is. */
-  lacks(log: string): boolean {
-    const copied = this.#copied.get(log);
-    const isSaved = (this.store.progress(log)?.held ?? 0) >= Math.min(copied ?? 0, this.machine.floor(log));
-    if (isSaved) this.#copied.delete(log);
-    if (this.stopped.isDamaged(log)) return true;
-    // What is not on disk yet is gone if this process dies, and then nobody may have it.
-    if (!isSaved) return !this.stopped.has(log);
-    return this.gapOf(log) !== undefined;
-  }
-
-  /** The first slot that is not learned here, if acceptors have dropped it. */
-  gapOf(log: string): number | undefined {
-    const [status] = this.machine.status([log]);
-    return status !== undefined && status.next < status.floor ? status.next : undefined;
-  }
-
   start(): void {
-    const { clock } = this.#ports;
-    const every = (ms: number, tick: () => void): void => {
-      this.#stops.push(everyMs(clock, ms, tick));
+    const { clock, timing } = this.#ports;
+    const { compareMs, saveMs, checkMs } = this.#options;
+    const every = (ms: number, work: () => void): void => {
+      this.#stops.push(everyMs(clock, ms, work));
     };
-    every(TICK_MS, () => {
-      this.applier.tick();
-      // What is applied and not on disk fills the queue as well, and until there is room the values of new votes are dropped.
-      if (this.applier.needsSave) this.#save();
-    });
-    every(WANTED_MS, () => {
-      for (const [log, slot] of this.waiting.impatient((name) => this.machine.seen(name)))
-        this.applier.post({ kind: 'wanted', log, slot });
-    });
-    every(HELD_MS, () => {
-      this.#held.tick();
-    });
-    every(SOURCE_MS, () => {
-      this.acceptors.tick(this.machine.behind > 0);
-    });
-    every(this.#options.compareMs, () => {
-      this.comparison.tick();
-    });
-    every(this.#options.saveMs, () => {
-      this.#save();
-    });
-    every(SWEEP_MS, () => {
-      // What is removed waits in memory for the next save, which a full disk may delay for long.
-      if (this.#maySweep) this.#maySweep = !this.store.sweep(SWEPT_ROWS);
-    });
-    every(DROP_MS, () => {
-      this.ended.tick();
-      this.logs.closeIdle();
-      this.#keeping.dropEntries();
-      this.#discardUnnamed();
-      this.#floors.askForFloors();
-      for (const log of this.stopped.disputed()) this.#yieldToMajority(log);
-      for (const log of this.stopped.damaged()) this.#copying.ask(log);
-      // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
-      for (const log of this.stoppedWithoutModule()) this.comparison.changed(log);
-    });
-    every(this.#options.checkMs, () => {
-      if (this.#stopCheck === undefined) this.#check();
+    every(timing.heartbeatMs / 5, () => this.#fetchMissing());
+    every(timing.heartbeatMs, () => this.backlog.look());
+    every(timing.roundMs / 2, () => this.#held.tick());
+    every(timing.tickMs, () => this.#keepHouse());
+    every(compareMs, () => this.comparison.tick());
+    every(saveMs, () => this.saving.save());
+    every(checkMs, () => {
+      if (!this.#check.isRunning) this.#check.begin();
     });
     // The process may have ended before a copied command took effect.
     this.ended.dropAll();
     // What ended it before may have been damage.
-    this.#check();
+    this.#check.begin();
+  }
+
+  #fetchMissing(): void {
+    for (const [log, slot] of this.waiting.impatient((name) => this.machine.seen(name)))
+      this.applier.post({ kind: 'wanted', log, slot });
+    this.applier.tick();
+    // What is applied and not on disk fills the backlog as well, and until there is room the values of new votes are dropped.
+    if (this.applier.needsSave) this.saving.save();
+  }
+
+  #keepHouse(): void {
+    this.acceptors.tick(this.machine.behind > 0);
+    this.ended.tick();
+    this.logs.closeIdle();
+    this.retention.dropEntries();
+    this.#discardUnnamed();
+    this.#floors.askForFloors();
+    for (const log of this.stopped.disputed()) this.#yieldToMajority(log);
+    for (const log of this.stopped.damaged()) this.#copying.ask(log);
+    // The replica may not have such a log, so it is not among the idle ones that are compared.
+    for (const log of this.missing.stoppedWithoutModule()) this.comparison.changed(log);
   }
 
   /**
@@ -443,65 +350,18 @@ export class LearnerNode {
   #discardUnnamed(): void {
     if (this.#wholeTicks === WHOLE_TICKS) return;
     const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected) && this.#ports.knowsAllLogs?.() !== false;
-    const isWhole = isHeard && this.stopped.length === 0 && this.lacking().length === 0;
+    const isWhole = isHeard && this.stopped.length === 0 && this.missing.all().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
-  }
-
-  /** Reads everything on disk, a little at a time: now, or after the check that is under way. */
-  #check(): void {
-    this.#checksAgain = this.#stopCheck !== undefined;
-    if (this.#checksAgain) return;
-    const check = checkAll(this.store);
-    let ticks = 0;
-    const stopTicks = everyMs(this.#ports.clock, CHECK_STEP_MS, () => {
-      // A learner that waits for a copy comes first: at full speed, this takes as much time as the copy does.
-      if (this.copies.isServing && ++ticks % 10 !== 0) return;
-      if (check.next().done !== true) return;
-      this.#stopCheck?.();
-      if (this.#checksAgain) this.#check();
-    });
-    this.#stopCheck = () => {
-      stopTicks();
-      check.return();
-      this.#stopCheck = undefined;
-    };
-  }
-
-  /** Logs of which people said how much is kept, also those that have no values yet. */
-  get retained(): number {
-    return this.#keeping.retained;
-  }
-
-  /** Brings to disk what is applied. A transaction at a time, and none while nothing changes. */
-  #save(): void {
-    const { clock, onTransaction } = this.#ports;
-    if (this.#savingSince !== undefined) return;
-    if (this.store.unsavedBytes === 0) {
-      // A copy saves, too.
-      this.#maySweep = true;
-      return;
-    }
-    const began = clock.now();
-    this.#savingSince = began;
-    this.store.save().then(
-      (slots) => {
-        this.#savingSince = undefined;
-        this.#maySweep = true;
-        onTransaction(slots, clock.now() - began);
-      },
-      // The store tells the owner itself.
-      () => undefined,
-    );
   }
 
   /** Stops all requests and reports. Values that were learned before can still be applied. */
   silence(): void {
     for (const stop of this.#stops) stop();
     this.#stops = [];
-    this.#stopCheck?.();
+    this.#check.stop();
     this.logs.stop();
-    this.#keeping.stop();
+    this.retention.stop();
     this.#copying.stop();
   }
 
@@ -520,7 +380,7 @@ export class LearnerNode {
   }
 
   /** R9, R11: a fault in one log stops only that log at this learner. */
-  #halt(stopped: Stopped): void {
+  halt(stopped: Stopped): void {
     this.agreement.doubt(stopped.log);
     if (!this.stopped.halt(stopped)) return;
     this.applier.post({ kind: 'stopped', log: stopped.log });
@@ -528,35 +388,32 @@ export class LearnerNode {
     this.#held.changed(stopped.log);
     this.comparison.changed(stopped.log);
     // A damaged key can make a correct command throw.
-    if (this.#stops.length > 0 && stopped.isDamaged !== true && this.store.hasMachine(stopped.log)) this.#check();
+    if (this.#stops.length > 0 && stopped.isDamaged !== true && this.store.hasMachine(stopped.log)) this.#check.begin();
   }
 
-  #listen(): void {
-    const { store } = this;
-    store.onHeld = (log) => {
-      this.#held.changed(log);
-    };
-    store.onResult = (log, slot, command, result) => {
-      this.logs.applied(log, slot, command, result);
-      if (log === RETENTION_LOG) this.#keeping.onRetention(command.payload, result);
-      this.onCommand(log);
-    };
-    store.onAdopted = (log) => {
-      this.agreement.doubt(log);
-      // At once: from now on the barrier lets entries be dropped, and the copy may have lifted a limit.
-      if (log === RETENTION_LOG) this.#keeping.readAgain();
-    };
-    store.onFailed = this.#ports.onFatal;
-    store.onDropped = (log, below) => {
-      this.#ports.log.error(
-        { log, below },
-        'old entries of a log were damaged on disk and are dropped; the log goes on',
-      );
-    };
-    store.onStopped = (stopped) => {
-      this.#halt(stopped);
-    };
-    for (const stopped of store.stopped()) this.#halt(stopped);
+  #onReplica(event: ReplicaEvent): void {
+    switch (event.kind) {
+      case 'result':
+        this.logs.applied(event.log, event.slot, event.command, event.result);
+        if (event.log === RETENTION_LOG) this.retention.onRetention(event.command.payload, event.result);
+        return this.onCommand(event.log);
+      case 'held':
+        return this.#held.changed(event.log);
+      case 'adopted':
+        this.agreement.doubt(event.log);
+        // At once: from now on the barrier lets entries be dropped, and the copy may have lifted a limit.
+        if (event.log === RETENTION_LOG) this.retention.readAgain();
+        return;
+      case 'dropped':
+        return this.#ports.log.error(
+          { log: event.log, below: event.below },
+          'old entries of a log were damaged on disk and are dropped; the log goes on',
+        );
+      case 'stopped':
+        return this.halt(event.stopped);
+      case 'failed':
+        return this.#ports.onFatal(event.error);
+    }
   }
 
   #makeAcceptors(preferred: number): Acceptors {
@@ -577,11 +434,11 @@ export class LearnerNode {
         this.ended.dropped(acceptor, log);
       },
       onTip: (acceptor, tip) => {
-        this.#tips.onTip(acceptor, tip);
+        this.#readIndex.onTip(acceptor, tip);
       },
       onUp: (acceptor) => {
         this.#held.tellAll(acceptor);
-        this.#tips.onUp(acceptor);
+        this.#readIndex.onUp(acceptor);
       },
       onDown: (acceptor) => {
         this.applier.post({ kind: 'acceptor-down', acceptor });
@@ -602,31 +459,29 @@ export class LearnerNode {
         this.stopped.ended(log);
         // There is a place for a log that had none. It is learned from its beginning.
         for (const other of this.stopped.resumeFull()) this.applier.post({ kind: 'replaced', log: other, next: 0 });
-        this.#copying.forget(log);
-        this.#copied.delete(log);
+        this.missing.forget(log);
         this.#settled.delete(log);
       },
     });
   }
 
   #makeApplier(): Applier {
-    const { clock, random, soon, finish, note, trace, onFatal } = this.#ports;
+    const { clock, random, soon, scheduler, fillGap, note, trace, onFatal } = this.#ports;
     return new Applier(this.machine, this.store, {
       clock,
       random,
       soon,
-      finish,
+      fillGap,
       note,
       onFatal,
       ...(trace === undefined ? {} : { trace }),
-      queueBytesMax: this.#options.queueBytesMax,
+      scheduler,
+      backlog: this.backlog,
       fetch: (acceptor, message) => this.acceptors.send(acceptor, message),
       catchUp: (log, floor) => {
         const missing = this.store.missingMachine(log);
-        if (missing === undefined) {
-          this.#copied.set(log, floor);
-          this.#copying.ask(log);
-        } else this.#halt({ log, slot: this.store.progress(log)?.next ?? 0, reason: missing });
+        if (missing === undefined) this.missing.copy(log, floor);
+        else this.halt({ log, slot: this.store.progress(log)?.next ?? 0, reason: missing });
       },
       onBroken: (log, slot, why) => {
         this.stopped.breaks(log, slot, why);
@@ -635,7 +490,7 @@ export class LearnerNode {
         this.waiting.applied(log, next);
         this.comparison.changed(log);
       },
-      onUnfinished: this.#ports.onUnfinished,
+      onPaused: this.#ports.onPaused,
       onReplaced: (log) => {
         if (log === RETENTION_LOG) this.ended.dropAll();
       },
@@ -649,8 +504,7 @@ export class LearnerNode {
       stopped: this.stopped,
       send: this.#ports.toLearner,
       lacksSpace: (log) => this.applier.lacksSpace(log),
-      now: () => this.#ports.clock.now(),
-      soon: this.#ports.soon,
+      scheduler: this.#ports.scheduler,
       onKnown: (log, next) => {
         this.applier.post({ kind: 'known', log, next });
       },
@@ -659,14 +513,8 @@ export class LearnerNode {
       },
       onDispute: () => {
         // A learner that finds damage in its own state need not ask who is right.
-        if (this.stopped.differ(this.agreement.stopped())) this.#check();
+        if (this.stopped.differ(this.agreement.stopped())) this.#check.begin();
       },
     });
   }
-}
-
-/** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
-function* checkAll(store: LearnerStore): Generator<void, void> {
-  yield* store.check();
-  yield* store.checkKeys();
 }

@@ -34,7 +34,7 @@ interface LogQuestions {
   stopRepeating?: () => void;
 }
 
-export interface TipsOptions {
+export interface ReadIndexOptions {
   readonly quorum: QuorumSystem;
   readonly clock: Clock;
   /** Sends a question to the acceptor at this position, or drops it if that acceptor cannot be reached. */
@@ -43,12 +43,12 @@ export interface TipsOptions {
   readonly connected: () => number;
 }
 
-export class Tips {
-  #options: TipsOptions;
+export class ReadIndex {
+  #options: ReadIndexOptions;
   readonly #logs = new Map<string, LogQuestions>();
   #lastId = 0;
 
-  constructor(options: TipsOptions) {
+  constructor(options: ReadIndexOptions) {
     this.#options = options;
   }
 

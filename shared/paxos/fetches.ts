@@ -1,106 +1,80 @@
 /**
- * Holds back a learner's requests while large values fill its streams (R14).
+ * The window of a learner's requests for missing values (R14): only so many logs wait for an answer, so the answers set the pace.
  *
- * Votes that look missing then mostly wait behind those values. Every request brings their values once more, which delays more logs, and
- * these ask as well. So only a few requests may be unanswered, and none is repeated: the answers set the pace.
+ * It is narrow while large values arrive. Votes that look missing then mostly wait behind those values, and every request would bring them
+ * once more, which delays more logs, and these ask as well.
  */
-
 import type { Batch } from '../base/batch.ts';
 import { SMALL_VALUE_BYTES } from '../base/limits.ts';
-import { ANSWER_MS, Places } from './places.ts';
-import type { QuorumSystem } from './quorum/quorum.ts';
 
-/** A message with more bytes of values, in all or for each, shows that the streams may be full, for so many milliseconds. */
-const LARGE = { bytes: 64 * 1024, bytesEach: SMALL_VALUE_BYTES, ms: 2_000 };
-/** How many logs may wait for an answer then. */
-const UNANSWERED_MAX = 4;
+/** How many fetches of one learner may be in progress at an acceptor. More are ignored, and the learner asks again. */
+export const FETCHES_MAX = 64;
+/** Logs that may wait for an answer. What `usual` leaves of `FETCHES_MAX` is for logs that a reader waits for. */
+const WINDOW = { usual: 48, large: 4 };
+/** A message with more bytes of values, in all or for each, is large. */
+const LARGE = { bytes: 64 * 1024, bytesEach: SMALL_VALUE_BYTES };
 
-/** R14: a tick looks at so many logs that are behind. If there are more, these go to the end of the line. */
-const IN_LINE_MAX = 2_000;
-
-export class Fetches {
-  readonly places: Places;
+export class FetchWindow {
+  readonly #answerMs: number;
   /** By log, the oldest first. `acceptors`: the positions of those that were asked for values, as bits. */
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
-  /** Logs that somebody waits for. Each asks once before the others, of which there may be hundreds. */
-  readonly #wanted = new Set<string>();
-  /** The same after their first requests have failed. Perhaps no member can help them, so only one goes ahead in a tick, and never two in a row. */
-  readonly #wantedAgain = new Set<string>();
-  #isTurnOfOthers = false;
+  /** The acceptors from which an answer can be expected, as bits. Requests to others lead on to other learners, and take no room. */
+  #answering = 0;
+  /** When each was heard last, by position. */
+  readonly #heardAt = new Map<number, number>();
   #largeAt = -Infinity;
 
-  constructor(quorum: QuorumSystem) {
-    this.places = new Places(quorum);
+  /** `answerMs`: a request that has no answer for so long counts as lost. */
+  constructor(answerMs: number) {
+    this.#answerMs = answerMs;
   }
 
-  onValues({ bytes, count }: Batch, now: number): void {
-    if (bytes.length > Math.min(LARGE.bytes, count * LARGE.bytesEach)) this.#largeAt = now;
+  hasRoom(isWanted: boolean, now: number): boolean {
+    const usual = isWanted ? FETCHES_MAX : WINDOW.usual;
+    return this.#unanswered.size < (this.#isNarrow(now) ? WINDOW.large : usual);
   }
 
-  onWanted(log: string, hasFailed: boolean): void {
-    (hasFailed ? this.#wantedAgain : this.#wanted).add(log);
-  }
-
-  /** A log from `inLine` is about to ask. */
-  onTurn(log: string): void {
-    if (!this.#wanted.has(log)) this.#isTurnOfOthers = this.#wantedAgain.delete(log);
-  }
-
-  /** Some places are kept for the first requests of logs that somebody waits for. `heard`: positions of acceptors, as bits. */
-  hasPlace(log: string, heard: number): boolean {
-    return this.#wanted.has(log) || this.places.isFree(heard);
-  }
-
-  /** The logs that are `behind`, in the order in which they may ask. Those that are added meanwhile wait for the next time. */
-  *inLine<Log>(behind: Set<Log>, byName: ReadonlyMap<string, Log>): IterableIterator<Log> {
-    for (const name of this.#wanted) {
-      const log = byName.get(name);
-      if (log !== undefined && behind.has(log)) yield log;
-      else this.#wanted.delete(name);
-    }
-    for (const name of this.#wantedAgain) {
-      const log = byName.get(name);
-      if (log === undefined || !behind.has(log)) this.#wantedAgain.delete(name);
-      else if (this.#isTurnOfOthers) break;
-      else yield log;
-    }
-    const isLong = behind.size > IN_LINE_MAX;
-    let left = Math.min(behind.size, IN_LINE_MAX);
-    for (const log of behind) {
-      if (left-- === 0) return;
-      yield log;
-      // Only for a log that the caller has passed: one at which it stops keeps its place.
-      if (isLong && behind.delete(log)) behind.add(log);
-    }
+  /** Whether the log must not repeat its request. */
+  isAwaited(log: string, now: number): boolean {
+    return this.#isNarrow(now) && this.#unanswered.has(log);
   }
 
   onAsked(log: string, acceptors: number, now: number): void {
-    this.#wanted.delete(log);
     this.#unanswered.delete(log);
-    this.#unanswered.set(log, { acceptors, at: now });
+    if ((acceptors & this.#answering) !== 0) this.#unanswered.set(log, { acceptors, at: now });
+  }
+
+  onHeard(acceptor: number, values: Batch | undefined, now: number): void {
+    this.#answering |= 1 << acceptor;
+    this.#heardAt.set(acceptor, now);
+    if (values !== undefined && values.bytes.length > Math.min(LARGE.bytes, values.count * LARGE.bytesEach))
+      this.#largeAt = now;
   }
 
   onAnswer(log: string, acceptor: number): void {
-    this.places.onAnswer(log, acceptor);
     const acceptors = this.#unanswered.get(log)?.acceptors ?? 0;
     if ((acceptors & (1 << acceptor)) !== 0) this.#unanswered.delete(log);
   }
 
   onDown(acceptor: number): void {
-    this.places.onDown(acceptor);
+    this.#answering &= ~(1 << acceptor);
     for (const log of this.#unanswered.keys()) this.onAnswer(log, acceptor);
   }
 
+  /** Answers for a log that was ended do not reach the learner. */
+  onEnded(log: string): void {
+    this.#unanswered.delete(log);
+  }
+
   onTick(now: number): void {
-    this.places.onTick(now);
     for (const [log, { at }] of this.#unanswered) {
-      if (now - at < ANSWER_MS) return;
+      if (now - at < this.#answerMs) return;
       this.#unanswered.delete(log);
+      for (const [acceptor, heardAt] of this.#heardAt) if (heardAt <= at) this.#answering &= ~(1 << acceptor);
     }
   }
 
-  mayAsk(log: string, now: number): boolean {
-    if (now - this.#largeAt >= LARGE.ms) return true;
-    return this.#unanswered.size < UNANSWERED_MAX && !this.#unanswered.has(log);
+  #isNarrow(now: number): boolean {
+    return now - this.#largeAt < this.#answerMs / 2;
   }
 }

@@ -12,7 +12,10 @@ export interface LearnerLog {
   applied: number;
   /** The tallies of every slot, by ballot. The batch of a tally covers exactly these slots. */
   readonly tallies: RangeMap<readonly Tally[]>;
+  /** Of the values in the tallies. */
   bytes: number;
+  /** What the learner's total counts for this log. */
+  memory: number;
   /** The greatest slot with a known vote, −1 for none. */
   head: number;
   floor: number;
@@ -41,6 +44,7 @@ export function newLog(name: string, now: number): LearnerLog {
       tallies.map((t) => ({ ...t, batch: t.batch?.slice(from, to) })),
     ),
     bytes: 0,
+    memory: 0,
     head: -1,
     floor: 0,
     progressAt: now,

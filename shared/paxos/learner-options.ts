@@ -4,12 +4,14 @@ export interface LearnerOptions {
   readonly windowSlots: number;
   /** The same limit in bytes of values, per log. */
   readonly windowBytes: number;
-  /** The same over all logs: above it, a log keeps only the votes for its next slots. At about twice as much, some lose those too. */
+  /** The same over all logs: above it, a log keeps only the votes for its next slots. At twice as much, not even those. */
   readonly heldBytes: number;
   /** A gap that closes on its own within this time is ignored. Milliseconds. */
   readonly gapMs: number;
   /** Without a reply or progress for this long, the next source is asked. Milliseconds. */
   readonly retryMs: number;
+  /** A request that has no answer for so long counts as lost. Milliseconds. */
+  readonly answerMs: number;
   /** Number of slots that are requested at once. */
   readonly fetchSlots: number;
   /** Number of logs that catch up at once. */
@@ -22,6 +24,7 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   heldBytes: 128 * 1024 * 1024,
   gapMs: 50,
   retryMs: 300,
+  answerMs: 4_000,
   fetchSlots: 10_000,
   catchUpLogs: 64,
 };

@@ -7,7 +7,7 @@ import { assert, assertNever, InvariantError } from '../base/assert.ts';
 import { Batch } from '../base/batch.ts';
 import { LIMITS } from '../base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
-import { Fetches } from './fetches.ts';
+import { FetchWindow } from './fetches.ts';
 import { requestsFor } from './gap.ts';
 import { identityOfOne } from './identity.ts';
 import { logOf, type LearnerEffect, type LearnerEvent } from './learner-events.ts';
@@ -16,9 +16,12 @@ import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { ChosenAt, Fetched, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment } from '../base/step.ts';
-import { takeChosen } from './taken.ts';
-import { assertOneChosen, bytesOf, isChosen, type Tally } from './tally.ts';
-import { VoteMemory } from './vote-memory.ts';
+import { assertOneChosen, bytesOf, differ, everybody, isChosen, type Tally } from './tally.ts';
+
+/** What a range of tallies counts for without its value. It takes less, but of the heap, which is scarcer than the memory of values. */
+const TALLY_BYTES = 1024;
+/** R14: a tick looks at so many logs that are behind. */
+const LOOKED_AT_MAX = 2_000;
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
@@ -28,22 +31,21 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #behind = new Set<LearnerLog>();
   /** Every log that goes on and is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
   readonly #touched = new Set<LearnerLog>();
-  #fetches: Fetches;
-  /** Bytes of the values that the tallies of all logs hold. */
+  /** Those of `#behind` that a reader waits for. They ask first. */
+  readonly #wanted = new Set<LearnerLog>();
+  #fetches: FetchWindow;
+  /** The memory of the tallies of all logs. */
   #heldBytes = 0;
-  readonly #voteMemory = new VoteMemory();
   #out: LearnerEffect[] = [];
   #now = 0;
   /** The acceptor that is asked for values. Rotates if that does not help. */
   #source: number;
-  /** The acceptors that have said something since their connections last ended. */
-  #heard = 0;
 
   constructor(quorum: QuorumSystem, source: number, options: Partial<LearnerOptions> = {}) {
     this.#quorum = quorum;
-    this.#fetches = new Fetches(quorum);
     this.#source = source % quorum.size;
     this.#options = { ...LEARNER_DEFAULTS, ...options };
+    this.#fetches = new FetchWindow(this.#options.answerMs);
   }
 
   /** Continues a log whose slots below `next` are applied. Only before the first step. */
@@ -73,24 +75,29 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#out.push({ kind: 'stopped', log: name, slot: this.#log(name).next, why: error.message });
       this.#stop(name);
     }
-    for (const log of this.#voteMemory.excess(this.#touched, this.#options.heldBytes)) this.#forgetVotes(log);
+    const log = name === undefined ? undefined : this.#logs.get(name);
+    if (log !== undefined) this.#measure(log);
     return this.#out;
+  }
+
+  /** R14: forgetting votes is safe. Acceptors keep them, and they are fetched again. */
+  #measure(log: LearnerLog): void {
+    const memory = log.bytes + TALLY_BYTES * log.tallies.size;
+    const hasGrown = memory > log.memory;
+    this.#heldBytes += memory - log.memory;
+    log.memory = memory;
+    // One log alone keeps its votes, so that a value of any size can be learned.
+    if (hasGrown && this.#heldBytes - memory > 2 * this.#options.heldBytes) this.#forgetVotes(log);
   }
 
   #forget(name: string): void {
     const log = this.#logs.get(name);
     if (log === undefined) return;
     this.#logs.delete(name);
-    this.#hold(log, -log.bytes);
+    this.#forgetVotes(log);
     this.#behind.delete(log);
     this.#touched.delete(log);
-    this.#fetches.places.onEnded(name);
-  }
-
-  /** The tallies of a log hold so many more bytes, or fewer. */
-  #hold(log: LearnerLog, bytes: number): void {
-    log.bytes += bytes;
-    this.#heldBytes += bytes;
+    this.#fetches.onEnded(name);
   }
 
   #stop(name: string): void {
@@ -106,8 +113,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #forgetVotes(log: LearnerLog): void {
+    this.#heldBytes -= log.memory;
+    log.bytes = log.memory = 0;
     log.tallies.clear();
-    this.#hold(log, -log.bytes);
   }
 
   #handle(event: LearnerEvent): void {
@@ -115,7 +123,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'acceptor':
         return this.#onAcceptor(event.from, event.message);
       case 'acceptor-down':
-        this.#heard &= ~(1 << event.acceptor);
         this.#fetches.onDown(event.acceptor);
         if (event.acceptor === this.#source) this.#source = (this.#source + 1) % this.#quorum.size;
         return;
@@ -136,7 +143,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
         // A reader waits: the interval between requests becomes short again. The source that was asked last still gets its time to reply.
         if (log.step >= 8) log.step = 4 + (log.step % 4);
-        return this.#fetches.onWanted(log.name, log.step >= 4);
+        return void this.#wanted.add(log);
       }
       case 'stopped':
         return this.#stop(event.log);
@@ -155,10 +162,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       if (!log.isStopped && !this.#touched.has(log)) continue;
       log.tallies.clear();
       log.bytes = 0;
+      log.memory = 0;
       log.head = log.next - 1;
     }
-    [this.#quorum, this.#source, this.#fetches] = [quorum, source, new Fetches(quorum)];
-    this.#heard = this.#heldBytes = 0;
+    [this.#quorum, this.#source, this.#fetches] = [quorum, source, new FetchWindow(this.#options.answerMs)];
+    this.#heldBytes = 0;
     this.#behind.clear();
   }
 
@@ -175,13 +183,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   // ── counting ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #onAcceptor(from: number, message: ToLearner): void {
-    this.#heard |= 1 << from;
+    this.#fetches.onHeard(from, message.kind === 'votes' ? message.batch : undefined, this.#now);
     // A log that has only promises has nothing to learn.
     if (lastSlotOf(message) < 0 && !this.#logs.has(message.log)) return;
     const log = this.#onNamed(message);
     switch (message.kind) {
       case 'votes':
-        if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
         return this.#onVotes(log, from, message);
       case 'head':
         return;
@@ -218,13 +225,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     to: number,
   ): void {
     const bit = 1 << acceptor;
-    const cut = votes.batch === undefined ? undefined : this.#voteMemory.keep(votes.batch).cutter(from - votes.first);
+    const cut = votes.batch?.kept().cutter(from - votes.first);
     log.tallies.update(from, to, (old, a, b) => {
-      this.#voteMemory.onTally();
       const batch = cut?.(b - a);
       const tallies = old ?? [];
       const mine = tallies.find((t) => sameBallot(t.ballot, votes.ballot) && t.identity === identity);
-      if (mine?.batch === undefined && batch !== undefined) this.#hold(log, batch.bytes.length);
+      if (mine?.batch === undefined && batch !== undefined) log.bytes += batch.bytes.length;
       // A set of acceptors, so that a repeated vote counts once (R9).
       const next: Tally = {
         ballot: votes.ballot,
@@ -266,9 +272,27 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const part = batch.slice(from - first, Math.min(end, from + LIMITS.slotsAheadMax) - first);
     // Tallies at fast ballots cover one slot each.
     const pieces = isFast(ballot) ? part.values().map((value) => Batch.of([value])) : [part];
-    const taker = { quorum: this.#quorum, voteMemory: this.#voteMemory, hold: this.#hold.bind(this) };
-    for (const [i, piece] of pieces.entries()) takeChosen(log, from + i, piece, ballot, taker);
+    for (const [i, piece] of pieces.entries()) this.#takeChosen(log, from + i, piece, ballot);
     this.#deliver(log);
+  }
+
+  /** Values that another learner has as chosen take the place of the votes in their slots. */
+  #takeChosen(log: LearnerLog, from: number, batch: Batch, ballot: Ballot): void {
+    const cut = batch.cutter(0);
+    log.tallies.update(from, from + batch.count, (old = [], a, b) => {
+      const part = cut(b - a).kept();
+      const identity = isFast(ballot) ? identityOfOne(part) : undefined;
+      // A chosen value stays chosen, so it needs no more votes.
+      const taken: Tally = { ballot, identity, voters: everybody(this.#quorum), batch: part };
+      const rival = old.find((t) => isChosen(t, this.#quorum));
+      assert(
+        rival === undefined || !differ(rival, taken),
+        'R9',
+        () => `${log.name}: another learner has another value in slots ${a} to ${b - 1}`,
+      );
+      log.bytes += part.bytes.length - bytesOf(old);
+      return [taken];
+    });
   }
 
   /** Passes on the chosen values that continue the log. */
@@ -283,7 +307,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         kind: 'note',
         note: { kind: 'learned', log: log.name, first: range.from, count: chosen.batch.count, ballot: chosen.ballot },
       });
-      this.#hold(log, -bytesOf(range.value));
+      log.bytes -= bytesOf(range.value);
       log.next = range.to;
     }
     if (log.next === from) return;
@@ -320,8 +344,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       // Copied from another learner.
       log.next = next;
       log.tallies.dropBelow(next);
-      this.#hold(log, -log.bytes);
-      for (const range of log.tallies) this.#hold(log, bytesOf(range.value));
+      log.bytes = 0;
+      for (const range of log.tallies) log.bytes += bytesOf(range.value);
       log.progressAt = this.#now;
       this.#deliver(log);
     }
@@ -354,24 +378,33 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onTick(full: ReadonlySet<string>): void {
     this.#fetches.onTick(this.#now);
-    let active = 0;
-    for (const log of this.#fetches.inLine(this.#behind, this.#logs)) {
-      if (active >= this.#options.catchUpLogs || !this.#fetches.hasPlace(log.name, this.#heard)) break;
-      if (log.next > log.head) {
-        this.#behind.delete(log);
-        continue;
+    let left = this.#options.catchUpLogs;
+    for (const log of this.#wanted) {
+      if (left === 0 || !this.#fetches.hasRoom(true, this.#now)) return;
+      if (this.#behind.has(log)) {
+        if (!this.#askIfDue(log, full)) continue;
+        left--;
       }
-      // Chosen slots that are not applied yet come first: more requests would only fill the queue.
-      if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) continue;
-      if (full.has(log.name) || this.#now - log.progressAt < patienceOf(log, this.#options)) continue;
-      if (!this.#fetches.mayAsk(log.name, this.#now)) continue;
-      active++;
-      this.#fetches.onTurn(log.name);
-      this.#ask(log);
-      // The log goes to the end of the line, so that logs that no member can help do not keep others from asking.
-      this.#behind.delete(log);
-      this.#behind.add(log);
+      this.#wanted.delete(log);
     }
+    let toLookAt = Math.min(this.#behind.size, LOOKED_AT_MAX);
+    for (const log of this.#behind) {
+      if (toLookAt-- === 0 || left === 0 || !this.#fetches.hasRoom(false, this.#now)) return;
+      // Round robin, so that logs that no member can help do not keep others from asking.
+      this.#behind.delete(log);
+      if (log.next > log.head) continue;
+      this.#behind.add(log);
+      if (this.#askIfDue(log, full)) left--;
+    }
+  }
+
+  #askIfDue(log: LearnerLog, full: ReadonlySet<string>): boolean {
+    // Chosen slots that are not applied yet come first: more requests would only fill the queue.
+    if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) return false;
+    if (log.next > log.head || full.has(log.name) || this.#fetches.isAwaited(log.name, this.#now)) return false;
+    if (this.#now - log.progressAt < patienceOf(log, this.#options)) return false;
+    this.#ask(log);
+    return true;
   }
 
   #ask(log: LearnerLog): void {
@@ -384,7 +417,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (askedForValues === 0) return;
     log.askedFrom = log.next;
     this.#fetches.onAsked(log.name, askedForValues, this.#now);
-    this.#fetches.places.take(log.name, this.#heard, this.#now);
   }
 
   // ── for people ───────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -48,6 +48,8 @@ const LOADS_MAX = 4;
 export const REPLAYED_BYTES = 16 * 1024 * 1024;
 
 export class LoadedLogs {
+  /** See `LoadedLogsOptions`. */
+  bytesMax: number;
   readonly #options: LoadedLogsOptions;
   /** In the order of their last use. */
   readonly #logs = new Map<LogEntry, Loaded>();
@@ -70,6 +72,7 @@ export class LoadedLogs {
 
   constructor(options: LoadedLogsOptions) {
     this.#options = options;
+    this.bytesMax = options.bytesMax;
   }
 
   /** The state of a log, from memory or loaded from its rows. It becomes the one used last. Throws `Damage`. */
@@ -202,11 +205,11 @@ export class LoadedLogs {
       grown.bytes = bytes;
       if (this.#largest !== undefined && bytes > this.#largest.bytes) this.#largest = grown;
     }
-    if (this.#bytes <= this.#options.bytesMax) return;
+    if (this.#bytes <= this.bytesMax) return;
     const largest = (this.#largest ??= [...this.#logs.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a)));
     let others = this.#logs.size - 1;
     for (const [each, loaded] of this.#logs) {
-      if (this.#bytes - largest.bytes <= this.#options.bytesMax || others-- === 0) return;
+      if (this.#bytes - largest.bytes <= this.bytesMax || others-- === 0) return;
       if (!each.isBusy && loaded !== largest && each !== this.#fresh) this.#giveWay(each, loaded.state);
     }
   }

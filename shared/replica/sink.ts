@@ -1,24 +1,25 @@
 /** Turns what applying a batch brings about into rows, for the next save. */
-import type { Command } from '../machine/entry.ts';
 import type { RowBuffer } from './buffer.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import type { ApplySink } from './log-state.ts';
 import { keys } from './rows.ts';
 import type { Saver } from './saver.ts';
+import type { ReplicaEvent } from './types.ts';
 
-interface Listener {
-  readonly onResult: (log: string, slot: number, command: Command, result: Uint8Array) => void;
-}
-
-export function sinkOf(entry: LogEntry, buffer: RowBuffer, saver: Saver, listener: Listener): ApplySink {
+export function sinkOf(
+  entry: LogEntry,
+  buffer: RowBuffer,
+  saver: Saver,
+  tell: (event: ReplicaEvent) => void,
+): ApplySink {
   const { name, number } = entry;
   return {
     checkpoint: (k, digest) => {
       buffer.put(keys.checkpoint(number, k), digest);
     },
     result: (slot, command, result) => {
-      listener.onResult(name, slot, command, result);
+      tell({ kind: 'result', log: name, slot, command, result });
     },
     applied: (first, next, record) => {
       // What can fail comes first: a batch that is saved without its progress looks like damage.

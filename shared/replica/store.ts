@@ -11,7 +11,6 @@
  */
 import { SynodError, messageOf } from '../base/errors.ts';
 import { allLogsMax, isProbeLog, RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import type { Command } from '../machine/entry.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { Retention } from '../machine/retention.ts';
@@ -39,7 +38,16 @@ import { Saver } from './saver.ts';
 import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
-import type { ChosenBatch, LogProgress, ReadLimits, Shortage, Stopped, StoredEntry, StoreIdentity } from './types.ts';
+import type {
+  ChosenBatch,
+  LogProgress,
+  ReadLimits,
+  ReplicaEvent,
+  Shortage,
+  Stopped,
+  StoredEntry,
+  StoreIdentity,
+} from './types.ts';
 
 export interface StoreOptions {
   /** The disk id is used only if the store is new. */
@@ -68,22 +76,8 @@ export class LearnerStore {
   readonly identity: StoreIdentity;
   /** Slots between two digests of a log. */
   readonly checkpointSlots: number;
-  /** See `StoreOptions`. */
-  readonly commandBytesMax: number;
-  /** Called when the `held` slot of a log has increased. One listener. */
-  onHeld: (log: string, held: number) => void = () => undefined;
-  /** Called once, with the first failure. The owner must end the process. */
-  onFailed: (error: Error) => void = () => undefined;
-  /** Called when a log stops, possibly more than once. One listener. */
-  onStopped: (stopped: Stopped) => void = () => undefined;
-  /** Called when damage has cost a state machine its entries below a slot. The log goes on. One listener. */
-  onDropped: (log: string, below: number) => void = () => undefined;
-  /** Called as soon as a copy can be read in the place of a log, which is before it is saved. One listener. */
-  onAdopted: (log: string) => void = () => undefined;
-  /** Called with the result of every command of a state machine, once it can be read. One listener. */
-  onResult: (log: string, slot: number, command: Command, result: Uint8Array) => void = () => undefined;
-
   readonly known: KnownAcceptors;
+  readonly #listeners: ((event: ReplicaEvent) => void)[] = [];
   readonly #rows: Rows;
   readonly #buffer: RowBuffer;
   readonly #saver: Saver;
@@ -105,7 +99,6 @@ export class LearnerStore {
     const { newHash, machineOf = () => undefined, checkpointSlots = CHECKPOINT_SLOTS, sessions } = options;
     this.identity = identity;
     this.checkpointSlots = checkpointSlots;
-    this.commandBytesMax = options.commandBytesMax ?? Infinity;
     this.#rows = rows;
     this.#buffer = new RowBuffer(rows);
     this.#machineOf = machineOf;
@@ -129,10 +122,10 @@ export class LearnerStore {
     this.#saver = new Saver({
       buffer: this.#buffer,
       onHeld: ({ name, held }) => {
-        this.onHeld(name, held);
+        this.#tell({ kind: 'held', log: name, held });
       },
       onFailed: (error) => {
-        this.onFailed(error);
+        this.#tell({ kind: 'failed', error });
       },
     });
     this.#dropping = new Dropping({
@@ -146,7 +139,7 @@ export class LearnerStore {
         this.#logs.get(entry.name) === entry &&
         (isProbeLog(entry.name) || this.hasMachine(entry.name) || entry.name.startsWith(MACHINE_LOG_PREFIX)),
       onDamaged: (log, below) => {
-        this.onDropped(log, below);
+        this.#tell({ kind: 'dropped', log, below });
       },
     });
     this.#lastNumber = lastNumberIn(rows);
@@ -163,6 +156,15 @@ export class LearnerStore {
     await rows.flush();
     return store;
   }
+
+  /** Listeners are called in the order in which they came. */
+  listen(listener: (event: ReplicaEvent) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  readonly #tell = (event: ReplicaEvent): void => {
+    for (const listener of this.#listeners) listener(event);
+  };
 
   // ── logs ───────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -243,7 +245,7 @@ export class LearnerStore {
     entry.isBusy = true;
     try {
       const state = this.#loaded.of(entry);
-      const halt = yield* state.apply(chosen, sinkOf(entry, this.#buffer, this.#saver, this));
+      const halt = yield* state.apply(chosen, sinkOf(entry, this.#buffer, this.#saver, this.#tell));
       if (halt !== undefined) this.#stop(entry, halt);
       else if (state.next - state.saved >= this.#saveSlots || state.bytesSinceSaved >= REPLAYED_BYTES)
         saveSessions(this.#buffer, entry, state);
@@ -254,6 +256,11 @@ export class LearnerStore {
       entry.draft = undefined;
     }
     this.#loaded.fit(entry);
+  }
+
+  /** Sets `cacheBytesMax` anew. */
+  limitSessionTables(bytes: number): void {
+    this.#loaded.bytesMax = bytes;
   }
 
   /** Memory of the command in which `apply` has paused. */
@@ -506,7 +513,7 @@ export class LearnerStore {
     this.#loaded.fit(entry);
     this.#logs.set(entry.name, entry);
     this.#saver.touch(entry);
-    this.onAdopted(entry.name);
+    this.#tell({ kind: 'adopted', log: entry.name });
     await this.save();
   }
 
@@ -597,7 +604,7 @@ export class LearnerStore {
     // Synod's own logs may have come last at the acceptors, and first here.
     if (this.#logs.size >= allLogsMax() && !log.startsWith(RESERVED_LOG_PREFIX)) {
       const reason = `log "${log}" has no place at this learner, which keeps ${this.#logs.size} logs (the limit): write on in one of those`;
-      this.onStopped({ log, slot: 0, reason, isFull: true });
+      this.#tell({ kind: 'stopped', stopped: { log, slot: 0, reason, isFull: true } });
       return reason;
     }
     const entry = newEntry(log, ++this.#lastNumber);
@@ -634,7 +641,7 @@ export class LearnerStore {
     if (!isDamaged) this.#loaded.drop(entry);
     if (entry.stopped === undefined || supersedes({ slot, isDamaged }, entry.stopped))
       entry.stopped = { log: entry.name, slot, reason, isDamaged };
-    this.onStopped(entry.stopped);
+    this.#tell({ kind: 'stopped', stopped: entry.stopped });
     return entry.stopped;
   }
 }

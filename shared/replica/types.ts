@@ -6,7 +6,7 @@
  * `held` may be reported to acceptors. Below `first`, entries are gone.
  */
 import type { Batch } from '../base/batch.ts';
-import type { Entry } from '../machine/entry.ts';
+import type { Command, Entry } from '../machine/entry.ts';
 import type { Applied } from '../machine/sessions.ts';
 import type { Ballot } from '../paxos/ballot.ts';
 
@@ -74,3 +74,24 @@ export interface ReadLimits {
 
 /** What a command waits for before its changes may join the others: that those are saved, or more space on the disk. */
 export type Shortage = 'save' | 'space';
+
+/** What a replica tells its listeners. */
+export type ReplicaEvent =
+  /** A command of a state machine took effect, and its changes can be read. */
+  | {
+      readonly kind: 'result';
+      readonly log: string;
+      readonly slot: number;
+      readonly command: Command;
+      readonly result: Uint8Array;
+    }
+  /** More of a log is durable. */
+  | { readonly kind: 'held'; readonly log: string; readonly held: number }
+  /** A copy can be read in the place of a log. It is not saved yet. */
+  | { readonly kind: 'adopted'; readonly log: string }
+  /** Damage has cost a state machine its entries below a slot. The log goes on. */
+  | { readonly kind: 'dropped'; readonly log: string; readonly below: number }
+  /** May come more than once for a log. */
+  | { readonly kind: 'stopped'; readonly stopped: Stopped }
+  /** Comes once. The owner must end the process. */
+  | { readonly kind: 'failed'; readonly error: Error };

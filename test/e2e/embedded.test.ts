@@ -21,7 +21,7 @@ import type { Cluster, ClusterOptions } from '../../services/local/embedded/inde
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultAddresses } from '../../shared/client/addresses.ts';
-import { LearnerNode } from '../../services/learner/node.ts';
+import { MissingLogs } from '../../services/learner/copy/missing.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { eventually } from './cluster.ts';
@@ -326,7 +326,9 @@ describe('on disk', () => {
     await first.close();
     const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
     // As if the log were disputed. Only learner 2 has learner 1 among the others.
-    jest.spyOn(LearnerNode.prototype, 'toCopy').mockImplementation((others) => (others.includes(1) ? ['bad'] : []));
+    jest
+      .spyOn(MissingLogs.prototype, 'toCopy')
+      .mockImplementation((others) => (others?.includes(1) === true ? ['bad'] : []));
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
     expect(warned.mock.calls).toContainEqual([expect.stringMatching(/learner-2: copies: .*log "bad"/), 'SynodWarning']);
@@ -337,8 +339,8 @@ describe('on disk', () => {
     const data = newFolder();
     await (await start({ data, ...SMALL })).close();
     expect(JSON.stringify(warned.mock.calls)).not.toContain('no learner has');
-    jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue(['gone']);
-    jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue(['gone', 'synod.probe.1']);
+    jest.spyOn(MissingLogs.prototype, 'all').mockReturnValue(['gone']);
+    jest.spyOn(MissingLogs.prototype, 'lost').mockReturnValue(['gone', 'synod.probe.1']);
     await start({ data, ...SMALL });
     expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone".'), 'SynodWarning']);
   });

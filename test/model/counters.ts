@@ -14,6 +14,7 @@ import { KINDS } from '../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { canonical } from './canonical.ts';
+import { onResult } from '../support/replica.ts';
 
 const LOG = 'counters';
 const CLIENT = '1'.repeat(32);
@@ -77,13 +78,13 @@ class Learner {
     this.#store = await openStore(this.#disk);
     this.#running = undefined;
     this.#results = new Set();
-    this.#store.onResult = (_log, slot, _command, result) => {
+    onResult(this.#store, (_log, slot, _command, result) => {
       const wanted = JSON.stringify(SLOTS[slot]?.result);
       const given = JSON.stringify(decodeJson(result));
       if (given !== wanted) throw new Error(`slot ${slot} has the result ${given}, not ${wanted}`);
       if (this.#results.has(slot)) throw new Error(`the result of slot ${slot} was given twice`);
       this.#results.add(slot);
-    };
+    });
   }
 
   offers(): Deed[] {

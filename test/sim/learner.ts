@@ -22,6 +22,8 @@ import { atOnce } from '../../shared/kv/steps.ts';
 import { withStores } from '../../shared/kv/log.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-learner-store.ts';
+import { schedulerOn } from '../support/learner-ports.ts';
+import { onResult } from '../support/replica.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import { SimProposers } from './proposal-streams.ts';
 import { hex, SimNode, type World } from './node.ts';
@@ -220,6 +222,16 @@ export class SimLearner extends SimNode {
         world.violation(`R3: ${this.name} reported ${log} as held up to slot ${held} and lost some of it`);
     this.#later = store.known.later();
     this.#acceptors = world.membersOf(this.#later);
+    // The oracle hears of each result before the node acts on it.
+    onResult(store, (log, slot, command, result) => {
+      const ended = log === RETENTION ? endedBy(command.payload) : undefined;
+      if (ended !== undefined) world.oracle.ended(ended);
+      if (log === COUNTERS) world.oracle.result(this.id, log, slot, command, result);
+      if (log === STORE)
+        unlessStopped(() => {
+          store.view(log, (rows) => world.store?.applied(this.name, slot, command.payload, result, rows));
+        });
+    });
     const node = new LearnerNode(
       {
         id: this.id,
@@ -239,13 +251,6 @@ export class SimLearner extends SimNode {
       this.#nodePorts(),
     );
     node.agreement.setLearners(this.#listed().length + 1, true);
-    const { onResult } = store;
-    store.onResult = (log, slot, command, result) => {
-      const ended = log === RETENTION ? endedBy(command.payload) : undefined;
-      if (ended !== undefined) world.oracle.ended(ended);
-      onResult(log, slot, command, result);
-      if (log === COUNTERS) world.oracle.result(this.id, log, slot, command, result);
-    };
     this.#node = node;
     if (world.setup.store !== undefined) this.#startStore(node, world.setup.store);
     node.start();
@@ -266,14 +271,6 @@ export class SimLearner extends SimNode {
   #startStore(node: LearnerNode, setup: StoreSetup): void {
     const { world } = this;
     const clock = this.clock();
-    const { onResult } = node.store;
-    node.store.onResult = (log, slot, command, result) => {
-      if (log === STORE)
-        unlessStopped(() => {
-          node.store.view(log, (rows) => world.store?.applied(this.name, slot, command.payload, result, rows));
-        });
-      onResult(log, slot, command, result);
-    };
     this.#store = new SimStore({
       id: this.id,
       learner: node,
@@ -322,6 +319,8 @@ export class SimLearner extends SimNode {
       random: prng,
       log: this.#log(),
       timing: DEFAULT_TIMING,
+      // A slice ends after a few steps, so that much happens between those of a long command.
+      scheduler: schedulerOn((callback) => clock.after(0, callback), 3),
       proposers: new SimProposers(this, () => this.lives(start)),
       newKey: () => Buffer.from(hex(prng, 2 * CLIENT_KEY_BYTES), 'hex'),
       soon: (callback) => {
@@ -342,7 +341,7 @@ export class SimLearner extends SimNode {
       },
       learners: () => this.#listed(),
       copy: (from, question) => this.#copy(from, { ...question, layout: COPY_LAYOUT }),
-      finish: (log, from, to) => {
+      fillGap: (log, from, to) => {
         const proposer = prng.pick(world.proposers);
         this.send(proposer, () => {
           proposer.post({ kind: 'finish', log, from, to });
@@ -551,12 +550,13 @@ export class SimLearner extends SimNode {
     const { world } = this;
     node.agreement.setLearners(this.#listed().length + 1, true);
     node.acceptors.probe();
-    for (const log of node.lost(this.#listed())) {
+    for (const log of node.missing.lost(this.#listed())) {
       const holder = world.learners.find((other) => other.durable(log) > this.durable(log));
       if (holder !== undefined) world.violation(`R10: ${this.name} takes ${log} for lost, and ${holder.name} holds it`);
     }
-    const absent = /^learner \d+/.exec(node.whyAbsent() ?? '')?.[0];
-    if (absent !== undefined && node.toCopy(this.#listed()).length > 0) world.count(`${this.name} waits for ${absent}`);
+    const absent = /^learner \d+/.exec(node.missing.whyAbsent() ?? '')?.[0];
+    if (absent !== undefined && node.missing.toCopy(this.#listed()).length > 0)
+      world.count(`${this.name} waits for ${absent}`);
   }
 
   #compare(id: number, comparisons: Comparisons): void {

@@ -108,7 +108,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'one bad log ends the learner',
     find: 'if (halt !== undefined) this.#stop(entry, halt);',
-    replace: 'if (halt !== undefined) this.onFailed(new Error(halt));',
+    replace: "if (halt !== undefined) this.#tell({ kind: 'failed', error: new Error(halt) });",
   },
   {
     name: 'a learner counts votes without their ballot',

@@ -15,6 +15,7 @@ import type { LearnerStore } from '../../shared/replica/store.ts';
 import { storeLog, withStores } from '../../shared/kv/log.ts';
 import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from './silent-log.ts';
+import { onResult } from './replica.ts';
 
 const LOG = storeLog(1);
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
@@ -96,10 +97,10 @@ export class StoreLearner {
       others: () => [...log.idle, ...log.learners.map((each) => each.id)].filter((other) => other !== id),
       learner: this,
     });
-    store.onResult = (_log, slot, { client, sequence }, result) => {
+    onResult(store, (_log, slot, { client, sequence }, result) => {
       if (client === session.client) this.#callers.get(sequence)?.({ slot, result });
       this.node.applied();
-    };
+    });
   }
 
   /** All slots below are applied here. */

@@ -12,7 +12,7 @@ import { PROBE } from '../../../shared/paxos/messages.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../../shared/paxos/messages.ts';
-import { FETCHES_MAX } from '../../../shared/paxos/places.ts';
+import { FETCHES_MAX } from '../../../shared/paxos/fetches.ts';
 import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
 import { checkHeader } from '../../../shared/wire/codec/header.ts';
 import {

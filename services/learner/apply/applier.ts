@@ -1,7 +1,6 @@
 /**
- * Connects the learner's machine with its store. Chosen values wait in a queue, and logs are applied in turn, so that a command that takes
- * long holds up its own log only. The queue is bounded in bytes, and no log takes all of it: when a log has no room, the learner drops
- * the values of its new votes, remembers that the slots exist, and fetches them later (R14).
+ * Connects the Paxos learner with the replica. Chosen values wait in a queue for each log, and the scheduler takes the logs round robin, so
+ * a command that takes long holds up its own log only.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
@@ -14,23 +13,24 @@ import type { Note } from '../../../shared/paxos/notes.ts';
 import type { Clock, Random } from '../../../shared/base/clock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { ChosenBatch, Shortage } from '../../../shared/replica/types.ts';
+import type { Lane, Scheduler } from '../../../shared/base/scheduler.ts';
 import { Inbox } from '../../../shared/base/inbox.ts';
 import { traced } from '../../../shared/trace/role-trace.ts';
 import type { LearnerTrace } from '../trace.ts';
-import { TurnTime } from '../../../shared/base/turn-time.ts';
-import { PausedCommands } from '../paused.ts';
-import { PutBackCommands } from './long-commands.ts';
+import { NO_SPACE } from './backlog.ts';
+import type { Backlog } from './backlog.ts';
+import { PausedCommands, PutBackCommands } from './long-commands.ts';
 
 export interface ApplierOptions {
   readonly clock: Clock;
   readonly random: Random;
   /** Runs the callback once, after the event that is being handled. */
   readonly soon: (callback: () => void) => void;
-  /** Limit for the bytes of values that wait to be applied or to be saved (`apply.queue.max`); also for `PausedCommands`. */
-  readonly queueBytesMax: number;
+  readonly scheduler: Scheduler;
+  readonly backlog: Backlog;
   readonly fetch: (to: number, message: Fetch) => void;
   readonly catchUp: (log: string, floor: number) => void;
-  readonly finish: (log: string, from: number, to: number) => void;
+  readonly fillGap: (log: string, from: number, to: number) => void;
   /** The messages about this log break a rule: the log stops here. */
   readonly onBroken: (log: string, slot: number, why: string) => void;
   readonly note: (note: Note) => void;
@@ -40,28 +40,14 @@ export interface ApplierOptions {
   readonly onApplied: (log: string, next: number) => void;
   /** A copy took the place of the log. */
   readonly onReplaced: (log: string) => void;
-  /** Called after each turn that leaves work unfinished: the time for `putBack`. */
-  readonly onUnfinished?: (() => void) | undefined;
+  /** Called whenever a command has paused: the time for `putBack`. */
+  readonly onPaused?: (() => void) | undefined;
   readonly onFatal: (error: unknown) => void;
 }
-
-/** Why a large plain log does not go on, for people. */
-export const NO_SPACE =
-  "this learner's disk is nearly full, so large logs wait: give it more space, or drop values (synodctl log trim, keep or end)";
 
 /** Why a command of a store or state machine does not go on, for people. */
 const NO_SPACE_FOR_COMMAND =
   "this learner's disk has too little space for the changes of a command. Give it more space, or drop values (synodctl log trim, keep or end)";
-
-/** What stores and state machines get of a turn, and plain logs as much again. Then other events of the process come. Milliseconds. */
-const TURN_MS = 10;
-
-/** How often the space on the disk is looked at, and the size from which a plain log gets none of its last bytes. */
-const SPACE_MS = 100;
-const LARGE_LOG_BYTES = 1024 * 1024;
-
-/** What the log that ends logs may queue beyond the limit. It is ample, because other logs overshoot that limit by their last batches. */
-const RELIEF_BYTES = 16 * 1024 * 1024;
 
 /** A log with so many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */
 export const BEHIND_BYTES = 4 * 1024 * 1024;
@@ -74,8 +60,8 @@ const LONG_COMMAND_MS = 2_000;
 /** What waits of one log. */
 interface Work {
   readonly waiting: Fifo<ChosenBatch>;
-  /** Bytes of the batches that wait or are being applied. */
-  bytes: number;
+  /** False while it waits for memory or space. */
+  isScheduled: boolean;
   /** The batch that is being applied, while a long command in it pauses. */
   running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
   /** Called when the running batch has ended, before the next one begins. */
@@ -89,32 +75,27 @@ export class Applier {
   readonly #store: LearnerStore;
   readonly #options: ApplierOptions;
   readonly #inbox: Inbox<LearnerEvent, LearnerEffect>;
-  /** Logs with something to apply, the one whose turn is next first. */
+  /** Logs with something to apply. */
   readonly #work = new Map<string, Work>();
   readonly #paused: PausedCommands;
-  readonly #time = new TurnTime();
+  readonly #backlog: Backlog;
+  /** Logs that got values from the events that are being handled. */
+  readonly #fresh = new Set<string>();
   readonly #putBack = new PutBackCommands();
-  #queuedBytes = 0;
-  #dropped = 0;
-  #isScheduled = false;
   #isStopped = false;
   /** Logs that are being replaced by a copy. What is chosen meanwhile is dropped, and learned again (R14). */
   readonly #replacing = new Set<string>();
-  /** Logs that take no more values while the disk is nearly full. */
-  #withoutSpace = new Set<string>();
-  #isNearlyFull = false;
-  #spaceAt = -Infinity;
-  /** Called after every turn. */
-  readonly #onTurn = new Set<() => void>();
+  /** Called whenever a log may have gone on. */
+  readonly #onProgress = new Set<() => void>();
 
   constructor(machine: Learner, store: LearnerStore, options: ApplierOptions) {
     this.#machine = machine;
     this.#store = store;
     this.#options = options;
-    this.#paused = new PausedCommands(options.queueBytesMax, store.commandBytesMax);
-    const stepped = options.trace === undefined ? machine : traced(machine, options.trace);
+    this.#paused = new PausedCommands(options.backlog.bytesMax);
+    this.#backlog = options.backlog;
     this.#inbox = new Inbox<LearnerEvent, LearnerEffect>(
-      { step: (event, moment) => stepped.step(this.#inTime(event, moment.now), moment) },
+      options.trace === undefined ? machine : traced(machine, options.trace),
       {
         now: () => options.clock.now(),
         random: () => options.random.next(),
@@ -125,29 +106,15 @@ export class Applier {
         this.#perform(effect);
       },
       () => {
-        this.#time.endTurn();
-        if (!this.#isScheduled) this.#turn();
+        for (const log of this.#fresh) this.#schedule(log);
+        this.#fresh.clear();
       },
     );
   }
 
-  /** Bytes of values that wait to be applied, and of what is applied and not on disk yet. */
-  get queuedBytes(): number {
-    return this.#queuedBytes + this.#store.unsavedBytes;
-  }
-
-  /** Votes whose values were dropped because the queue was full, since the start. */
-  get dropped(): number {
-    return this.#dropped;
-  }
-
-  get isFull(): boolean {
-    return this.queuedBytes >= this.#options.queueBytesMax;
-  }
-
   /** Whether something waits for the next save. */
   get needsSave(): boolean {
-    return this.isFull || (this.#work.size > 0 && this.#shortOf('save').length > 0);
+    return this.#backlog.isFull || (this.#work.size > 0 && this.#shortOf('save').length > 0);
   }
 
   #shortOf(what: Shortage): string[] {
@@ -156,10 +123,9 @@ export class Applier {
 
   /** Whether so much of this log is chosen and not applied that it should get no more: acceptors must keep all of it. */
   isFarBehind(log: string): boolean {
-    const work = this.#work.get(log);
-    if (work === undefined) return false;
+    if (!this.#work.has(log)) return false;
     const slots = this.#machine.seen(log) - this.#applied(log);
-    return slots >= BEHIND_SLOTS || work.bytes >= BEHIND_BYTES || this.#isFullFor(log);
+    return slots >= BEHIND_SLOTS || this.#backlog.bytesOf(log) >= BEHIND_BYTES || !this.#backlog.hasRoomFor(log);
   }
 
   /** The command of this log that has begun and not ended, and for how many milliseconds. */
@@ -171,7 +137,7 @@ export class Applier {
   /** Logs that wait for a long command, for their session table to be loaded, or for space. */
   heldUp(): string[] {
     const inLongCommand = [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
-    return [...new Set([...inLongCommand, ...this.#putBack.logs, ...this.#withoutSpace])];
+    return [...new Set([...inLongCommand, ...this.#putBack.logs, ...this.#backlog.withoutSpace])];
   }
 
   /** These, and the logs that wait behind them for memory or for room in the queue. What waits only for a save goes on soon. */
@@ -183,7 +149,9 @@ export class Applier {
   }
 
   #withoutRoom(): string[] {
-    return [...(this.isFull ? this.#machine.names() : this.#work.keys())].filter((log) => this.#isFullFor(log));
+    return [...(this.#backlog.isFull ? this.#machine.names() : this.#work.keys())].filter(
+      (log) => !this.#backlog.hasRoomFor(log),
+    );
   }
 
   /** Frees the memory of all long commands under way. They begin again later, one at a time. Returns where they stand. */
@@ -207,7 +175,7 @@ export class Applier {
     if (putBack !== undefined) return putBack;
     if (this.#store.shortageOf(log) === 'space') return NO_SPACE_FOR_COMMAND;
     if (this.#work.has(log) && this.#waitsForMemory(log))
-      return 'commands wait until earlier changes are on disk, or a long command of another log has ended (apply.queue.max)';
+      return 'commands wait until earlier changes are on disk, or a long command of another log has ended';
     const running = this.running(log);
     if (running !== undefined)
       return `applying slot ${running.slot} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
@@ -219,11 +187,6 @@ export class Applier {
     return this.#store.progress(log)?.next ?? 0;
   }
 
-  /** Whether the disk was nearly full when it was last looked at. */
-  get isNearlyFull(): boolean {
-    return this.#isNearlyFull;
-  }
-
   /** Throws RESOURCE_EXHAUSTED if the slots below `next` cannot be applied before the disk has more space. */
   requireSpace(log: string, next: number): void {
     if (this.lacksSpace(log) && !this.#work.has(log) && this.#applied(log) < next)
@@ -232,27 +195,7 @@ export class Applier {
 
   /** Whether this log waits for space on the disk. */
   lacksSpace(log: string): boolean {
-    return this.#withoutSpace.has(log);
-  }
-
-  /**
-   * On a disk that is full, every save waits, and so does all that would free it. So large plain logs leave the last of it to the others, above
-   * all to the commands that trim and end logs. Their values stay at the acceptors.
-   */
-  #lookAtSpace(): void {
-    const now = this.#options.clock.now();
-    if (now - this.#spaceAt < SPACE_MS) return;
-    this.#spaceAt = now;
-    this.#isNearlyFull = this.#store.isNearlyFull;
-    const logs = this.#isNearlyFull ? [...this.#store.logs()] : [];
-    const large = logs.filter(({ log, bytes }) => bytes >= LARGE_LOG_BYTES && !log.startsWith(RESERVED_LOG_PREFIX));
-    this.#withoutSpace = new Set(large.map(({ log }) => log));
-  }
-
-  /** A log may have as many bytes waiting as it leaves free for the others. The commands that free a full disk must pass what waits for it. */
-  #isFullFor(log: string): boolean {
-    const max = this.#options.queueBytesMax + (log === RETENTION_LOG ? RELIEF_BYTES : 0);
-    return this.queuedBytes + (this.#work.get(log)?.bytes ?? 0) >= max;
+    return this.#backlog.withoutSpace.has(log);
   }
 
   /** What is about a log that was ended does not reach the machine: it would begin to learn that log again. */
@@ -262,36 +205,24 @@ export class Applier {
 
   /** A message from the acceptor at this position in the configuration. */
   heard(from: number, message: ToLearner): void {
-    if (message.kind !== 'votes' || !(this.#isFullFor(message.log) || this.lacksSpace(message.log))) {
-      this.#inbox.post({ kind: 'acceptor', from, message });
-      return;
-    }
-    this.#dropped++;
-    this.#inbox.post(withoutVotes(from, message));
-  }
-
-  /** The event, or what is left of it once its acceptor has used up its time in this turn. */
-  #inTime(event: LearnerEvent, now: number): LearnerEvent {
-    const hasTime = this.#time.admits(event.kind === 'acceptor' ? event.from : undefined, now);
-    if (hasTime || event.kind !== 'acceptor' || event.message.kind !== 'votes') return event;
-    return withoutVotes(event.from, event.message);
+    const isKept = message.kind !== 'votes' || this.#backlog.admits(message.log);
+    this.#inbox.post(isKept ? { kind: 'acceptor', from, message } : withoutVotes(from, message));
   }
 
   /** Resolves when the queue has room for this log. Throws RESOURCE_EXHAUSTED if a command of it waits for space instead. */
   hasRoom(log: string): Promise<void> {
-    return this.#untilOrShort(log, () => !this.#isFullFor(log));
+    return this.#untilOrShort(log, () => this.#backlog.hasRoomFor(log));
   }
 
   /** Call often: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
   tick(): void {
-    // Somebody may wait for room, which a save makes.
-    if (this.#onTurn.size > 0 || this.#work.size > 0) this.#schedule();
-    this.#lookAtSpace();
     // Space may never come, so the memory of such commands must not hold up other logs.
     if (this.#work.size > 0 && this.#paused.areTooLarge) this.#rewind(this.#shortOf('space'), NO_SPACE_FOR_COMMAND);
+    // A save may have made room.
+    this.#wake();
     if (this.#machine.behind === 0) return;
-    if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
-    this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#withoutSpace] });
+    if (this.#backlog.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
+    this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#backlog.withoutSpace] });
   }
 
   /**
@@ -314,10 +245,10 @@ export class Applier {
 
   /**
    * Runs `work` while no command of the log is under way, or after `ms` in any case. A log that is kept busy with long commands is in the
-   * middle of one at the end of nearly every turn.
+   * middle of one whenever it lets others run.
    */
   betweenCommands<T>(log: string, ms: number, work: () => T): Promise<T> {
-    // The body of a promise runs at once, and what it throws does not end the turn.
+    // The body of a promise runs at once, and what it throws does not reach the applier.
     const now = (): Promise<T> =>
       new Promise((resolve) => {
         resolve(work());
@@ -341,7 +272,8 @@ export class Applier {
     const { clock } = this.#options;
     const end = clock.now() + msMax;
     this.#inbox.stop();
-    await this.#until(() => !this.#canGoOn() || clock.now() >= end);
+    this.#wake();
+    await this.#until(() => [...this.#work.values()].every(({ isScheduled }) => !isScheduled) || clock.now() >= end);
     this.#isStopped = true;
   }
 
@@ -354,7 +286,7 @@ export class Applier {
       case 'catch-up':
         return this.#options.catchUp(effect.log, effect.floor);
       case 'finish':
-        return this.#options.finish(effect.log, effect.from, effect.to);
+        return this.#options.fillGap(effect.log, effect.from, effect.to);
       case 'stopped':
         return this.#options.onBroken(effect.log, effect.slot, effect.why);
       case 'note':
@@ -364,63 +296,58 @@ export class Applier {
 
   #enqueue({ log, first, batch, ballot }: ChosenBatch): void {
     if (this.#replacing.has(log)) return;
-    const work: Work = this.#work.get(log) ?? { waiting: new Fifo<ChosenBatch>(), bytes: 0, running: undefined };
+    const work: Work = this.#work.get(log) ?? { waiting: new Fifo(), isScheduled: false, running: undefined };
     this.#work.set(log, work);
     work.waiting.push({ log, first, batch, ballot });
-    work.bytes += batch.bytes.length;
-    this.#queuedBytes += batch.bytes.length;
+    this.#backlog.add(log, batch.bytes.length);
+    this.#fresh.add(log);
   }
 
-  /** Stores and state machines take turns among themselves, and so do plain logs. Thousands of one kind thus do not delay the turn of the other. */
-  #turn(): void {
-    this.#isScheduled = false;
-    if (this.#isStopped) return;
-    const now = this.#options.clock.now();
-    this.#putBack.passTurn(now);
-    try {
-      const all = [...this.#work];
-      const reserved = all.filter(([log]) => log.startsWith(RESERVED_LOG_PREFIX));
-      const plain = all.filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
-      const endedAt = this.#applySome(reserved, now);
-      this.#applySome(plain, endedAt);
-      if (this.#work.size > 0) this.#options.onUnfinished?.();
-    } catch (error) {
-      this.#isStopped = true;
-      this.#options.onFatal(error);
+  /** Logs that waited for memory or space go on if they can. */
+  #wake(): void {
+    this.#putBack.beginNext(this.#options.clock.now());
+    for (const log of [...this.#work.keys()]) this.#schedule(log);
+    for (const listener of this.#onProgress) listener();
+  }
+
+  #schedule(log: string): void {
+    const work = this.#work.get(log);
+    if (work === undefined || work.isScheduled || this.#isStopped || this.#waitsForMemory(log)) return;
+    work.isScheduled = true;
+    // Two clients, so that thousands of logs of one kind do not delay one of the other.
+    this.#options.scheduler.do(laneOf(work), log.startsWith(RESERVED_LOG_PREFIX) ? 'machines' : 'plain logs', () => {
+      try {
+        if (!this.#isStopped) this.#apply(log, work);
+      } catch (error) {
+        this.#isStopped = true;
+        this.#options.onFatal(error);
+      }
+      for (const listener of this.#onProgress) listener();
+    });
+  }
+
+  /** Applies a log for as long as the scheduler has time. */
+  #apply(log: string, work: Work): void {
+    const isDone = (): boolean => work.running === undefined && work.waiting.length === 0;
+    this.#store.forgetReads();
+    while (!isDone() && !this.#waitsForMemory(log)) {
+      this.#step(log, work);
+      if (!this.#options.scheduler.hasTime(laneOf(work))) break;
     }
-    if (this.#canGoOn()) this.#schedule();
-    for (const listener of this.#onTurn) listener();
-  }
-
-  /** Applies these logs one by one, for a limited time, and returns when that ended. A log that pauses in a long command goes on in the next turn. */
-  #applySome(logs: readonly [string, Work][], from: number): number {
-    const until = from + TURN_MS;
-    let now = from;
-    for (const [log, work] of logs) {
-      if (this.#waitsForMemory(log)) continue;
-      this.#work.delete(log);
-      if (!this.#advance(log, work, until)) this.#work.set(log, work);
-      else if (work.resumesAtEnd === true) this.#resume(log, false);
-      this.#tellApplied(log);
-      now = this.#options.clock.now();
-      if (now >= until) break;
-    }
-    return now;
-  }
-
-  #canGoOn(): boolean {
-    for (const log of this.#work.keys()) if (!this.#waitsForMemory(log)) return true;
-    return false;
+    work.isScheduled = false;
+    if (isDone()) this.#work.delete(log);
+    if (isDone() && work.resumesAtEnd === true) this.#resume(log, false);
+    this.#tellApplied(log);
+    this.#schedule(log);
   }
 
   /**
    * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. So state
-   * machines wait, at the beginning of their turn and wherever they pause, until the changes before them are on disk and those of
+   * machines wait, before each batch and wherever they pause, until the changes before them are on disk and those of
    * other logs' long commands leave room. At its end, a command also waits until the disk has space for it.
    */
   #waitsForMemory(log: string): boolean {
-    const isShort =
-      this.#store.unsavedBytes >= this.#options.queueBytesMax || this.#store.shortageOf(log) !== undefined;
+    const isShort = this.#store.unsavedBytes >= this.#backlog.bytesMax || this.#store.shortageOf(log) !== undefined;
     return (isShort || this.#paused.mustWait(log) || this.#putBack.mustWait(log)) && this.#mayWait(log);
   }
 
@@ -429,39 +356,26 @@ export class Applier {
     return this.#store.hasMachine(log) && log !== RETENTION_LOG && log !== STORES_LOG && !this.#store.isGone(log);
   }
 
-  /** Applies batches of one log. Returns true when none are left. */
-  #advance(log: string, work: Work, until: number): boolean {
-    this.#store.forgetReads();
-    // At least one step, however late it is: a log must not wait for ever, nor be taken for done in the middle of a command.
-    do {
-      if (work.running === undefined) {
-        const next = work.waiting.shift();
-        if (next === undefined) return true;
-        work.running = { run: this.#store.apply(next), bytes: next.batch.bytes.length };
-      }
-      // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
-      if (!this.#store.isGone(log) && work.running.run.next().done !== true) {
-        const slot = this.#applied(log);
-        this.#putBack.applied(log, slot);
-        this.#paused.pause(log, slot, this.#store.commandBytes(log), until - TURN_MS);
-        return false;
-      }
-      this.#paused.end(log);
-      this.#putBack.remove(log);
-      work.bytes -= work.running.bytes;
-      this.#queuedBytes -= work.running.bytes;
-      work.running = undefined;
-      if (work.between !== undefined) for (const run of work.between) run();
-    } while (this.#options.clock.now() <= until);
-    return work.waiting.length === 0;
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled || this.#isStopped) return;
-    this.#isScheduled = true;
-    this.#options.soon(() => {
-      this.#turn();
-    });
+  /** Applies one batch, or up to the next pause of a long command. */
+  #step(log: string, work: Work): void {
+    if (work.running === undefined) {
+      const next = work.waiting.shift();
+      if (next === undefined) return;
+      work.running = { run: this.#store.apply(next), bytes: next.batch.bytes.length };
+    }
+    // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
+    if (!this.#store.isGone(log) && work.running.run.next().done !== true) {
+      const slot = this.#applied(log);
+      this.#putBack.applied(log, slot);
+      this.#paused.pause(log, slot, this.#store.commandBytes(log), this.#options.clock.now());
+      this.#options.onPaused?.();
+      return;
+    }
+    this.#paused.end(log);
+    this.#putBack.remove(log);
+    this.#backlog.add(log, -work.running.bytes);
+    work.running = undefined;
+    if (work.between !== undefined) for (const run of work.between) run();
   }
 
   #tellApplied(log: string): void {
@@ -487,10 +401,10 @@ export class Applier {
     }
     if (next > 0) this.#options.onApplied(log, next);
     if (isReplaced) this.#options.onReplaced(log);
-    if (this.#work.size > 0) this.#schedule();
+    this.#schedule(log);
   }
 
-  /** Space may never come, and there are few places for copies. So a copy does not wait for it. */
+  /** Space may never come, and only a few copies run at a time. So a copy does not wait for it. */
   async #untilOrShort(log: string, condition: () => boolean): Promise<void> {
     const isShort = (): boolean =>
       this.#store.shortageOf(log) === 'space' || this.#putBack.why(log) === NO_SPACE_FOR_COMMAND;
@@ -501,19 +415,23 @@ export class Applier {
     }
   }
 
-  /** Resolves after a turn when the condition holds. */
+  /** Resolves when the condition holds. */
   #until(condition: () => boolean): Promise<void> {
     if (condition()) return Promise.resolve();
     return new Promise((resolve) => {
       const listener = (): void => {
         if (!condition()) return;
-        this.#onTurn.delete(listener);
+        this.#onProgress.delete(listener);
         resolve();
       };
-      this.#onTurn.add(listener);
-      this.#schedule();
+      this.#onProgress.add(listener);
     });
   }
+}
+
+/** A long command shares its time with clients: it may never end. */
+function laneOf({ running }: Work): Lane {
+  return running === undefined ? 'member' : 'client';
 }
 
 /** R14: the votes stay at the acceptor, and are fetched later. The machine only learns that their slots exist. */

@@ -3,12 +3,12 @@
  * changed, once more when they come to rest, in turn for idle logs, and for all logs when a stream is new.
  */
 import { bytesEqual } from '../../../shared/base/batch.ts';
+import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
 import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { Agreement, Dispute, Forgotten } from './agreement.ts';
-import { PeerTime } from '../peer-time.ts';
 import type { StoppedLogs } from '../stopped.ts';
 
 /** What one learner tells another. */
@@ -21,10 +21,7 @@ export interface ComparisonPorts {
   readonly store: LearnerStore;
   readonly agreement: Agreement;
   readonly stopped: StoppedLogs;
-  /** Monotonic milliseconds. */
-  readonly now: () => number;
-  /** Runs the callback once, after what is being handled. */
-  readonly soon: (callback: () => void) => void;
+  readonly scheduler: Scheduler;
   /** Whether a log waits for space on this learner's disk. */
   readonly lacksSpace: (log: string) => boolean;
   /** Another learner has all slots of the log below `next`. */
@@ -45,8 +42,6 @@ const IDLE_LOGS_A_TICK = { large: 100, open: 100, agreed: 20 };
 const LARGE_BYTES = 64 * 1024;
 /** Idle logs that are looked at for each kind. */
 const LOOKED_AT_A_TICK = 5_000;
-/** Time in one tick for the digests at the ends of logs, whose session tables may have to be loaded. Milliseconds. */
-const AT_REST_MS = 50;
 const DIGEST_BYTES = 32;
 
 type IdleKind = keyof typeof IDLE_LOGS_A_TICK;
@@ -72,11 +67,9 @@ export class Comparison {
   #isLoading = false;
   /** Logs that were loaded with pauses. That is done only once, because a log might be dropped each time before it is compared. The store keeps the digest of one that gives way. */
   readonly #loaded = new Set<string>();
-  readonly #time: PeerTime;
 
   constructor(ports: ComparisonPorts) {
     this.#ports = ports;
-    this.#time = new PeerTime(ports.now);
   }
 
   /** A stream to another learner is open: it is told of all logs. */
@@ -139,7 +132,6 @@ export class Comparison {
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
     const atRest = this.#digestsAtRest(this.#changed.size > 0 ? [...rested, ...idle] : []);
     for (const [learner, changed] of this.#changed) {
-      // Disputes come first: a learner that runs out of time skips the last digests.
       const out: Gathered = { digests: [...disputed], learned: [] };
       const moved = new Set<string>();
       for (const log of changed) {
@@ -156,18 +148,17 @@ export class Comparison {
   /** By log. Open ends for which there is no time left wait for a later tick. */
   #digestsAtRest(logs: readonly string[]): Map<string, Digest | undefined> {
     const digests = new Map<string, Digest | undefined>();
-    const until = this.#ports.now() + AT_REST_MS;
     for (const log of new Set(logs))
-      if (digests.size === 0 || this.#ports.now() < until || this.#openEnd(log) === undefined)
+      if (digests.size === 0 || this.#ports.scheduler.hasTime('member') || this.#openEnd(log) === undefined)
         digests.set(log, this.#atRest(log));
       else this.#rested.add(log);
     return digests;
   }
 
-  /** Takes in what another learner tells, and returns this learner's digests at the same slots, as long as it `hasTime`. Throws INVALID_ARGUMENT. */
-  answer(told: Comparisons, hasTime = (): boolean => true): Comparisons {
+  /** Takes in what another learner tells, and returns this learner's digests at the same slots. Throws INVALID_ARGUMENT. */
+  answer(told: Comparisons): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
-    for (const digest of told.digests) if (hasTime()) this.#answerDigest(out, digest);
+    for (const digest of told.digests) this.#answerDigest(out, digest);
     for (const { log } of told.learned) this.#addLearned(out, log);
     return out;
   }
@@ -186,13 +177,9 @@ export class Comparison {
     const { agreement, onDispute } = this.#ports;
     const wasDisputed = agreement.isDisputed();
     this.#hearLearned(learner, learned);
-    const hadTime = this.#time.spend(learner, (hasTime) => {
-      for (const digest of digests) if (hasTime()) this.#hearDigest(learner, digest);
-      // One more digest may make a majority, or end the dispute.
-      if (wasDisputed || agreement.isDisputed()) onDispute();
-    });
-    // Disputes that remain are judged with the next answer, but the end of the last one would be missed.
-    if (!hadTime && wasDisputed && !agreement.isDisputed()) onDispute();
+    for (const digest of digests) this.#hearDigest(learner, digest);
+    // One more digest may make a majority, or end the dispute.
+    if (wasDisputed || agreement.isDisputed()) onDispute();
   }
 
   #hearLearned(learner: number, learned: readonly Learned[]): void {
@@ -234,20 +221,19 @@ export class Comparison {
   #digestAt(log: string, slot: number): Uint8Array | undefined {
     const { store } = this.#ports;
     if (slot === store.progress(log)?.next && slot % store.checkpointSlots !== 0) {
-      if (!this.#isLoading && !this.#loaded.has(log)) this.#loadOn(log, store.load(log));
+      if (!this.#isLoading && !this.#loaded.has(log)) this.#load(log, store.load(log));
       if (this.#isLoading) return undefined;
       this.#loaded.delete(log);
     }
     return store.digestAt(log, slot);
   }
 
-  #loadOn(log: string, steps: Generator<void, void>): void {
-    this.#isLoading = steps.next().done !== true;
-    if (!this.#isLoading) return;
+  #load(log: string, steps: Generator<void, void>): void {
+    if (steps.next().done === true) return;
+    this.#isLoading = true;
     this.#loaded.add(log);
-    this.#ports.soon(() => {
-      this.#loadOn(log, steps);
-    });
+    // A load throws nothing: whoever uses the table meets the damage.
+    void this.#ports.scheduler.run('background', 'comparison', steps).then(() => (this.#isLoading = false));
   }
 
   /** The digest at the last checkpoint. */

@@ -6,14 +6,16 @@
 import type { Batch } from '../../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
+import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
 import { endedError } from '../../../shared/replica/damage.ts';
 import { isShort } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Stopped } from '../../../shared/replica/types.ts';
 import type { CatchUpHeader } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import { NO_SPACE } from '../apply/applier.ts';
+import { NO_SPACE } from '../apply/backlog.ts';
+import { SWEPT_ROWS } from '../apply/disk.ts';
 import type { Applier } from '../apply/applier.ts';
-import { behindError, isLacking, noSpaceError, tooLargeError } from '../copy-errors.ts';
 import { Parts, readChosen } from './parts.ts';
 import type { Copy, CopyQuestion } from './parts.ts';
 import type { StoppedLogs } from '../stopped.ts';
@@ -30,8 +32,6 @@ export interface CopyLimits {
 
 export const COPY_LIMITS: CopyLimits = { nearSlots: 10_000, aheadSlots: 10_000, partBytes: 1024 * 1024 };
 
-/** Rows that nobody needs any more are removed a few at a time. */
-export const SWEPT_ROWS = 1_000;
 const RUNNING_MAX = 4;
 /** How long a copy may stand still. */
 export const STALL_MS = 30_000;
@@ -59,12 +59,12 @@ export interface CopyingPorts {
   /** The learners that can be asked: those that are connected, or all others where none is. */
   readonly learners: () => readonly number[];
   readonly open: (learner: number, question: CopyQuestion) => Copy;
-  /** Runs the callback once, in a later turn. */
-  readonly soon: (callback: () => void) => void;
+  readonly scheduler: Scheduler;
   /** Acceptors have dropped the slots of a log below this one. */
   readonly floor: (log: string) => number;
   /** A log that was outvoted has the state of the majority on disk. */
   readonly onSettled: (log: string) => void;
+  readonly halt: (stopped: Stopped) => void;
   readonly onDone: (outcome: Outcome | 'failed') => void;
 }
 
@@ -166,11 +166,11 @@ export class Copying {
     }
   }
 
-  async #inTurns<T>(steps: Generator<void, T>): Promise<T> {
+  *#untilStopped<T>(steps: Generator<void, T>): Steps<T> {
     for (;;) {
       const step = steps.next();
       if (step.done === true) return step.value;
-      await new Promise<void>(this.#ports.soon);
+      yield;
       if (!this.#isStopped) continue;
       // Closes its snapshot.
       steps.return(undefined as T);
@@ -307,7 +307,7 @@ export class Copying {
         if (++taken > SMALL_PARTS && isFull()) throw isBesideOwn ? noSpaceError(log) : tooLargeError(log);
         await copy.add(rows);
       }
-      await this.#inTurns(copy.load());
+      await this.#ports.scheduler.run('background', log, this.#untilStopped(copy.load()));
       this.#requireReplaceable(log);
       await copy.finish();
       this.#requireReplaceable(log);
@@ -315,9 +315,37 @@ export class Copying {
       if (isOfMajority) this.#ports.onSettled(log);
       stopped.resume(log);
       // The copy could be read while it was saved, and a reader may have found it damaged.
-      for (const again of store.stopped()) if (again.log === log) store.onStopped(again);
+      for (const again of store.stopped()) if (again.log === log) this.#ports.halt(again);
     } finally {
       copy.close();
     }
   }
+}
+
+/** What a learner answers that has no more of the log, or only what is damaged. */
+const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
+
+function isLacking(error: unknown): boolean {
+  return error instanceof SynodError && LACKING.has(error.code);
+}
+
+function behindError({ log, to }: CatchUpHeader, copy: Copy): SynodError {
+  return new SynodError(
+    'UNAVAILABLE',
+    `${copy.from} has log "${log}" without damage, but only below slot ${to}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/runbooks/log-stopped.md`,
+  );
+}
+
+function noSpaceError(log: string): SynodError {
+  return new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`,
+  );
+}
+
+function tooLargeError(log: string): SynodError {
+  return new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `a copy of log "${log}" does not fit on this learner's disk: give the disk more space`,
+  );
 }

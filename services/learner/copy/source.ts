@@ -24,7 +24,7 @@ export interface CopyRequest extends CopyQuestion {
   readonly layout: number;
 }
 
-interface CopySourcePorts extends Pick<CopyingPorts, 'soon'> {
+interface CopySourcePorts extends Pick<CopyingPorts, 'scheduler'> {
   readonly clock: Clock;
   /** A copy has met a damaged row in a plain log that was taken for sound. */
   readonly onDamage: () => void;
@@ -56,10 +56,6 @@ export class CopySource {
     this.#stopped = stopped;
     this.#newHash = newHash;
     this.#limits = limits;
-  }
-
-  get isServing(): boolean {
-    return this.#served > 0;
   }
 
   /**
@@ -121,13 +117,12 @@ export class CopySource {
   }
 
   /** The same, but rows wait for the end of a long command: in the middle of one, there is no state to give. A large session table is loaded in steps. */
-  async *partsInTurn(request: CopyRequest, applier: Applier): AsyncGenerator<CopyPart, void, undefined> {
+  async *partsBetweenCommands(request: CopyRequest, applier: Applier): AsyncGenerator<CopyPart, void, undefined> {
     const parts = this.parts(request);
     const begin = (): IteratorResult<CopyPart, void> => parts.next();
     try {
-      if (this.#areRowsBetter(request))
-        for (const steps = this.#store.load(request.log); steps.next().done !== true;)
-          await new Promise<void>(this.#ports.soon);
+      const load = this.#areRowsBetter(request) ? this.#store.load(request.log) : undefined;
+      if (load?.next().done === false) await this.#ports.scheduler.run('background', request.log, load);
       const first = this.#areRowsBetter(request)
         ? await applier.betweenCommands(request.log, STALL_MS, begin)
         : begin();

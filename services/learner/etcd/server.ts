@@ -227,7 +227,7 @@ export class StoreServer {
     const { node, others } = this.#ports;
     // A list that no learner has gets no newer limits, and the store must not fill up meanwhile.
     if (node.stopped.of(STORES_LOG) !== undefined)
-      return this.node.head.bytes >= this.quotaBytes / 2 && node.isLost(STORES_LOG, others());
+      return this.node.head.bytes >= this.quotaBytes / 2 && node.missing.isLost(STORES_LOG, others());
     const now = await this.#entryNow();
     return now !== undefined && now.keepMs === keepMs && now.keepRevisions === keepRevisions;
   }

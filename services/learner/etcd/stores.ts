@@ -104,7 +104,7 @@ export class Stores {
       void this.#update(listen);
     });
     const lacking = sparing(
-      () => node.lacking().filter((log) => storeNumber(log) !== undefined),
+      () => node.missing.all().filter((log) => storeNumber(log) !== undefined),
       node.machine,
       host.clock,
     );
@@ -263,7 +263,7 @@ export class Stores {
     const { node } = this.#ports;
     // A store with a higher number is one that this learner has not heard of yet.
     const isDeleted = (log: string): boolean => !wanted.has(log) && (storeNumber(log) ?? Infinity) <= last;
-    const deleted = [...new Set([...node.store.names(), ...node.lacking()])].filter(isDeleted);
+    const deleted = [...new Set([...node.store.names(), ...node.missing.all()])].filter(isDeleted);
     if (deleted.length === 0) this.#unended.clear();
     else if (!this.#isEnding) void this.#end(deleted);
     return deleted.length === 0;

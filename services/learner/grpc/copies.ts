@@ -84,7 +84,7 @@ export async function serveCopy(
   stream: Stream<CatchUpResponse>,
   clock: Clock = realClock,
 ): Promise<void> {
-  for await (const part of copies.partsInTurn(request, applier)) {
+  for await (const part of copies.partsBetweenCommands(request, applier)) {
     const written = writeTo(stream, { part });
     const until = clock.now() + UNREAD_MS;
     while (!(await within(clock, LOOK_MS, written))) {

@@ -169,7 +169,7 @@ function requireRoom(node: LearnerNode, log: string): void {
 
 /** On a disk that is full every save waits, also that of a command that would free it. Nobody knows what a module's command adds. */
 function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): void {
-  if (!node.applier.isNearlyFull || (machine === 'counters' && 'clear' in parseObject(command))) return;
+  if (!node.backlog.isDiskNearlyFull || (machine === 'counters' && 'clear' in parseObject(command))) return;
   throw new SynodError(
     'RESOURCE_EXHAUSTED',
     `this learner's disk is nearly full, so the state machine "${machine}" takes no commands: give it more space, or drop values (synodctl log trim, keep or end; counter clear)`,
@@ -245,8 +245,8 @@ async function checkRetention(
   const wanted = decodeJson(command) as RetentionCommand;
   if ('keep' in wanted) {
     // Limits may come before the first value. Those of logs that never come would stay for ever.
-    if (node.retained < LIMITS.logsMax || store.progress(wanted.keep) !== undefined) return undefined;
-    const message = `there is no log "${wanted.keep}" here, and limits are set for ${node.retained} logs (the limit): set them once it has values`;
+    if (node.retention.size < LIMITS.logsMax || store.progress(wanted.keep) !== undefined) return undefined;
+    const message = `there is no log "${wanted.keep}" here, and limits are set for ${node.retention.size} logs (the limit): set them once it has values`;
     throw new SynodError('RESOURCE_EXHAUSTED', message);
   }
   const log = 'end' in wanted ? wanted.end : wanted.trim;

@@ -6,19 +6,16 @@ import type { Comparisons } from '../compare/comparison.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
-import { PeerTime } from '../peer-time.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
-import { StreamWriter } from '../../../shared/wire/stream-writer.ts';
 import { FOR_VALUES } from '../../../shared/rpc/options.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
-import { bytesOf, hexOf, ID_BYTES, need, NOTHING, parse, refuse } from '../../../shared/wire/codec/fields.ts';
+import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { PARTS_MAX } from '../../../shared/wire/parts.ts';
 import { oldestVersion } from './versions.ts';
 import type { KeptVersions } from './versions.ts';
 import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
@@ -28,17 +25,15 @@ export interface PeerLink {
   readonly member: Member;
   readonly stream: MemberStream<Comparisons, CompareRequest, CompareResponse, CompareResponse>;
   disk: string | undefined;
-  /** As it says on the streams that it opened here. Nothing else that comes on them counts: anybody may open them in its name. */
+  /** As it says on the streams that it opened here. */
   saidDisk: string | undefined;
   /** The versions of its state machines, once it was heard. */
   machines: ReadonlyMap<string, number>;
-  /** The streams that it has open here, the oldest first: a function that ends each. */
-  readonly inbound: Set<(error: SynodError) => void>;
+  /** How many streams it has open here. */
+  inbound: number;
 }
 
 const QUEUE_BYTES = 4 * 1024 * 1024;
-/** R14: each stream has a queue. A learner needs one stream, and may open the next before the last is seen to have ended. */
-const STREAMS_MAX = 2;
 /** A learner whose last message is this recent is alive. Milliseconds. */
 const HEARD_MS = 2_000;
 
@@ -50,8 +45,6 @@ export class Peers {
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #kept: KeptVersions;
-  /** For the questions of other learners. Their answers have a share of their own. */
-  readonly #time = new PeerTime(() => this.#host.clock.now());
   #isClosed = false;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
@@ -194,7 +187,7 @@ export class Peers {
     const without = this.links.find(lacks)?.id ?? awaited.find((id) => this.#kept.lacked(id, machine));
     if (without === undefined) return;
     const isInUse = (this.#node.store.progress(machineLog(machine))?.next ?? 0) > 0;
-    if (isInUse && this.#node.withoutModule(this.links.map(({ id }) => id)) === undefined) return;
+    if (isInUse && this.#node.missing.withoutModule(this.links.map(({ id }) => id)) === undefined) return;
     throw new SynodError(
       'UNAVAILABLE',
       `learner ${without} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
@@ -210,43 +203,24 @@ export class Peers {
   }
 
   /** The answering side of another learner's stream. */
-  serve(stream: Stream<Buffer>): Listener<Buffer> {
-    const { log } = this.#host;
-    const { requestDeserialize: decode, responseSerialize: encode } = LearnerServiceService.compare;
-    const writer = new StreamWriter<Comparisons, Buffer>(stream, {
-      frame: (said) => encode({ welcome: undefined, disk: NOTHING, machines: [], ...join(said) }),
-      bytesOf: sizeOf,
-      queueBytesMax: QUEUE_BYTES,
-      // It asks again for what was dropped.
-      onOverflow: (queuedBytes) => {
-        log.debug({ queuedBytes }, 'another learner reads too slowly to be answered');
-      },
-    });
+  serve(stream: Stream<CompareResponse>): Listener<CompareRequest> {
     let from: PeerLink | undefined;
-    const fail = (error: unknown): void => {
-      stream.fail(error);
+    return {
+      onMessage: (request) => {
+        if (from === undefined) {
+          const link = (from = this.#introduced(request, stream));
+          link.inbound++;
+          stream.onCancelled(() => link.inbound--);
+          stream.send({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] });
+        }
+        from.member.heard();
+        // The other learner asks again for what gets no answer.
+        if (stream.unsentBytes >= QUEUE_BYTES) return;
+        const answer = this.#node.comparison.answer(request);
+        stream.send({ welcome: undefined, disk: NOTHING, machines: [], ...join([answer]) });
+      },
+      onEnd: () => stream.end(),
     };
-    const onFrame = (frame: Buffer): void => {
-      let first: CompareRequest | undefined;
-      if (from === undefined) {
-        // R14: until it is known whose time a frame takes, it must be cheap.
-        first = parse('CompareRequest', decode, frame, PARTS_MAX.request);
-        const link = this.#introduced(first, stream);
-        from = admit(link, fail);
-        stream.send(
-          encode({ welcome: writeHeader(this.#host.header), ...this.#introduction(), digests: [], learned: [] }),
-        );
-      }
-      from.member.heard();
-      this.#time.spend(from.id, (hasTime) => {
-        writer.write(this.#node.comparison.answer(first ?? parse('CompareRequest', decode, frame), hasTime));
-      });
-    };
-    stream.onCancelled(() => {
-      writer.close();
-      from?.inbound.delete(fail);
-    });
-    return { onMessage: onFrame, onEnd: () => writer.end() };
   }
 
   #introduced(request: CompareRequest, call: Call): PeerLink {
@@ -265,7 +239,7 @@ export class Peers {
       );
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
     // R11: two learners with the same number would be counted as one. A learner that was cut off does not count as running.
-    const isHeard = link.inbound.size > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
+    const isHeard = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
     // Of two that run, the one at the listed address is meant, whichever came first.
     if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
       throw new SynodError(
@@ -332,7 +306,7 @@ export class Peers {
       disk: undefined,
       saidDisk: undefined,
       machines: new Map(),
-      inbound: new Set(),
+      inbound: 0,
     };
     return link;
   }
@@ -341,13 +315,6 @@ export class Peers {
 function end({ member, stream }: PeerLink): void {
   stream.close();
   member.close();
-}
-
-/** Counts a new stream of this learner, and ends its oldest if it has too many. */
-function admit(link: PeerLink, fail: (error: SynodError) => void): PeerLink {
-  for (const failOld of [...link.inbound.add(fail)].slice(0, -STREAMS_MAX))
-    failOld(new SynodError('ABORTED', `learner ${link.id} has opened newer streams`));
-  return link;
 }
 
 function join(said: readonly Comparisons[]): Pick<CompareRequest, 'digests' | 'learned'> {

@@ -40,7 +40,8 @@ export class Reads {
     const { barrier } = this.#node;
     if (!request.linearizable) return this.#slices.get(source, () => this.#answer(request, log, from, to, undefined));
     // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
-    if ((to ?? Infinity) > (this.#node.gapOf(log) ?? Infinity) && this.#node.isLost(log)) throw lostError(log);
+    if ((to ?? Infinity) > (this.#node.missing.gapOf(log) ?? Infinity) && this.#node.missing.isLost(log))
+      throw lostError(log);
     const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
     return this.#slices.get(source, () => this.#answer(request, log, from, to, end));
   }
@@ -69,8 +70,8 @@ export class Reads {
   }
 
   #requireNoGap(log: string): void {
-    if (this.#node.gapOf(log) === undefined) return;
-    throw this.#node.isLost(log) ? lostError(log) : lackingError(log, this.#node);
+    if (this.#node.missing.gapOf(log) === undefined) return;
+    throw this.#node.missing.isLost(log) ? lostError(log) : lackingError(log, this.#node);
   }
 
   /** Does not wait until the slots are applied. */
@@ -123,8 +124,8 @@ function lostText(log: string): string {
 }
 
 /** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. A subscriber gets it also if they are lost, so that it goes on once they are back. */
-export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'isLost'>): SynodError {
-  const why = node.isLost(log) ? lostText(log) : node.waitsFor(log);
+export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'missing'>): SynodError {
+  const why = node.missing.isLost(log) ? lostText(log) : node.waitsFor(log);
   return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`).because(
     'log-incomplete',
   );

@@ -13,7 +13,7 @@ import { withSharedAnswers } from '../../../shared/wire/encoded.ts';
 import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { SessionsRequest } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { raw, served } from '../../../shared/wire/raw.ts';
+import { served } from '../../../shared/wire/raw.ts';
 import type { LearnerNode } from '../node.ts';
 import { serveCopy } from './copies.ts';
 import type { Forgetting } from './forgetting.ts';
@@ -27,11 +27,7 @@ import type { StatusPages } from './status.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-const DEFINITION = {
-  ...served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) }),
-  // Its handler decodes a frame only if the sender has time left.
-  compare: { ...raw(LearnerServiceService.compare), requestStream: true, responseStream: true } as const,
-};
+const DEFINITION = served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) });
 
 export interface ServiceParts {
   readonly expected: Expected;

@@ -73,6 +73,7 @@ export interface RunningLearner extends RunningRole {
   readonly host: Host;
   readonly stores: Stores;
   readonly store: LearnerStore;
+  readonly node: LearnerNode;
   /** Logs that are damaged here or lack values that acceptors have dropped, and that no learner can give to this one. */
   readonly lost: () => string[];
 }
@@ -183,10 +184,14 @@ class LearnerProcess implements RunningLearner {
     this.#counts = this.#makeCounts();
   }
 
-  readonly lost = (): string[] => this.#node.lost(this.#others());
+  readonly lost = (): string[] => this.#node.missing.lost(this.#others());
 
   get host(): Host {
     return this.#host;
+  }
+
+  get node(): LearnerNode {
+    return this.#node;
   }
 
   get stores(): Stores {
@@ -301,22 +306,22 @@ class LearnerProcess implements RunningLearner {
     const connected = others.filter((id) => this.#peers.isUp(id));
     const heldUp = this.#node.heldUpEverywhere(connected);
     const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
-    return this.#node.lag([...this.#node.lost(others), ...heldUp, ...noFurther]);
+    return this.#node.lag([...this.#node.missing.lost(others), ...heldUp, ...noFurther]);
   }
 
   #checkCopies(): true | string {
     const others = this.#others();
     // Probes are no values.
-    const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
+    const logs = this.#node.missing.toCopy(others).filter((log) => !isProbeLog(log));
     const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
-    const whyAbsent = this.#node.whyAbsent();
+    const whyAbsent = this.#node.missing.whyAbsent();
     const absent = whyAbsent === undefined ? '' : `; ${whyAbsent}`;
     const first = `, such as log ${JSON.stringify(logs[0])}`;
     return logs.length === 0 || `copying logs from other learners: ${logs.length} to go${first}${alone}${absent}`;
   }
 
   #checkModules(): true | string {
-    const why = this.#node.withoutModule(this.#others());
+    const why = this.#node.missing.withoutModule(this.#others());
     return why === undefined || `other learners may have more of a log: ${why}`;
   }
 
@@ -341,7 +346,7 @@ class LearnerProcess implements RunningLearner {
             : 'no phase-1 quorum of acceptors has named its logs since this start',
         modules: this.#sparing(() => this.#checkModules()),
         disk: () => {
-          const ms = this.#node.savingMs;
+          const ms = this.#node.saving.ms;
           const late = ms >= WRITE_MS_MAX && `its disk has not completed a write for ${(ms / 1_000).toFixed(0)} s`;
           return this.#data.full ?? (late || true);
         },
@@ -382,7 +387,7 @@ class LearnerProcess implements RunningLearner {
         header,
         disk: this.store.identity.disk,
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
-        lacking: () => this.#node.lacking().filter((log) => !isProbeLog(log)),
+        lacking: () => this.#node.missing.all().filter((log) => !isProbeLog(log)),
         recorded: () => this.#node.acceptors.all.flatMap(({ learners }) => learners ?? []),
       }),
       subscriptions: this.#subscriptions,
@@ -468,6 +473,7 @@ class LearnerProcess implements RunningLearner {
         random: this.#ports.random ?? realRandom,
         log: host.log,
         timing: host.timing,
+        scheduler: host.scheduler,
         proposers: this.#proposers,
         newKey: () => randomBytes(CLIENT_KEY_BYTES),
         soon: (callback) => {
@@ -484,7 +490,7 @@ class LearnerProcess implements RunningLearner {
           ...openCopy(this.#peers.connectionTo(learner), this.#host.header, question),
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
-        finish: (log, from, to) => {
+        fillGap: (log, from, to) => {
           this.#proposers.fillGap(log, from, to);
         },
         lateBecause: () => this.#deafness() ?? this.#data.lateBecause,
@@ -498,7 +504,7 @@ class LearnerProcess implements RunningLearner {
           this.#counts.copied(outcome);
         },
         // The heap of an embedded learner is the application's.
-        onUnfinished: this.#ports.isEmbedded === true ? undefined : this.#makeHeapCheck(),
+        onPaused: this.#ports.isEmbedded === true ? undefined : this.#makeHeapCheck(),
         trace: this.#trace,
         onFatal: (error) => {
           this.#fatal(error);
@@ -520,7 +526,7 @@ class LearnerProcess implements RunningLearner {
 
   #makeCounts(): LearnerMetrics {
     const { store } = this;
-    const { machine, applier, agreement, waiting, stopped, acceptors } = this.#node;
+    const { machine, backlog, agreement, waiting, stopped, acceptors } = this.#node;
     const sum = (of: 'next' | 'held'): number => [...store.logs()].reduce((total, progress) => total + progress[of], 0);
     return new LearnerMetrics(this.#host.metrics, this.#trace.acceptors, {
       lag_slots: () => this.#node.lag(),
@@ -531,8 +537,8 @@ class LearnerProcess implements RunningLearner {
       stuck_logs: () => this.#stuck.look(machine.unsettled(), this.#host.clock.now()).stuck.length,
       subscribers: () => this.#subscriptions.length,
       waiting_reads: () => waiting.length,
-      apply_queue_bytes: () => applier.queuedBytes,
-      dropped_votes: () => applier.dropped,
+      apply_queue_bytes: () => backlog.bytes,
+      dropped_votes: () => backlog.dropped,
       digest_mismatches: () => agreement.mismatches,
       stopped_logs: () => stopped.length,
       store_bytes: () => this.#data.bytes,

@@ -64,8 +64,8 @@ export class StatusPages {
       return {
         logs: node.store.logCount + unappliedLogs,
         unappliedLogs,
-        lost: namedInStatus(node.lost(peers.links.map(({ id }) => id))),
-        lacking: namedInStatus(node.lacking()),
+        lost: namedInStatus(node.missing.lost(peers.links.map(({ id }) => id))),
+        lacking: namedInStatus(node.missing.all()),
       };
     };
     // This pass goes through the stopped logs, too.
@@ -182,20 +182,20 @@ export class StatusPages {
   /** A log may stop, or be lost, before anything of it is applied. */
   #neverApplied(): string[] {
     const { node } = this.#options;
-    const logs = new Set([...node.stopped.names(), ...node.lacking()]);
+    const logs = new Set([...node.stopped.names(), ...node.missing.all()]);
     return [...logs].filter((log) => node.store.progress(log) === undefined);
   }
 
   #has(log: string): boolean {
     const { node } = this.#options;
-    return node.store.progress(log) !== undefined || node.stopped.has(log) || node.lacks(log);
+    return node.store.progress(log) !== undefined || node.stopped.has(log) || node.missing.has(log);
   }
 
   #queues(): Queue[] {
     const { node, subscriptions, queueBytesMax } = this.#options;
-    const { applier, waiting } = node;
+    const { backlog, waiting } = node;
     return [
-      { name: 'apply.queue', length: applier.queuedBytes, limit: queueBytesMax, refused: applier.dropped },
+      { name: 'apply.queue', length: backlog.bytes, limit: queueBytesMax, refused: backlog.dropped },
       { name: 'reads.waiting', length: waiting.length, limit: waiting.limit, refused: waiting.refused },
       { name: 'subscribers', length: subscriptions.length, limit: subscriptions.limit, refused: subscriptions.refused },
     ];

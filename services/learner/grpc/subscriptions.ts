@@ -92,14 +92,14 @@ export class Subscriptions {
   /** If a log lacks dropped values at two looks in a row, its waiting subscribers are sent to another learner. */
   dismissLacking(): void {
     const before = this.#lacking;
-    this.#lacking = new Set([...this.#logs.values()].filter((log) => this.#node.gapOf(log) !== undefined));
+    this.#lacking = new Set([...this.#logs.values()].filter((log) => this.#node.missing.gapOf(log) !== undefined));
     for (const [dismiss, log] of this.#logs)
       if (before.has(log) && this.#lacking.has(log)) dismiss(lackingError(log, this.#node));
   }
 
   /** While this learner lacks the list of ended logs, only acceptors can tell a subscriber that it waits in vain. */
   dismissEnded(): void {
-    if (!this.#node.lacks(RETENTION_LOG)) return;
+    if (!this.#node.missing.has(RETENTION_LOG)) return;
     for (const [dismiss, log] of this.#logs) {
       // One answer is enough: a later end comes through that list, so some learner has it.
       if (this.#notEnded.has(dismiss)) continue;

@@ -1,10 +1,11 @@
 /** Drops the old entries of logs: of those with a state machine or probes, and of those for which people have set limits. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { isProbeLog } from '../../../shared/base/limits.ts';
+import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { changeOf, endedBy, hasLimits } from '../../../shared/machine/retention.ts';
-import type { Retention, RetentionList } from '../../../shared/machine/retention.ts';
+import type { Retention as Limits, RetentionList } from '../../../shared/machine/retention.ts';
 import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { Agreement } from '../compare/agreement.ts';
@@ -13,7 +14,7 @@ import type { CopySource } from '../copy/source.ts';
 import type { EndedLogs } from './ended.ts';
 import type { StoppedLogs } from '../stopped.ts';
 
-export interface KeepingParts {
+export interface RetentionParts {
   readonly store: LearnerStore;
   readonly copies: CopySource;
   readonly agreement: Agreement;
@@ -22,33 +23,30 @@ export interface KeepingParts {
   readonly ended: EndedLogs;
 }
 
-export interface KeepingOptions {
+export interface RetentionOptions {
   /** So many of the latest entries of a log with a state machine stay. */
   readonly nearSlots: number;
   /** Default: `KEPT_BYTES_MAX`. */
   readonly keptBytesMax?: number | undefined;
-  /** Runs the callback once, in a later turn. */
-  readonly soon: (callback: () => void) => void;
+  readonly scheduler: Scheduler;
   readonly onFatal: (error: unknown) => void;
 }
 
 /** Of the entries of each log with a state machine. No quota counts them, and commands that were refused are among them. */
 const KEPT_BYTES_MAX = 128 * 1024 * 1024;
 const LIMITS_MS = 5_000;
-/** What is above a limit in bytes is read to find where it ends. After this much, others have their turn. */
-const TURN_BYTES = 1024 * 1024;
 
-export class Keeping {
-  readonly #parts: KeepingParts;
-  readonly #options: KeepingOptions;
+export class Retention {
+  readonly #parts: RetentionParts;
+  readonly #options: RetentionOptions;
   /** What is kept of logs, by name. Undefined: to be read, which takes long where there are very many. */
-  #retention: Map<string, Retention> | undefined;
+  #retention: Map<string, Limits> | undefined;
   /** Logs whose session tables are to be saved, one after the other. Their entries go the next time. */
   readonly #unloaded = new Set<string>();
   #isKeepingLatest = false;
   #isStopped = false;
 
-  constructor(parts: KeepingParts, options: KeepingOptions) {
+  constructor(parts: RetentionParts, options: RetentionOptions) {
     this.#parts = parts;
     this.#options = options;
   }
@@ -98,20 +96,24 @@ export class Keeping {
       // Everything stays until the next time.
       return;
     }
-    let read = 0;
+    await this.#options.scheduler.run('background', 'retention', this.#keepUpTo(ends));
+  }
+
+  /** What is above a limit in bytes is read to find where it ends. */
+  *#keepUpTo(ends: ReadonlyMap<string, number>): Steps<void> {
     for (const [log, end] of ends) {
       if (this.#isStopped) return;
       const limits = this.#retained().get(log);
-      if (limits === undefined) continue;
-      read += Math.max(0, (this.#parts.store.progress(log)?.bytes ?? 0) - (limits.bytes ?? Infinity));
-      this.#keep(log, limits, end);
-      if (read < TURN_BYTES) continue;
-      read = 0;
-      await new Promise<void>(this.#options.soon);
+      if (limits !== undefined) this.#keep(log, limits, end);
+      yield;
     }
   }
 
-  #keep(log: string, limits: Retention, from?: number): void {
+  *#untilStopped(steps: Generator<void, void>): Steps<void> {
+    while (!this.#isStopped && steps.next().done !== true) yield;
+  }
+
+  #keep(log: string, limits: Limits, from?: number): void {
     this.#unlessStopped(log, () => {
       if (this.#parts.store.keep(log, limits, from, true) || this.#unloaded.has(log)) return;
       if (this.#unloaded.add(log).size === 1) this.#saveSessions().catch(this.#options.onFatal);
@@ -123,9 +125,7 @@ export class Keeping {
     for (const log of this.#unloaded) {
       try {
         if (!this.#isStopped && store.unsavedBytes >= UNSAVED_SESSIONS_BYTES) await store.save();
-        const steps = store.saveSessions(log);
-        do await new Promise<void>(this.#options.soon);
-        while (!this.#isStopped && steps.next().done !== true);
+        await this.#options.scheduler.run('background', 'retention', this.#untilStopped(store.saveSessions(log)));
       } catch (error) {
         // Damage has stopped the log, or has cost it old entries (R11).
         if (stopped.of(log) === undefined && !(error instanceof SynodError && error.code === 'UNAVAILABLE'))
@@ -145,14 +145,14 @@ export class Keeping {
   }
 
   /** Logs of which people said how much is kept, also those that have no values yet. */
-  get retained(): number {
+  get size(): number {
     return this.#retained().size;
   }
 
   /** What the state machine says of how much is kept. Read once; then each command says what it changed. */
-  #retained(): ReadonlyMap<string, Retention> {
+  #retained(): ReadonlyMap<string, Limits> {
     if (this.#retention !== undefined) return this.#retention;
-    const all = new Map<string, Retention>();
+    const all = new Map<string, Limits>();
     if (this.#parts.store.progress(RETENTION_LOG) === undefined || this.#parts.stopped.of(RETENTION_LOG) !== undefined)
       return all;
     this.#unlessStopped(RETENTION_LOG, () => {
@@ -167,7 +167,7 @@ export class Keeping {
       }
       this.#retention = all;
     });
-    return this.#parts.stopped.of(RETENTION_LOG) === undefined ? all : new Map<string, Retention>();
+    return this.#parts.stopped.of(RETENTION_LOG) === undefined ? all : new Map<string, Limits>();
   }
 
   onRetention(command: Uint8Array, result: Uint8Array): void {

@@ -6,7 +6,7 @@ import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
 import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
 import { StoreServer } from '../../../services/learner/etcd/server.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { LearnerNode } from '../../../services/learner/node.ts';
+import { MissingLogs } from '../../../services/learner/copy/missing.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -130,7 +130,7 @@ test('the log of a deleted store is ended also if the learner only lacks it', as
   cluster = await TestCluster.startAll();
   // Nobody serves the store, so nothing is written to its log.
   expect([await store('create'), await store('delete')]).toEqual([0, 0]);
-  jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue([storeLog(2)]);
+  jest.spyOn(MissingLogs.prototype, 'all').mockReturnValue([storeLog(2)]);
   await until(() => cluster.learner.store.isEnded(storeLog(2)));
 });
 
@@ -178,7 +178,7 @@ test('a store that is half full is compacted by its known limits, but only if no
   };
   expect(await isSpared()).toBe(true);
   quota.mockReturnValue(1_000_000);
-  jest.spyOn(LearnerNode.prototype, 'isLost').mockImplementation((log) => log === STORES_LOG);
+  jest.spyOn(MissingLogs.prototype, 'isLost').mockImplementation((log) => log === STORES_LOG);
   expect(await isSpared()).toBe(true);
   quota.mockReturnValue(2_000);
   await until(() => node.head.compacted >= 3);

@@ -241,7 +241,7 @@ test.each([
 
 test('limits for logs that do not exist are refused where there are as many as a cluster has logs, and only what is proposed is audited', async () => {
   const node = {
-    retained: 100_000,
+    retention: { size: 100_000 },
     logs: logsThat(() => Promise.reject(new Error('it is proposed'))),
     stopped: { of: () => undefined },
     store: { progress: (log: string) => (log === 'here' ? {} : undefined) },

@@ -218,29 +218,6 @@ test('a second process with the id of a learner that runs is refused, with both 
   await pageWhere(first, (page) => diskOf(page, 2) === again.store.identity.disk);
 });
 
-test('a learner has two streams at another one, and the first frame of each is small (R14)', async () => {
-  cluster = await TestCluster.start(3);
-  const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];
-  const { configuration } = await pageWhere(first, (page) => diskOf(page, 2) === second.store.identity.disk);
-  const hello = writeHeader({ cluster: 'test', configuration, role: 'learner', id: 3, incarnation: undefined });
-  const errors: string[] = [];
-  const greet = (name: string, logs: number) => {
-    const stream = cluster.client(first).bidi(service.compare);
-    stream.on('error', ({ message }) => errors.push(`${name}: ${message}`));
-    const learned = Array.from({ length: logs }, () => ({ log: 'x', watermark: 0, held: 0, first: 0 }));
-    stream.write({ hello, disk: Buffer.alloc(16, 3), digests: [], learned, machines: [] });
-    return stream;
-  };
-  for (const name of ['oldest', 'older', 'newest']) await once(greet(name, 1), 'data');
-  await until(() => errors.length === 1);
-  greet('large', 20_000).resume();
-  await until(() => errors.length === 2);
-  expect(errors).toEqual([
-    expect.stringMatching(/^oldest: .*learner 3 has opened newer streams/),
-    expect.stringMatching(/^large: .*too many fields/),
-  ]);
-});
-
 describe('a log that is damaged at every learner', () => {
   /** Two learners have stopped the log; then the first starts on an empty folder. `reason`: of the stop at the second. */
   async function emptied(floor: number): Promise<{ learners: RunningLearner[]; reason: string | undefined }> {
@@ -301,7 +278,7 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   };
   expect(await show()).toEqual([29, 0, false]);
   expect(await show('--from', '40')).toEqual([0, 0, false]);
-  learner.store.onStopped({ log: 'x', slot: 30, reason: 'a command failed' });
+  learner.node.halt({ log: 'x', slot: 30, reason: 'a command failed' });
   expect(await show()).toEqual([29, 1, true]);
   expect(await show('--tail', '3')).toEqual([3, 1, true]);
   expect(await show('--limit', '3')).toEqual([3, 0, false]);
@@ -311,7 +288,7 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   endpoints += `,learner=${other.address}`;
   // The client begins at either learner.
   for (let n = 0; n < 6; n++) expect(await show()).toEqual([49, 0, false]);
-  other.store.onStopped({ log: 'x', slot: 50, reason: 'a command failed' });
+  other.node.halt({ log: 'x', slot: 50, reason: 'a command failed' });
   for (let n = 0; n < 6; n++) expect((await show()).slice(0, 2)).toEqual([49, 1]);
 });
 

@@ -60,7 +60,9 @@ test('a read and a command are repeated over a new connection if their log is st
 });
 
 test('so is a read of a log of which this learner lacks values', async () => {
-  expect(await call(lackingError('a', { isLost: () => false, waitsFor: () => 'a copy' }), 2)).toEqual(['answered', 3]);
+  expect(
+    await call(lackingError('a', { missing: { isLost: () => false }, waitsFor: () => 'a copy' } as never), 2),
+  ).toEqual(['answered', 3]);
 });
 
 test('a read of a log that is stopped at all learners is refused after a few connections', async () => {

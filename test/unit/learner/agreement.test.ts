@@ -4,6 +4,7 @@ import { Comparison } from '../../../services/learner/compare/comparison.ts';
 import type { ComparisonPorts, Comparisons } from '../../../services/learner/compare/comparison.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { Waiting } from '../../../services/learner/waiting.ts';
+import { schedulerOn } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
@@ -319,7 +320,7 @@ describe('logs that are stopped', () => {
 });
 
 /** A learner that has one digest for everything, and whether a log was disputed after each message. */
-function comparing(now = (): number => 0): { readonly comparison: Comparison; readonly disputes: boolean[] } {
+function comparing(): { readonly comparison: Comparison; readonly disputes: boolean[] } {
   const agreement = new Agreement(2);
   const disputes: boolean[] = [];
   const comparison = new Comparison({
@@ -330,7 +331,6 @@ function comparing(now = (): number => 0): { readonly comparison: Comparison; re
       progress: () => undefined,
     },
     agreement,
-    now,
     stopped: { isHalted: () => false },
     onKnown: () => undefined,
     onDispute: () => disputes.push(agreement.isDisputed()),
@@ -345,38 +345,6 @@ test('digests count in answers to this learner, and not in questions, which anyb
   expect(disputes).toEqual([]);
   comparison.hear(2, other);
   expect(disputes).toEqual([true]);
-});
-
-describe('the time for the messages of one learner (R14)', () => {
-  const digest = { log: 'x', slot: 3, digest: Buffer.alloc(32, 2) };
-
-  test('ends the answers to its questions', () => {
-    const { comparison } = comparing();
-    const told = { digests: [digest, digest, digest], learned: [] };
-    let left = 2;
-    expect(
-      [comparison.answer(told), comparison.answer(told, () => left-- > 0)].map(({ digests }) => digests.length),
-    ).toEqual([3, 2]);
-  });
-
-  test('empty answers have disputes judged for half a second, and then not for as long', () => {
-    let pausedMs = 0;
-    const { comparison, disputes } = comparing((): number => pausedMs + 100 * disputes.length);
-    comparison.hear(2, { digests: [digest], learned: [] });
-    for (let i = 0; i < 100; i++) comparison.hear(2, { digests: [], learned: [] });
-    expect(disputes).toHaveLength(5);
-    comparison.hear(3, { digests: [], learned: [] });
-    pausedMs = 400;
-    comparison.hear(2, { digests: [], learned: [] });
-    expect(disputes).toHaveLength(7);
-  });
-
-  test('is not needed to end the last dispute', () => {
-    const { comparison, disputes } = comparing((): number => 500 * disputes.length);
-    comparison.hear(2, { digests: [digest], learned: [] });
-    comparison.hear(2, { digests: [], learned: [{ log: 'x', watermark: 0, held: 0, first: 0 }] });
-    expect(disputes).toEqual([true, false]);
-  });
 });
 
 test('a learner that says it has nothing of a log ends the dispute about it', () => {
@@ -412,7 +380,6 @@ test('what a learner says of a log that is not here is no answer to any question
   const agreement = new Agreement(3);
   const known: string[] = [];
   const comparison = new Comparison({
-    now: () => 0,
     store: { hasMachine: () => true, progress: (log: string) => (log === 'here' ? { next: 1 } : undefined) },
     agreement,
     stopped: { isHalted: () => false },
@@ -430,7 +397,6 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   for (const { log } of logs.slice(0, -1)) agreement.compare(2, log, 5, mine, mine);
   const told: string[] = [];
   const comparison = new Comparison({
-    now: () => 0,
     store: {
       checkpointSlots: 256,
       logs: () => logs,
@@ -439,6 +405,7 @@ test('of many idle logs, those on which others do not agree yet are told of firs
       digestAt: () => mine,
       load: () => [].values(),
     },
+    scheduler: { hasTime: () => true },
     stopped: { of: () => undefined },
     agreement,
     send: (_learner: number, { digests }: Comparisons) => told.push(...digests.map(({ log }) => log)),
@@ -458,7 +425,6 @@ test('of very many disputes, each is asked about in its turn', () => {
   for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${i}`, 5, A, B);
   const told = new Set<string>();
   const comparison = new Comparison({
-    now: () => 0,
     store: { logs: () => [], names: () => [] },
     agreement,
     send: (_learner: number, { digests }: Comparisons) => digests.map(({ log }) => told.add(log)),
@@ -473,7 +439,6 @@ test('a large idle log does not wait behind many small ones, since it keeps more
   logs.push({ log: 'large', next: 5, held: 5, bytes: 500_000 });
   const told: string[] = [];
   const comparison = new Comparison({
-    now: () => 0,
     store: {
       checkpointSlots: 256,
       logs: () => logs,
@@ -482,6 +447,7 @@ test('a large idle log does not wait behind many small ones, since it keeps more
       digestAt: () => Buffer.alloc(32, 1),
       load: () => [].values(),
     },
+    scheduler: { hasTime: () => true },
     stopped: { of: () => undefined },
     agreement: new Agreement(2),
     send: (_learner: number, { digests }: Comparisons) => told.push(...digests.map(({ log }) => log)),
@@ -501,7 +467,7 @@ describe('a log that has come to rest', () => {
     const asked: string[] = [];
     let now = 0;
     const comparison = new Comparison({
-      now: () => now,
+      scheduler: { hasTime: () => now < 50 },
       store: {
         checkpointSlots: 256,
         logs: () => [],
@@ -519,6 +485,7 @@ describe('a log that has come to rest', () => {
     } as unknown as ComparisonPorts);
     comparison.up(2);
     const tick = (): string[] => {
+      now = 0;
       comparison.tick();
       return asked.splice(0);
     };
@@ -558,9 +525,9 @@ test('idle logs on which learners agree are all told of again, in turn', () => {
   const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${i}`, next: 5, held: 5, first: 0 }));
   const told = new Set<string>();
   const comparison = new Comparison({
-    now: () => 0,
     store: { checkpointSlots: 256, logs: () => logs, names: () => logs.map(({ log }) => log), progress: () => logs[0] },
     stopped: { of: () => undefined },
+    scheduler: { hasTime: () => true },
     agreement: { agreed: () => 5, disputes: () => [] },
     send: (_learner: number, { learned }: Comparisons) => {
       for (const { log } of learned) told.add(log);
@@ -573,10 +540,9 @@ test('idle logs on which learners agree are all told of again, in turn', () => {
   expect(told.size).toBe(100);
 });
 
-test('the digest at the end of a log is told once its session table is loaded, which takes turns with other work', () => {
+test('the digest at the end of a log is told once its session table is loaded, in the background', async () => {
   const turns: (() => void)[] = [];
   const comparison = new Comparison({
-    now: () => 0,
     store: {
       checkpointSlots: 256,
       progress: () => ({ next: 300 }),
@@ -585,7 +551,7 @@ test('the digest at the end of a log is told once its session table is loaded, w
       load: () => [1, 2].values(),
     },
     agreement: new Agreement(2),
-    soon: (callback: () => void) => turns.push(callback),
+    scheduler: schedulerOn((callback) => turns.push(callback)),
   } as unknown as ComparisonPorts);
   const toldFor = (slot: number): number | undefined =>
     comparison.answer({ digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
@@ -593,5 +559,6 @@ test('the digest at the end of a log is told once its session table is loaded, w
   expect([toldFor(256), turns.length]).toEqual([256, 0]);
   expect([toldFor(300), toldFor(300), turns.length]).toEqual([256, 256, 1]);
   while (turns.length > 0) turns.shift()?.();
+  await Promise.resolve();
   expect(toldFor(300)).toBe(300);
 });

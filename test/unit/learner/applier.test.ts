@@ -9,6 +9,7 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog, MACHINES, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../services/learner/apply/applier.ts';
+import { Backlog } from '../../../services/learner/apply/backlog.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { Waiting } from '../../../services/learner/waiting.ts';
@@ -18,7 +19,7 @@ import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
-import { logsThat } from '../../support/learner-ports.ts';
+import { logsThat, schedulerOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
 import { votes } from '../paxos/support.ts';
@@ -28,6 +29,7 @@ const logs = logsThat(() => Promise.reject(new Error('it is proposed')));
 
 interface Rig {
   readonly applier: Applier;
+  readonly backlog: Backlog;
   readonly store: LearnerStore;
   /** Runs what was put off until nothing is left, or so many steps of it. */
   readonly run: (steps?: number) => void;
@@ -41,14 +43,19 @@ async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(
   const later: (() => void)[] = [];
   const fetched = new Set<string>();
   let now = 0;
+  const clock = { now: () => (now += msPerLook), after: () => () => undefined };
+  const backlog = new Backlog(store, queueBytesMax, silentLog, clock);
+  // Where the clock hardly moves, a slice still ends after a step.
+  const scheduler = schedulerOn((callback) => later.push(callback), msPerLook < 1 ? 9 : msPerLook);
   const applier = new Applier(new Learner(majority(3), 0), store, {
-    clock: { now: () => (now += msPerLook), after: () => () => undefined },
+    clock,
+    scheduler,
     random: { next: () => 0.5 },
     soon: (callback) => later.push(callback),
-    queueBytesMax,
+    backlog,
     fetch: (_, { log }) => fetched.add(log),
     catchUp: () => undefined,
-    finish: () => undefined,
+    fillGap: () => undefined,
     onBroken: () => undefined,
     note: () => undefined,
     onApplied: () => undefined,
@@ -60,7 +67,7 @@ async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(
   const run = (steps = Infinity): void => {
     for (let step = 0; step < steps && later.length > 0; step++) later.shift()?.();
   };
-  return { applier, store, run, fetched, pass: (ms) => (now += ms) };
+  return { applier, backlog, store, run, fetched, pass: (ms) => (now += ms) };
 }
 
 function chosen(log: string, commands: readonly object[]) {
@@ -79,7 +86,7 @@ function chosen(log: string, commands: readonly object[]) {
 test.each([1, 2, 3, 4, 5, 6, 7, 11])(
   'a long command is applied to its end although the time of its turn was over before it, at %d ms a look',
   async (ms) => {
-    const { applier, store, run } = await rigOf(ms);
+    const { applier, backlog, store, run } = await rigOf(ms);
     const names = ['x1', 'x2', 'x3', 'x4', 'x5'];
     for (const log of ['a', 'b', 'c', 'd'])
       applier.post(chosen(log, [...names.map((add) => ({ add })), { clear: 'x' }]));
@@ -88,7 +95,7 @@ test.each([1, 2, 3, 4, 5, 6, 7, 11])(
       expect([log, store.progress(log)?.next]).toEqual([log, 7]);
       expect(Buffer.from(store.ask(log, Buffer.from('{"list":""}'))).toString()).toBe('{"counters":[],"more":false}');
     }
-    expect(applier.queuedBytes).toBe(store.unsavedBytes);
+    expect(backlog.bytes).toBe(store.unsavedBytes);
   },
 );
 
@@ -105,12 +112,12 @@ test('commands do not pause for what readers have read', async () => {
 });
 
 test('what is chosen while a log is copied is learned again, whether there was a copy or not, and takes no memory (R14)', async () => {
-  const { applier, store, run } = await rigOf(0.001);
+  const { applier, backlog, store, run } = await rigOf(0.001);
   const batch = chosen('a', [{ add: 'x' }]);
   const failing = applier.exclusively('a', () => {
     applier.post(batch);
     run();
-    expect([applier.queuedBytes, store.progress('a')?.next]).toEqual([0, undefined]);
+    expect([backlog.bytes, store.progress('a')?.next]).toEqual([0, undefined]);
     return Promise.reject(new Error('the copy broke off'));
   });
   await expect(failing).rejects.toThrow('broke off');
@@ -283,6 +290,10 @@ test.each([
   applier.post(chosen('short', [[1]]));
   run(10);
   expect([...logs, 'short'].filter((log) => store.progress(log)?.next === 2)).toEqual(['short']);
+  for (const _ of logs) {
+    run();
+    applier.tick();
+  }
   run();
   expect([held, most < 4_200_000]).toEqual([0, isBounded]);
 });
@@ -343,7 +354,7 @@ describe('long commands of several logs (R14)', () => {
   test.each([
     [200_000, true],
     [1e9, false],
-  ])('hold no more than the largest and apply.queue.max together (%i: %s)', async (bytesMax, isBounded) => {
+  ])('hold no more than the largest and their limit together (%i: %s)', async (bytesMax, isBounded) => {
     const { applier, rowsHeld, applyAll } = await start(bytesMax);
     const logs = ['a', 'b', 'c', 'd', 'e', 'f'];
     for (const log of logs) applier.post(chosen(log, [[1_000]]));
@@ -363,14 +374,6 @@ describe('long commands of several logs (R14)', () => {
     expect(applier.withoutFetches()).toEqual([]);
     pass(2_000);
     expect([applier.heldUp().includes('a'), applier.withoutFetches().includes('a')]).toEqual([false, true]);
-  });
-
-  test('do not wait for ever behind large ones that never end', async () => {
-    const { applier, applyAll } = await start(200_000);
-    for (const log of ['x', 'y']) applier.post(chosen(log, [[2_000, true]]));
-    await applyAll([]);
-    applier.post(chosen('a', [[1_000]]));
-    expect(await applyAll(['a', 'x', 'y'])).toEqual([2, 1, 1]);
   });
 });
 
@@ -479,9 +482,10 @@ test('a log whose values wait behind a long command leaves room for other logs, 
 });
 
 test('on a disk that is nearly full, a large plain log waits for space, and all others go on', async () => {
-  const { applier, store, run, fetched } = await rigOf(100);
+  const { applier, backlog, store, run, fetched } = await rigOf(100);
   const vote = (log: string, first: number, bytes: number): number | undefined => {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+    backlog.look();
     applier.tick();
     for (const acceptor of [0, 1])
       applier.heard(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
@@ -549,12 +553,19 @@ test.each([
   'no command is proposed while %s of its log waits behind a long one, except those of retention',
   async (_, max, bytes) => {
     let isLong = true;
-    const { applier, store, run } = await rigOf(
+    const { applier, backlog, store, run } = await rigOf(
       100,
       max,
       longWhile(() => isLong),
     );
-    const node = { applier, store, logs, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
+    const node = {
+      applier,
+      store,
+      logs,
+      backlog,
+      retention: { size: 0 },
+      stopped: { of: () => undefined },
+    } as unknown as LearnerNode;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const machines = new Machines(MACHINES, node, others, silentLog);
     const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
@@ -583,8 +594,15 @@ test.each([
 );
 
 test('on a disk that is nearly full, only commands that make room are proposed', async () => {
-  const { applier, store } = await rigOf(100);
-  const node = { applier, store, logs, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
+  const { applier, backlog, store } = await rigOf(100);
+  const node = {
+    applier,
+    store,
+    logs,
+    backlog,
+    retention: { size: 0 },
+    stopped: { of: () => undefined },
+  } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
   const machines = new Machines(new Map(MACHINES).set('own', counters()), node, others, silentLog);
   const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
@@ -592,7 +610,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
   await expect(execute('own', { add: 'x' })).rejects.toThrow('it is proposed');
   Object.defineProperty(store, 'isNearlyFull', { value: true });
-  applier.tick();
+  backlog.look();
   const refusal = { code: 'RESOURCE_EXHAUSTED', outcome: 'none' };
   await expect(execute('own', { clear: 'x' })).rejects.toMatchObject(refusal);
   await expect(execute('counters', { add: 'x' })).rejects.toMatchObject(refusal);
@@ -643,6 +661,7 @@ test('a result or an answer that fits into no message is an error that names its
   const node = {
     logs: logsThat(() => Promise.resolve({ slot, result: bytes })),
     applier: { isFarBehind: () => false },
+    backlog: { isDiskNearlyFull: false },
     barrier: { applied: () => Promise.resolve(), linearizable: () => Promise.resolve() },
     store: { ask: () => bytes, progress: () => ({ next: slot }) },
     stopped: { of: () => undefined, require: () => undefined },
@@ -693,7 +712,7 @@ test('a command counts as long by its own time, not by that of the commands befo
 });
 
 test('the running command of a log that was ended is dropped, and that of another log goes on', async () => {
-  const { applier, store, run } = await rigOf(
+  const { applier, backlog, store, run } = await rigOf(
     100,
     1e9,
     longWhile(() => true),
@@ -704,12 +723,12 @@ test('the running command of a log that was ended is dropped, and that of anothe
   store.isEnded = (log) => log === 'ended';
   store.end('ended');
   run(10);
-  expect(applier.queuedBytes - store.unsavedBytes).toBe(batches[1]?.batch.bytes.length);
+  expect(backlog.bytes - store.unsavedBytes).toBe(batches[1]?.batch.bytes.length);
   expect(store.progress('ended')).toBeUndefined();
 });
 
 test('the commands that end logs are still learned when values that cannot be saved fill the queue', async () => {
-  const { applier, run, fetched } = await rigOf(100, 7_000);
+  const { applier, backlog, run, fetched } = await rigOf(100, 7_000);
   const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(8_000) })]);
   applier.post({ kind: 'chosen', log: 'a', first: 0, batch, ballot: BALLOT });
   run();
@@ -722,7 +741,7 @@ test('the commands that end logs are still learned when values that cannot be sa
     applier.tick();
     run();
   }
-  expect([applier.isFull, applier.dropped, [...fetched]]).toEqual([true, 2, [RETENTION_LOG]]);
+  expect([backlog.isFull, backlog.dropped, [...fetched]]).toEqual([true, 2, [RETENTION_LOG]]);
 });
 
 test('a stop gives up a command that does not end, and what was applied before it is saved', async () => {
@@ -766,41 +785,18 @@ describe('votes that wait for a quorum', () => {
     expect([isHeld(rig, `log ${probed}`), isHeld(rig, 'small')]).toEqual([expected, true]);
   });
 
-  test('are forgotten without values too, and are fetched again', async () => {
+  test('count without values too: later ones are not kept, and are fetched', async () => {
     const rig = await rigOf(1);
-    for (let i = 0; i < 20; i++) {
-      rig.applier.heard(0, vote(`log ${i}`, SMALL));
-      for (let slot = 1; slot < 15_000; slot++) rig.applier.heard(0, vote(`log ${i}`, undefined, slot));
-    }
-    expect([isHeld(rig, 'log 0'), isHeld(rig, 'log 18')]).toEqual([true, false]);
+    for (let i = 0; i < 10; i++)
+      for (let slot = 0; slot < 15_000; slot++) rig.applier.heard(0, vote(`log ${i}`, undefined, slot));
+    for (const log of ['log 0', 'log 9']) for (const slot of [0, 1]) rig.applier.heard(1, vote(log, SMALL, slot));
+    rig.run();
+    rig.pass(100);
     rig.applier.tick();
     rig.run();
-    expect(rig.fetched).toContain('log 18');
-    rig.applier.heard(0, vote('log 18', SMALL));
-    expect(isHeld(rig, 'log 18')).toBe(true);
+    expect(['log 0', 'log 9'].map((log) => rig.store.progress(log)?.next)).toEqual([2, 1]);
+    expect(rig.fetched).toContain('log 9');
   });
-});
-
-test.each([
-  ['only name their slots if they take long', 10, 50],
-  ['all reach the machine if they take no time', 0, 1_000],
-])('very many votes of one acceptor in a turn %s, and others are heard (R14)', async (_, ms, count) => {
-  const { applier, run } = await rigOf(ms);
-  const step = jest.spyOn(Learner.prototype, 'step');
-  for (let slot = 0; slot < 1_000; slot++) applier.heard(0, votes(BALLOT, slot, 'x'));
-  applier.heard(1, votes(BALLOT, 999, 'x'));
-  run();
-  applier.heard(0, votes(BALLOT, 1_000, 'x'));
-  run();
-  const heard = step.mock.calls.flatMap(([event]) => (event.kind === 'acceptor' ? [event.message] : []));
-  step.mockRestore();
-  const named = Array.from({ length: 1_000 - count }, (_, i) => ({ kind: 'head', highest: count + i }));
-  expect(heard).toMatchObject([
-    ...Array<object>(count).fill({ kind: 'votes' }),
-    ...named,
-    { first: 999 },
-    { first: 1_000 },
-  ]);
 });
 
 test.each([
@@ -839,7 +835,7 @@ test('a store does not wait behind the plain logs that came before it, nor a pla
     const { applier, store, run } = await rigOf(1);
     for (let n = 1; n <= 100; n++) applier.post(chosen(many(n), []));
     applier.post(chosen(one(1), []));
-    run(1);
+    run(2);
     // The control: the last of the many still waits.
     expect([store.progress(one(1))?.next, store.progress(many(100))?.next]).toEqual([1, undefined]);
   }

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
 import { SessionTables } from '../../../services/learner/grpc/session-tables.ts';
+import { Scheduler } from '../../../shared/base/scheduler.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -74,6 +75,7 @@ class Learners {
         random: { next: () => 0.5 },
         log: { ...silentLog, warn: (fields: unknown) => this.warnings.push(fields) },
         soon: this.soon,
+        scheduler: new Scheduler({ now: () => this.#clock.now(), nextTick: this.soon }),
         toAcceptor: (_, message) => {
           if (message.kind === 'held') this.isToldStopped = message.isStopped === true;
           return true;
@@ -83,7 +85,7 @@ class Learners {
         },
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, question) => this.#copy(other, question),
-        finish: (log, from, to) => this.finishes.push(`${log} ${from},${to}`),
+        fillGap: (log, from, to) => this.finishes.push(`${log} ${from},${to}`),
         lateBecause: () => '',
         note: () => undefined,
         onTransaction: () => undefined,
@@ -168,8 +170,8 @@ describe('a replaced learner', () => {
     const second = await learners.start(2);
     for (let copies = 0; copies < 6; copies++) await learners.copy(second, 100);
     const isEnded = jest.spyOn(second.store, 'isEnded');
-    expect([second.lacking(), second.lost([1]), second.toCopy([1])]).toEqual([[LOG], [LOG], []]);
-    expect([second.isLost(LOG, [1]), second.isLost('another', [1])]).toEqual([true, false]);
+    expect([second.missing.all(), second.missing.lost([1]), second.missing.toCopy([1])]).toEqual([[LOG], [LOG], []]);
+    expect([second.missing.isLost(LOG, [1]), second.missing.isLost('another', [1])]).toEqual([true, false]);
     expect(isEnded).not.toHaveBeenCalled();
   });
 
@@ -180,15 +182,15 @@ describe('a replaced learner', () => {
     await learners.start(3);
     const second = await learners.start(2);
     for (let copies = 0; copies < 6; copies++) await learners.copy(second, 100);
-    expect([second.toCopy([1, 3]).length, second.lost([1, 3])]).toEqual([0, [LOG]]);
+    expect([second.missing.toCopy([1, 3]).length, second.missing.lost([1, 3])]).toEqual([0, [LOG]]);
     second.onLearnerUp(3);
     await learners.pass(100);
-    expect([second.toCopy([1, 3]).length, second.lost([1, 3])]).toEqual([0, [LOG]]);
+    expect([second.missing.toCopy([1, 3]).length, second.missing.lost([1, 3])]).toEqual([0, [LOG]]);
     await learners.start(1, disk);
     second.onLearnerUp(1);
-    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([[LOG], []]);
+    expect([second.missing.toCopy([1, 3]), second.missing.lost([1, 3])]).toEqual([[LOG], []]);
     await learners.pass(300);
-    expect([nextOf(second), second.toCopy([1, 3]).length]).toEqual([100, 0]);
+    expect([nextOf(second), second.missing.toCopy([1, 3]).length]).toEqual([100, 0]);
   });
 
   test('takes the rows of a state machine that a command stopped, and stops at the same command', async () => {
@@ -196,7 +198,12 @@ describe('a replaced learner', () => {
     await learners.choose([first], 101);
     const second = await learners.start(2);
     await learners.copy(second, 100);
-    expect([nextOf(second), rowsOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([100, 99, 0, []]);
+    expect([nextOf(second), rowsOf(second), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([
+      100,
+      99,
+      0,
+      [],
+    ]);
     await learners.choose([second], 101);
     expect(second.stopped.list()).toEqual(first.stopped.list());
     // The command that failed has left no trace in the sessions.
@@ -228,14 +235,14 @@ describe('a replaced learner', () => {
     const isHeldBack = async (): Promise<boolean> => {
       await learners.pass(2_000);
       second.comparison.tick();
-      return second.withoutModule([1]) !== undefined;
+      return second.missing.withoutModule([1]) !== undefined;
     };
     expect(await isHeldBack()).toBe(true);
     second.onLearnerUp(1);
     expect([await isHeldBack(), second.agreement.heldBy(1, LOG)]).toEqual([true, 100]);
     await learners.start(1);
     expect(await isHeldBack()).toBe(false);
-    jest.spyOn(second, 'whyAbsent').mockReturnValue('learner 3 is away');
+    jest.spyOn(second.missing, 'whyAbsent').mockReturnValue('learner 3 is away');
     expect(await isHeldBack()).toBe(true);
   });
 
@@ -248,9 +255,9 @@ describe('a replaced learner', () => {
     second.comparison.tick();
     second.comparison.forget(1, 'unlisted');
     // The control: the acceptors know no absent disk.
-    expect(second.withoutModule([])).toBeUndefined();
-    jest.spyOn(second, 'whyAbsent').mockReturnValue('learner 3 is away');
-    expect(second.withoutModule([])).toBeDefined();
+    expect(second.missing.withoutModule([])).toBeUndefined();
+    jest.spyOn(second.missing, 'whyAbsent').mockReturnValue('learner 3 is away');
+    expect(second.missing.withoutModule([])).toBeDefined();
   });
 
   test('takes the sound rows of a log that a command stopped, although an old entry is damaged', async () => {
@@ -261,7 +268,7 @@ describe('a replaced learner', () => {
     expect([firstOf(first), first.stopped.of(LOG)]).toMatchObject([86, { slot: 100, isDamaged: false }]);
     const second = await learners.start(2);
     await learners.copy(second, 100);
-    expect([rowsOf(second), second.lost([1])]).toEqual([99, []]);
+    expect([rowsOf(second), second.missing.lost([1])]).toEqual([99, []]);
   });
 
   test.each([0, 96, 100])(
@@ -271,10 +278,10 @@ describe('a replaced learner', () => {
       first.stopped.differ([{ log: LOG, slot, reason: 'digests differ' }]);
       const second = await learners.start(2);
       await learners.copy(second, 100);
-      expect([nextOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([undefined, 1, []]);
+      expect([nextOf(second), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([undefined, 1, []]);
       first.stopped.differ([]);
       await learners.copy(second, 100);
-      expect([rowsOf(second), second.toCopy([1]).length]).toEqual([99, 0]);
+      expect([rowsOf(second), second.missing.toCopy([1]).length]).toEqual([99, 0]);
     },
   );
 });
@@ -301,7 +308,7 @@ test('the slots of a log that no learner has can be left out of the lag', async 
   await learners.copy(second, 100);
   reaches(second, LOG, 100, [1, 2]);
   await learners.pass(1);
-  expect([second.lost([1]), second.lag(), second.lag(second.lost([1]))]).toEqual([[LOG], 100, 0]);
+  expect([second.missing.lost([1]), second.lag(), second.lag(second.missing.lost([1]))]).toEqual([[LOG], 100, 0]);
 });
 
 /** These acceptors say that the log has so many slots. */
@@ -436,7 +443,7 @@ test('the floor is also asked for of a log that has no room behind a long comman
   };
   reaches(node, 'other', 7);
   expect(await isAsked()).toBe(false);
-  Object.defineProperty(node.applier, 'queuedBytes', { value: Infinity });
+  Object.defineProperty(node.backlog, 'bytes', { value: Infinity });
   expect(await isAsked()).toBe(true);
 });
 
@@ -478,10 +485,10 @@ test('a plain log that waits for space counts as missing once another learner ho
   reaches(node, 'plain', 5);
   await learners.pass(1_000);
   expect(send).toHaveBeenCalledWith(2, { kind: 'fetch', log: 'plain', from: 1, to: 1, values: false });
-  expect(node.lacking()).toEqual([]);
+  expect(node.missing.all()).toEqual([]);
   node.applier.heard(2, { kind: 'fetched', log: 'plain', from: 1, until: 5, highest: 4, watermark: 5, floor: 5 });
   await learners.pass(100);
-  expect(node.lacking()).toEqual(['plain']);
+  expect(node.missing.all()).toEqual(['plain']);
 });
 
 test('rows are given between two long commands, and refused after a while in one that does not end', async () => {
@@ -507,15 +514,14 @@ test('rows are given between two long commands, and refused after a while in one
   run(3);
   const request = { log: LOG, from: 0, layout: COPY_LAYOUT, whole: false };
   expect(() => node.copies.parts(request).next()).toThrow('in the middle of a long command');
-  const parts = node.copies.partsInTurn(request, node.applier);
+  const parts = node.copies.partsBetweenCommands(request, node.applier);
   const header = parts.next();
   run(30);
   expect((await header).value).toMatchObject({ $case: 'header', value: { to: 2 } });
   await parts.return();
-  expect(node.copies.isServing).toBe(false);
   pausesMax = Infinity;
   run(3);
-  const refused = node.copies.partsInTurn(request, node.applier).next();
+  const refused = node.copies.partsBetweenCommands(request, node.applier).next();
   learners.work(30_000);
   await expect(refused).rejects.toMatchObject({ code: 'ABORTED' });
 });
@@ -526,11 +532,11 @@ test('a log whose copy has a damaged row is not lost while the other learner ser
   disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
   const second = await learners.start(2);
   await learners.copy(second, 100);
-  expect([first.stopped.length, second.toCopy([1]).length, second.lost([1])]).toEqual([0, 1, []]);
+  expect([first.stopped.length, second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([0, 1, []]);
   await learners.start(1, disk);
   await learners.pass(1_000);
   await learners.copy(second, 100);
-  expect([second.toCopy([1]).length, second.lost([1])]).toEqual([0, [LOG]]);
+  expect([second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([0, [LOG]]);
 });
 
 test('a learner that once had no more of a log does not count as lacking it once that log is damaged here', async () => {
@@ -538,12 +544,12 @@ test('a learner that once had no more of a log does not count as lacking it once
   const [first, second] = [await learners.start(1), await learners.start(2)];
   await learners.choose([first, second], 5, 'plain');
   await learners.copy(second, 6, 'plain');
-  expect(second.lost([1])).toEqual(['plain']);
+  expect(second.missing.lost([1])).toEqual(['plain']);
   // It is away, and may have the only sound copy.
   learners.beforePart = () => new Promise(() => undefined);
-  second.store.onStopped({ log: 'plain', slot: 3, reason: 'a wrong checksum', isDamaged: true });
+  second.halt({ log: 'plain', slot: 3, reason: 'a wrong checksum', isDamaged: true });
   await learners.pass(1_200);
-  expect([second.lost([1]), second.toCopy([1]).length]).toEqual([[], 1]);
+  expect([second.missing.lost([1]), second.missing.toCopy([1]).length]).toEqual([[], 1]);
 });
 
 test.each([
@@ -576,7 +582,11 @@ test('a learner that meets a damaged row while it gives a plain log stops that l
   dropped(second, 100, 'plain');
   await learners.pass(10_000);
   expect(first.stopped.of('plain')?.isDamaged).toBe(true);
-  expect([nextOf(second, 'plain'), second.toCopy([1]).length, second.lost([1])]).toEqual([50, 0, ['plain']]);
+  expect([nextOf(second, 'plain'), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([
+    50,
+    0,
+    ['plain'],
+  ]);
 });
 
 test('a learner that once had no more of a log does not count as lacking it after the log has gone on', async () => {
@@ -584,13 +594,13 @@ test('a learner that once had no more of a log does not count as lacking it afte
   const [first, second] = [await learners.start(1), await learners.start(2)];
   await learners.choose([first, second], 5, 'plain');
   await learners.copy(second, 6, 'plain');
-  expect(second.lost([1])).toEqual(['plain']);
+  expect(second.missing.lost([1])).toEqual(['plain']);
   await learners.choose([first, second], 10, 'plain');
   // It is away, and may have the rest.
   learners.beforePart = () => new Promise(() => undefined);
   dropped(second, 20, 'plain');
   await learners.pass(200);
-  expect([second.lost([1]), second.toCopy([1]).length]).toEqual([[], 1]);
+  expect([second.missing.lost([1]), second.missing.toCopy([1]).length]).toEqual([[], 1]);
 });
 
 test('a log with a gap at both learners counts as lost, so that they serve the others', async () => {
@@ -602,7 +612,7 @@ test('a log with a gap at both learners counts as lost, so that they serve the o
   await learners.start(1, disks[0]);
   const second = await learners.start(2, disks[1]);
   await learners.pass(10_000);
-  expect([second.toCopy([1]).length, second.lost([1])]).toEqual([0, ['plain']]);
+  expect([second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([0, ['plain']]);
 });
 
 test.each([
@@ -617,10 +627,10 @@ test.each([
   damageSlot(disk, 50);
   const damaged = await learners.start(1, disk);
   await learners.pass(5_000);
-  expect([damaged.lacking(), damaged.lost([2])]).toEqual([['plain'], lost]);
+  expect([damaged.missing.all(), damaged.missing.lost([2])]).toEqual([['plain'], lost]);
   await learners.choose([behind], 100, 'plain');
   await learners.pass(20_000);
-  expect(damaged.lacking()).toEqual([]);
+  expect(damaged.missing.all()).toEqual([]);
 });
 
 test('a learner holds nothing of a damaged log, and keeps its old rows, until the copy is whole (R16)', async () => {
@@ -654,7 +664,7 @@ test.each([
   for (const acceptor of [0, 1])
     first.applier.heard(acceptor, { kind: 'head', log: 'plain', highest: 104, watermark: 105, floor });
   await learners.pass(3_000);
-  expect([first.stopped.length, first.lag(), first.lacking()]).toEqual([0, 5, lacking]);
+  expect([first.stopped.length, first.lag(), first.missing.all()]).toEqual([0, 5, lacking]);
 });
 
 test('a log with a damaged entry and a missing row of its state machine is copied once', async () => {
@@ -682,7 +692,7 @@ test.each([50, 20])('a log that is damaged at slot %d is not replaced by one wit
   const damaged = await learners.start(1, disk);
   expect(() => damaged.store.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
   await learners.pass(3_000);
-  expect([new Set(learners.copies), damaged.lost([2])]).toEqual([new Set(['failed']), ['plain']]);
+  expect([new Set(learners.copies), damaged.missing.lost([2])]).toEqual([new Set(['failed']), ['plain']]);
   expect(digests(damaged.store, 'plain')).not.toEqual(digests(other.store, 'plain'));
 });
 
@@ -822,10 +832,10 @@ test('a damaged plain log is lost if the learner with a sound copy can never cat
   expect(() => first.store.readBatches('plain', 64, 100, Infinity)).toThrow('stopped at slot 80');
   const second = await learners.start(2);
   await learners.choose([second], 30, 'plain');
-  expect(first.lost([2])).toEqual([]);
+  expect(first.missing.lost([2])).toEqual([]);
   dropped(second, 100, 'plain');
   await learners.pass(30_000);
-  expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
+  expect([first.missing.lost([2]), second.missing.lost([1])]).toEqual([['plain'], ['plain']]);
 });
 
 /** Two learners with 100 slots, which have both found this one damaged. */
@@ -845,7 +855,7 @@ test('learners with the same damage find that out without a copy of the log', as
   let parts = 0;
   learners.beforePart = (part) => void (parts = Math.max(parts, part));
   await learners.pass(30_000);
-  expect([nodes[0].lost([2]), copyIn.mock.calls.length]).toEqual([['plain'], 0]);
+  expect([nodes[0].missing.lost([2]), copyIn.mock.calls.length]).toEqual([['plain'], 0]);
   expect(parts).toBeLessThan(5);
 });
 
@@ -864,7 +874,7 @@ test('a log with the same damage at both learners stays lost while they ask one 
   const { learners, nodes } = await damagedAtBoth(50);
   await learners.pass(3_000);
   const toCopy = new Set<number>();
-  learners.beforePart = () => void toCopy.add(nodes[0].toCopy([2]).length);
+  learners.beforePart = () => void toCopy.add(nodes[0].missing.toCopy([2]).length);
   await learners.pass(30_000);
   expect([...toCopy]).toEqual([0]);
 });
@@ -888,7 +898,7 @@ test.each([
   for (const { store } of nodes)
     Object.defineProperty(store, 'space', { value: { left: 1, forDeletion: 0, margin: 2 } });
   await learners.pass(10_000);
-  expect([nodes[1].lacking(), nodes[1].lost([1])]).toEqual([['plain'], lost]);
+  expect([nodes[1].missing.all(), nodes[1].missing.lost([1])]).toEqual([['plain'], lost]);
 });
 
 test('a learner has a place for every log that acceptors take, also if those of Synod come first', async () => {
@@ -931,7 +941,7 @@ test('a check of the disk ends with its keys, and one that is asked for meanwhil
     for (checks++; isAtKeys;) yield;
   });
   await learners.choose([first], 101);
-  first.store.onStopped({ log: LOG, slot: 99, reason: 'another cause' });
+  first.halt({ log: LOG, slot: 99, reason: 'another cause' });
   expect(checks).toBe(1);
   isAtKeys = false;
   await learners.pass(1_000);
@@ -1002,7 +1012,7 @@ describe('under load', () => {
       return part === 0 && learners.copies.length > 0 ? new Promise(() => undefined) : undefined;
     };
     await learners.copy(second, 100, 'plain');
-    expect([learners.copies, second.toCopy([1]).length, second.lost([1])]).toEqual([['failed'], 1, []]);
+    expect([learners.copies, second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([['failed'], 1, []]);
   });
 });
 
@@ -1025,7 +1035,7 @@ describe('a learner that is far behind', () => {
     const space = { left: 160, forDeletion: 50, margin: 100 };
     Object.defineProperty(second.store, 'space', { value: space });
     await learners.copy(second, 200);
-    expect([rowsOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([99, 1, []]);
+    expect([rowsOf(second), second.missing.toCopy([1]).length, second.missing.lost([1])]).toEqual([99, 1, []]);
     expect(learners.warnings[0]).toMatchObject({ error: expect.stringContaining('does not fit beside') as unknown });
     space.left = 200;
     await learners.copy(second, 200);
@@ -1105,7 +1115,7 @@ test('timers and readiness do not go through the plain logs that wait for an ope
   const node = await learners.start(1);
   for (const log of ['c', 'a', 'b']) {
     node.applier.heard(0, { kind: 'head', log, highest: 6, watermark: 7, floor: 0 });
-    node.store.onStopped({ log, slot: 0, reason: 'an unknown kind of entry' });
+    node.halt({ log, slot: 0, reason: 'an unknown kind of entry' });
   }
   await learners.pass(1_000);
   expect(node.stopped.length).toBe(3);
@@ -1113,7 +1123,7 @@ test('timers and readiness do not go through the plain logs that wait for an ope
   const [listed, status] = [jest.spyOn(node.stopped, 'list'), jest.spyOn(node.machine, 'status')];
   const named = jest.spyOn(node.stopped, 'names');
   await learners.pass(2_000);
-  expect([node.lacking(), node.lag(), node.withoutModule([2])]).toEqual([[], 0, undefined]);
+  expect([node.missing.all(), node.lag(), node.missing.withoutModule([2])]).toEqual([[], 0, undefined]);
   expect([listed.mock.calls, status.mock.calls.flatMap(([names = []]) => [...names])]).toEqual([[], []]);
   expect(named.mock.results.flatMap(({ value }) => value)).toEqual([]);
 });

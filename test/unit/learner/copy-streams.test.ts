@@ -9,7 +9,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 
 test('a learner loses the places of copies that it does not read for a minute', async () => {
   let serving = 0;
-  async function* partsInTurn(): AsyncGenerator<object> {
+  async function* partsBetweenCommands(): AsyncGenerator<object> {
     serving++;
     try {
       yield {};
@@ -18,7 +18,7 @@ test('a learner loses the places of copies that it does not read for a minute', 
     }
   }
   const clock = new ManualClock();
-  const node = { copies: { partsInTurn, requirePace: () => undefined } } as never;
+  const node = { copies: { partsBetweenCommands, requirePace: () => undefined } } as never;
   const ask = (reads: boolean): Promise<string> => {
     const stream = new Writable({ objectMode: true, write: (_, __, done) => (reads ? done() : undefined) });
     return serveCopy(node, {} as never, stream as never, clock).then(() => 'copied', messageOf);
@@ -35,7 +35,7 @@ test('a learner loses the places of copies that it does not read for a minute', 
 
 test('a copy that is not read is ended as soon as it costs too much space', async () => {
   let [isOpen, isTooSlow] = [true, false];
-  async function* partsInTurn(): AsyncGenerator<object> {
+  async function* partsBetweenCommands(): AsyncGenerator<object> {
     try {
       yield {};
     } finally {
@@ -47,7 +47,7 @@ test('a copy that is not read is ended as soon as it costs too much space', asyn
   };
   const clock = new ManualClock();
   const stream = new Writable({ objectMode: true, write: () => undefined });
-  const node = { copies: { partsInTurn, requirePace } } as never;
+  const node = { copies: { partsBetweenCommands, requirePace } } as never;
   const outcome = serveCopy(node, {} as never, stream as never, clock).catch(messageOf);
   await nextTurn();
   clock.advance(20_000);

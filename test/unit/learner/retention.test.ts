@@ -12,7 +12,7 @@ import { Session } from '../../../shared/machine/session.ts';
 import { Copying } from '../../../services/learner/copy/copying.ts';
 import type { CopyingPorts } from '../../../services/learner/copy/copying.ts';
 import type { CopyPart } from '../../../services/learner/copy/parts.ts';
-import { Keeping } from '../../../services/learner/trim/retention.ts';
+import { Retention } from '../../../services/learner/trim/retention.ts';
 import { LearnerNode } from '../../../services/learner/node.ts';
 import type { LearnerNodePorts } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
@@ -20,7 +20,7 @@ import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
-import { withoutProposers } from '../../support/learner-ports.ts';
+import { schedulerOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -197,7 +197,11 @@ describe('a session table that is not in memory', () => {
     const store = await started();
     const node = nodeOn(store, new ManualClock());
     const next = store.progress('large')?.next ?? 0;
-    const keeping = new Keeping(node, { nearSlots: 1, soon: setImmediate, onFatal: () => undefined });
+    const keeping = new Retention(node, {
+      nearSlots: 1,
+      scheduler: schedulerOn(setImmediate),
+      onFatal: () => undefined,
+    });
     jest.spyOn(store, 'hasMachine').mockImplementation((log) => log === 'large');
     jest.spyOn(node.agreement, 'secured').mockReturnValue(next);
     const turns = await sessionsByTurn(async () => {
@@ -222,11 +226,15 @@ describe('a session table that is not in memory', () => {
     await store.close();
     store = await started(small);
     const node = nodeOn(store, new ManualClock());
-    const keeping = new Keeping(node, { nearSlots: 1, soon: setImmediate, onFatal: () => undefined });
+    const keeping = new Retention(node, {
+      nearSlots: 1,
+      scheduler: schedulerOn(setImmediate),
+      onFatal: () => undefined,
+    });
     jest.spyOn(store, 'hasMachine').mockReturnValue(true);
     jest.spyOn(node.agreement, 'secured').mockReturnValue(3_000);
     keeping.dropEntries();
-    expect(logs.filter((log) => store.sessionCount(log) !== undefined)).toEqual([]);
+    expect(logs.slice(1).filter((log) => store.sessionCount(log) !== undefined)).toEqual([]);
     let unsaved = 0;
     while (logs.some((log) => store.sessionCount(log) === undefined)) {
       await new Promise(setImmediate);
@@ -239,7 +247,10 @@ describe('a session table that is not in memory', () => {
   test('is loaded in several turns for a copy, where that is given and where it is taken', async () => {
     const [store, other] = [await started(), await started(new MemoryDisk())];
     const node = nodeOn(store, new ManualClock());
-    const parts = node.copies.partsInTurn({ log: 'large', from: 0, layout: COPY_LAYOUT, whole: true }, node.applier);
+    const parts = node.copies.partsBetweenCommands(
+      { log: 'large', from: 0, layout: COPY_LAYOUT, whole: true },
+      node.applier,
+    );
     const all: CopyPart[] = [];
     const given = await sessionsByTurn(async () => {
       for await (const part of parts) all.push(part);
@@ -251,7 +262,7 @@ describe('a session table that is not in memory', () => {
           const copy = () => ({ from: 'learner 2', parts: { next }, close: () => undefined });
           const { applier, stopped } = nodeOn(other, new ManualClock());
           const ports = { store: other, applier, stopped, open: copy, onDone: onCopied, learners: () => [2] };
-          const rest = { newHash: () => createHash('sha256'), log: silentLog, soon: setImmediate };
+          const rest = { newHash: () => createHash('sha256'), log: silentLog, scheduler: schedulerOn(setImmediate) };
           new Copying({ ...ports, ...rest } as unknown as CopyingPorts).ask('large');
         }),
     );

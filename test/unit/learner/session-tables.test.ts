@@ -220,8 +220,7 @@ test('a subscriber is sent to another learner if this one goes on lacking droppe
     waiting: { listen: () => () => undefined },
     stopped: { of: () => undefined, require: () => undefined },
     store: { progress: () => undefined },
-    gapOf: (log: string) => gaps[log],
-    isLost: (log: string) => log === 'lost',
+    missing: { gapOf: (log: string) => gaps[log], isLost: (log: string) => log === 'lost' },
     waitsFor: () => 'no other learner is connected',
   } as unknown as LearnerNode;
   const subscriptions = new Subscriptions(node, 10);

@@ -54,7 +54,7 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
       copy: () => {
         throw new Error('there is no other learner');
       },
-      finish: nothing,
+      fillGap: nothing,
       lateBecause: () => '',
       note: nothing,
       onTransaction: nothing,

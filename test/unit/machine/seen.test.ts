@@ -12,6 +12,7 @@ import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { stores } from '../../../shared/machine/stores.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../replica/support.ts';
+import { onResult } from '../../support/replica.ts';
 
 const LATE = { refused: expect.stringContaining('since this command was sent') as unknown, late: true };
 
@@ -20,7 +21,7 @@ async function start(machine: StateMachine) {
   const log = RETENTION_LOG;
   let next = 0;
   let result: unknown;
-  store.onResult = (_log, _slot, _command, bytes) => (result = decodeJson(bytes));
+  onResult(store, (_log, _slot, _command, bytes) => (result = decodeJson(bytes)));
   const append = (entry: Uint8Array): Promise<unknown> =>
     applyAll(store, [{ log, first: next++, ballot: BALLOT, batch: Batch.of([entry]) }]);
   await append(encodeEntry(open(1)));

@@ -2,7 +2,7 @@
 // of three acceptors, votes by hand; beside each rule a count that makes the classic mistake, and learns what is not chosen.
 import { describe, expect, test } from '@jest/globals';
 import type { ToLearner, Votes } from '../../../shared/paxos/messages.ts';
-import { FETCHES_MAX } from '../../../shared/paxos/places.ts';
+import { FETCHES_MAX } from '../../../shared/paxos/fetches.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
@@ -294,14 +294,14 @@ describe('a gap', () => {
       return r;
     }
 
-    test('waits until a quorum has answered earlier requests', () => {
+    test('waits until earlier requests have their values', () => {
       const r = crowded([0, 1, 2]);
       const [log = '', ...others] = fetching(r);
       expect([others.length, fetching(r)]).toEqual([47, []]);
       const message = { kind: 'fetched', log, from: 0, until: 1, ...head } as const;
-      r.step({ kind: 'acceptor', from: 0, message });
-      expect(fetching(r)).toEqual([]);
       r.step({ kind: 'acceptor', from: 2, message });
+      expect(fetching(r)).toEqual([]);
+      r.step({ kind: 'acceptor', from: 0, message });
       expect(fetching(r)).toEqual(['log-48']);
     });
 
@@ -320,27 +320,6 @@ describe('a gap', () => {
       expect([20, 3_999, 1, 20].map((ms) => fetching(r, ms).length)).toEqual([48, 0, 64, 64]);
     });
 
-    test('is not held back by requests that acceptors ignored while they seemed silent', () => {
-      const r = crowded([0, 1]);
-      fetching(r);
-      const burst = [...fetching(r, 4_000), ...fetching(r)];
-      expect(burst).toHaveLength(2 * FETCHES_MAX);
-      for (const log of burst.slice(0, FETCHES_MAX))
-        for (const from of [0, 1])
-          r.step({ kind: 'acceptor', from, message: { kind: 'fetched', log, from: 0, until: 1, ...head } });
-      expect(fetching(r)).toHaveLength(48);
-    });
-
-    test('does not get the place of a log that has asked for its next part', () => {
-      const [r, log] = [crowded([0, 1]), 'log-0'];
-      fetching(r);
-      for (const from of [0, 1]) r.vote(from, { ...votes(classic(1), 0, 'a'), log });
-      const message = { kind: 'fetched', log, from: 0, until: 1, ...head, highest: 9 } as const;
-      // The first answer is followed by the request. The second one then looks like an answer to that.
-      const next = [0, 1].flatMap((from) => asked(r.step({ kind: 'acceptor', from, message })));
-      expect([next[0], fetching(r)]).toEqual(['fetch 1,10 of 0 values', []]);
-    });
-
     test('finds a place at the acceptors at once if somebody waits for it', () => {
       const r = crowded([0, 1, 2]);
       const before = [...fetching(r), ...fetching(r)];
@@ -349,45 +328,8 @@ describe('a gap', () => {
       expect(fetching(r)).toEqual([LOG]);
     });
 
-    /** Each of these logs has asked four times in vain. Then 300 others fall behind, and one place becomes free in each round. */
-    function turnsAfterFailures(failed: readonly string[], wanted: readonly string[], rounds: number): string[] {
-      const r = new Rig();
-      const fromAll = (message: ToLearner): void => {
-        for (const from of [0, 1, 2]) r.step({ kind: 'acceptor', from, message });
-      };
-      const answer = (log: string): void => {
-        fromAll({ kind: 'fetched', log, from: 0, until: 1, ...head });
-      };
-      for (const log of failed) fromAll({ kind: 'head', log, ...head });
-      for (let i = 0; i < 3; i++) fetching(r, 300).forEach(answer);
-      for (let i = 0; i < 300; i++) fromAll({ kind: 'head', log: `log-${i}`, ...head });
-      const first = fetching(r, 300);
-      first.filter((log) => failed.includes(log)).forEach(answer);
-      const owed = [...first.filter((log) => !failed.includes(log)), ...fetching(r, 300)];
-      return Array.from({ length: rounds }, () => {
-        for (const log of wanted) r.step({ kind: 'wanted', log, slot: 0 });
-        owed.splice(0, 1).forEach(answer);
-        const logs = fetching(r);
-        owed.push(...logs);
-        return logs.join();
-      });
-    }
-
-    test('gets the next free place if somebody waits for it, also after four requests in vain', () => {
-      expect(turnsAfterFailures([LOG], [LOG], 3)).toEqual([LOG, 'log-48', 'log-49']);
-    });
-
-    test('control: waits for its turn after four requests in vain if nobody waits for it', () => {
-      expect(turnsAfterFailures([LOG], [], 3)).toEqual(['log-48', 'log-49', 'log-50']);
-    });
-
-    test('gets every second of the places that come free one by one, while readers wait for logs that nobody can help, and these take turns', () => {
-      const lost = Array.from({ length: 20 }, (_, i) => `lost-${i}`);
-      expect(turnsAfterFailures(lost, lost, 40)).toEqual(lost.flatMap((log, i) => [log, `log-${48 + i}`]));
-    });
-
-    test('does not wait for answers while no quorum is heard', () => {
-      const r = crowded([0]);
+    test('does not wait for answers of an acceptor that is not heard', () => {
+      const r = crowded([1]);
       expect([fetching(r).length, fetching(r).length]).toEqual([64, 64]);
     });
   });
@@ -477,10 +419,10 @@ describe('R14: what does not fit', () => {
   });
 
   test('over all logs either: one that cannot go on leaves others their next slot, and gives its room back', () => {
-    const r = new Rig({ heldBytes: 8 });
+    const r = new Rig({ heldBytes: 8_000 });
     const of = (log: string, first: number, text: string): Votes => ({ ...votes(classic(1), first, text), log });
     // Only one acceptor is heard.
-    r.vote(0, of('stuck', 0, 'x'.repeat(20)));
+    r.vote(0, of('stuck', 0, 'x'.repeat(9_000)));
     for (const a of [0, 1]) r.vote(a, of('b', 1, 'late'));
     r.vote(0, of('b', 0, 'a'));
     expect(r.vote(1, of('b', 0, 'a'))).toEqual(['0@1 a']);

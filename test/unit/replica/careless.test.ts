@@ -136,11 +136,7 @@ test.each<[string, (rows: WritableRows) => unknown]>([
 test('a batch whose progress cannot be written leaves no row, and does not count', () => {
   const put = jest.fn();
   const applyTo = (entry: LogEntry): void => {
-    sinkOf(entry, { put } as never, { touch: () => undefined } as never, { onResult: () => undefined }).applied(
-      0,
-      1,
-      A,
-    );
+    sinkOf(entry, { put } as never, { touch: () => undefined } as never, () => undefined).applied(0, 1, A);
   };
   const entry = { ...newEntry('own', 1), saved: NaN };
   expect(() => applyTo(entry)).toThrow('has no varint');

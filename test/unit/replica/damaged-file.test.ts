@@ -33,6 +33,7 @@ import type { Entry } from '../../../shared/machine/entry.ts';
 import { keys, KINDS } from '../../../shared/replica/rows.ts';
 import { applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
+import { onEvent } from '../../support/replica.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-damaged-'));
 const whole = join(root, 'whole');
@@ -290,7 +291,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     const folder = await withRows(where);
     const store = await openLearnerStore({ folder, identity: IDENTITY });
     const failures: string[] = [];
-    store.onFailed = ({ message }) => failures.push(message);
+    onEvent(store, 'failed', ({ error: { message } }) => failures.push(message));
     for (const _pause of store.checkKeys());
     expect(failures).toEqual([]);
     misplace(folder, name);
@@ -308,7 +309,6 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     const clock = jest.spyOn(performance, 'now').mockImplementation(() => (now += 60_000));
     try {
       const store = await openLearnerStore({ folder, identity: IDENTITY });
-      store.onFailed = () => undefined;
       for (const _pause of store.checkKeys());
       await store.close();
       for (const _start of [1, 2])

@@ -18,6 +18,7 @@ import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { MemoryDisk, openMemoryStore, applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
 import { EVERYTHING, IDENTITY, batchesOf, digests, seen, someLog } from './support.ts';
+import { onEvent } from '../../support/replica.ts';
 
 const STATE_KEY = 1;
 const BATCH_KEY = 2;
@@ -63,7 +64,7 @@ describe('a crash of the machine', () => {
     const disk = new MemoryDisk();
     const store = await openMemoryStore(disk, { identity: IDENTITY });
     const failures: string[] = [];
-    store.onFailed = (error) => failures.push(error.message);
+    onEvent(store, 'failed', ({ error }) => failures.push(error.message));
     await applyAll(
       store,
       batchesOf('x', someLog(50), () => 50),

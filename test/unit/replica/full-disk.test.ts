@@ -24,6 +24,9 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../services/learner/apply/applier.ts';
+import { Backlog } from '../../../services/learner/apply/backlog.ts';
+import { schedulerOn } from '../../support/learner-ports.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
@@ -482,12 +485,13 @@ function fill(left = 256 * 1024): void {
     const learner = new Learner(majority(3), 0);
     learner.restore('a', deletions.first);
     const applier = new Applier(learner, store, {
-      ...{ fetch: nothing, catchUp: nothing, finish: nothing, note: nothing },
+      ...{ fetch: nothing, catchUp: nothing, fillGap: nothing, note: nothing },
       ...{ onBroken: nothing, onApplied: nothing, onReplaced: nothing },
       clock: { now: () => 0, after: () => nothing },
       random: { next: () => 0.5 },
       soon: (callback) => later.push(callback),
-      queueBytesMax: 1e9,
+      scheduler: schedulerOn((callback) => later.push(callback)),
+      backlog: new Backlog(store, 1e9, silentLog, new ManualClock()),
       onFatal: (error) => {
         throw error;
       },

@@ -28,6 +28,7 @@ import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { BALLOT, IDENTITY, batchesOf, clientOf, open, someLog } from './support.ts';
+import { onEvent, onResult } from '../../support/replica.ts';
 
 const MACHINE_KEY = 6;
 
@@ -115,8 +116,9 @@ describe('a log with a state machine', () => {
   test('answers each command once, however often it is chosen', async () => {
     const store = await openWith(new MemoryDisk());
     const results: [number, CounterResult][] = [];
-    store.onResult = (_log, slot, _command, result) =>
-      results.push([slot, JSON.parse(Buffer.from(result).toString()) as CounterResult]);
+    onResult(store, (_log, slot, _command, result) =>
+      results.push([slot, JSON.parse(Buffer.from(result).toString()) as CounterResult]),
+    );
     const [session, first, second] = logOf([add('x', 5), add('x', 2)]) as [Entry, Entry, Entry];
     await applyAll(
       store,
@@ -385,7 +387,7 @@ describe('a log that was ended', () => {
   test('is known by a few bytes, takes no more limits, and does not show in their list', async () => {
     const store = await openStore(new MemoryDisk());
     const results: unknown[] = [];
-    store.onResult = (_log, _slot, _command, result) => results.push(JSON.parse(Buffer.from(result).toString()));
+    onResult(store, (_log, _slot, _command, result) => results.push(JSON.parse(Buffer.from(result).toString())));
     await applyAll(store, batches(RETENTION_LOG, [trim, { end: 'x' }, trim, { end: 'x' }, { keep: 'y', slots: 9 }]));
     const ended = { below: 0, ended: true };
     expect(results).toEqual([{ below: 1 }, ended, ended, ended, { below: 0, slots: 9 }]);
@@ -458,7 +460,7 @@ describe('the stores', () => {
   test('have numbers that are never used again, and the first port that is free', async () => {
     const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => stores });
     const results: unknown[] = [];
-    store.onResult = (_log, _slot, _command, result) => results.push(JSON.parse(Buffer.from(result).toString()));
+    onResult(store, (_log, _slot, _command, result) => results.push(JSON.parse(Buffer.from(result).toString())));
     const commands = [
       { create: 'a' },
       { create: 'b', quota: 2 ** 20 },
@@ -572,7 +574,7 @@ describe('the counters', () => {
   test('change only while their condition holds, and say what they are', async () => {
     const store = await openWith(new MemoryDisk());
     const results: string[] = [];
-    store.onResult = (_log, _slot, _command, result) => results.push(Buffer.from(result).toString());
+    onResult(store, (_log, _slot, _command, result) => results.push(Buffer.from(result).toString()));
     const commands: CounterCommand[] = [
       { add: 't', by: 2 },
       { add: 't', by: -3, atLeast: 0 },
@@ -636,7 +638,7 @@ describe('an error between the rows of a command and the progress of its log', (
   test('stops only that log, behind the command, if it comes from whoever gets the result', async () => {
     const disk = new MemoryDisk();
     const store = await openWith(disk);
-    store.onResult = fail;
+    onResult(store, fail);
     await applyAll(store, from(0));
     const stopped = [...store.stopped()];
     await expectSoundAfterRestart(store, disk);
@@ -648,7 +650,8 @@ describe('an error between the rows of a command and the progress of its log', (
     async (kind) => {
       const disk = new MemoryDisk();
       const store = await openWith(disk);
-      const onFailed = (store.onFailed = jest.fn());
+      const onFailed = jest.fn();
+      onEvent(store, 'failed', ({ error }) => onFailed(error));
       const put = Reflect.get(RowBuffer.prototype, 'put');
       jest.spyOn(RowBuffer.prototype, 'put').mockImplementation(function (this: RowBuffer, key, value) {
         if (key[0] === KINDS[kind]) fail();

@@ -10,6 +10,7 @@ import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, open } from './support.ts';
+import { onEvent } from '../../support/replica.ts';
 
 const LOG = 'counters';
 const SLOTS = 120;
@@ -83,7 +84,7 @@ describe('the old entries of a state machine', () => {
   ])('are dropped up to %s that the check finds, and that is said once', async (_, isHit, isGone, first) => {
     const store = await damaged(isHit, { isGone });
     const told: unknown[] = [];
-    store.onDropped = (log, below) => told.push([log, below]);
+    onEvent(store, 'dropped', ({ log, below }) => told.push([log, below]));
     for (const _pause of store.check());
     await expectSound(store, first);
     expect(told).toEqual([[LOG, first]]);

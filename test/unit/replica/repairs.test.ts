@@ -31,6 +31,7 @@ import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts'
 import { Prng } from '../../support/prng.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { BALLOT, EVERYTHING, IDENTITY, batchesOf, clientOf, command, open, someLog } from './support.ts';
+import { onEvent } from '../../support/replica.ts';
 
 const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
   openMemoryStore(disk, { identity: IDENTITY, machineOf: (log) => (log === 'counters' ? counters() : undefined) });
@@ -137,7 +138,7 @@ test('limits for a log that turns out to be damaged stop that log, and say so (R
   disk.damage((key, value) => (key[0] === KINDS.checkpoint ? Buffer.alloc(0) : value));
   store = await openOn(disk);
   const stopped: string[] = [];
-  store.onStopped = ({ log }) => stopped.push(log);
+  onEvent(store, 'stopped', ({ stopped: { log } }) => stopped.push(log));
   expect(() => {
     store.keep('plain', { below: 2_900 });
   }).toThrow(/is stopped/);
@@ -365,7 +366,7 @@ test('damage that is not of one log ends the store, and its owner is told once',
   const store = await openOn(disk);
   await applyAll(store, [...batchesOf('plain', someLog(20), () => 10), adding(['a'])]);
   const failures: Error[] = [];
-  store.onFailed = (error) => failures.push(error);
+  onEvent(store, 'failed', ({ error }) => failures.push(error));
   disk.unreadable = new StoreDamage('/data', 'a page is gone');
   for (const log of ['plain', 'counters']) expect(() => store.read(log, 0, EVERYTHING)).toThrow();
   expect(failures).toEqual([disk.unreadable]);

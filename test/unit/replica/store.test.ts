@@ -34,6 +34,7 @@ import {
   someLog,
 } from './support.ts';
 import type { Home } from './support.ts';
+import { onEvent } from '../../support/replica.ts';
 
 describe.each(HOMES)('a learner store in $name', ({ make }) => {
   let home: Home;
@@ -94,7 +95,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
 
   test('what is applied can be read at once, and is held only when it is on disk', async () => {
     const held: number[] = [];
-    store.onHeld = (log, slot) => held.push(slot);
+    onEvent(store, 'held', ({ held: slot }) => held.push(slot));
     const saved = applyAll(
       store,
       batchesOf('x', someLog(10), () => 10),
@@ -484,7 +485,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       ['bytes that are no entry', Uint8Array.of(8), /slot 11 of log "x" holds 1 bytes that are no entry.*log-stopped/],
     ])('at %s, and what stands below is kept', async (_, bytes, why) => {
       const stops: Stopped[] = [];
-      store.onStopped = (stopped) => stops.push(stopped);
+      onEvent(store, 'stopped', ({ stopped }) => stops.push(stopped));
       await applyAll(
         store,
         batchesOf('x', someLog(10), () => 10),

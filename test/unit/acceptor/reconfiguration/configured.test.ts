@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Barrier } from '../../../../services/learner/barrier.ts';
 import type { BarrierPorts } from '../../../../services/learner/barrier.ts';
-import { Tips } from '../../../../services/learner/read-index.ts';
+import { ReadIndex } from '../../../../services/learner/read-index.ts';
 import { Waiting } from '../../../../services/learner/waiting.ts';
 import { Learner } from '../../../../shared/paxos/learner.ts';
 import type { LearnerEvent } from '../../../../shared/paxos/learner-events.ts';
@@ -78,7 +78,7 @@ describe('a learner in a new configuration', () => {
   function reading(): { read: Promise<number>; answer: (tips: number[]) => Promise<void>; reconfigure: () => void } {
     const clock = new ManualClock();
     let id = 0;
-    const tips = new Tips({
+    const tips = new ReadIndex({
       quorum: majority(3),
       clock,
       connected: () => 3,

@@ -1,0 +1,104 @@
+/** The work on a learner's disk that no caller waits for: saving what is applied, and reading everything now and then to find damage. */
+import type { Clock } from '../../../shared/base/clock.ts';
+import type { Scheduler } from '../../../shared/base/scheduler.ts';
+import type { Timing } from '../../../shared/base/timing.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+
+/** Rows that nobody needs any more are removed a few at a time. */
+export const SWEPT_ROWS = 1_000;
+
+/** One transaction at a time, and none while nothing changes. */
+export class Saving {
+  readonly #store: LearnerStore;
+  readonly #clock: Clock;
+  readonly #onSaved: (slots: number, ms: number) => void;
+  /** When the save under way began. */
+  #since: number | undefined;
+
+  constructor(store: LearnerStore, clock: Clock, onSaved: (slots: number, ms: number) => void) {
+    this.#store = store;
+    this.#clock = clock;
+    this.#onSaved = onSaved;
+  }
+
+  /** How long the disk has taken for the save under way, 0 if there is none. */
+  get ms(): number {
+    return this.#since === undefined ? 0 : this.#clock.now() - this.#since;
+  }
+
+  save(): void {
+    if (this.#since !== undefined) return;
+    // Only now: what is removed waits in memory for its save, which a full disk may delay for long.
+    this.#store.sweep(SWEPT_ROWS);
+    if (this.#store.unsavedBytes === 0) return;
+    this.#since = this.#clock.now();
+    this.#store.save().then(
+      (slots) => {
+        const { ms } = this;
+        this.#since = undefined;
+        this.#onSaved(slots, ms);
+      },
+      // The replica reports its failure itself.
+      () => undefined,
+    );
+  }
+}
+
+interface DiskCheckPorts {
+  readonly clock: Clock;
+  readonly timing: Timing;
+  readonly scheduler: Scheduler;
+}
+
+/** R16. It rests between its steps, so that it takes little of the disk and of the processor. */
+export class DiskCheck {
+  readonly #store: LearnerStore;
+  readonly #ports: DiskCheckPorts;
+  #steps: Generator<void, void> | undefined;
+  /** Another check was asked for since this one began, which may have passed the log that has damage. */
+  #isAskedAgain = false;
+  #cancelRest = (): void => undefined;
+
+  constructor(store: LearnerStore, ports: DiskCheckPorts) {
+    this.#store = store;
+    this.#ports = ports;
+  }
+
+  get isRunning(): boolean {
+    return this.#steps !== undefined;
+  }
+
+  /** Now, or after the check that is under way. */
+  begin(): void {
+    this.#isAskedAgain = this.isRunning;
+    if (this.isRunning) return;
+    this.#steps = checkAll(this.#store);
+    this.#rest();
+  }
+
+  stop(): void {
+    this.#cancelRest();
+    this.#steps?.return();
+    this.#steps = undefined;
+  }
+
+  #rest(): void {
+    const { clock, timing, scheduler } = this.#ports;
+    this.#cancelRest = clock.after(timing.heartbeatMs / 10, () => {
+      scheduler.do('background', 'disk check', this.#step);
+    });
+  }
+
+  readonly #step = (): void => {
+    if (this.#steps === undefined) return;
+    if (this.#steps.next().done !== true) return this.#rest();
+    this.#steps = undefined;
+    if (this.#isAskedAgain) this.begin();
+  };
+}
+
+/** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
+function* checkAll(store: LearnerStore): Generator<void, void> {
+  yield* store.check();
+  yield* store.checkKeys();
+}

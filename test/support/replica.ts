@@ -1,0 +1,21 @@
+/** Listens to one kind of a replica's events. */
+import type { Command } from '../../shared/machine/entry.ts';
+import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { ReplicaEvent } from '../../shared/replica/types.ts';
+
+export function onEvent<K extends ReplicaEvent['kind']>(
+  store: LearnerStore,
+  kind: K,
+  listener: (event: Extract<ReplicaEvent, { kind: K }>) => unknown,
+): void {
+  store.listen((event) => {
+    if (event.kind === kind) listener(event as Extract<ReplicaEvent, { kind: K }>);
+  });
+}
+
+export function onResult(
+  store: LearnerStore,
+  listener: (log: string, slot: number, command: Command, result: Uint8Array) => unknown,
+): void {
+  onEvent(store, 'result', ({ log, slot, command, result }) => listener(log, slot, command, result));
+}
