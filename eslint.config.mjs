@@ -53,12 +53,7 @@ const SOCKET_FREE = [
   'shared/{base,paxos,membership,machine,replica,kv,trace,reconfiguration}/**/*.ts',
   'services/{acceptor,proposer,learner}/**/*.ts',
 ];
-const PLUGS = [
-  'shared/replica/{lmdb,upgrade}/**',
-  'services/*/{main,config,metrics}.ts',
-  'services/**/grpc/**',
-  'services/learner/etcd/**',
-];
+const PLUGS = ['shared/replica/{lmdb,upgrade}/**', 'services/*/{main,config,metrics}.ts', 'services/**/grpc/**'];
 
 export default defineConfig(
   globalIgnores(['dist', 'coverage', 'data', 'results', 'shared/wire/gen', 'shared/wire/gen-store', 'node_modules']),

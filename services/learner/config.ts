@@ -95,12 +95,6 @@ export const learnerSettings = z
       default: '10m',
       min: 100,
     }),
-    'store.read.time': duration({
-      describe:
-        "how long each of the two tries of a store's read may take; the learner's file grows by what is written meanwhile",
-      default: '60s',
-      min: 1_000,
-    }),
     'compare.interval': duration({
       describe: 'how often learners exchange their progress and compare digests',
       default: '500ms',

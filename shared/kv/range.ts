@@ -1,6 +1,7 @@
 /** etcd's Range: a range of keys at a revision; filtered, sorted, and then cut off. */
 import { compareBytes } from '../base/batch.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
+import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import {
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
@@ -10,7 +11,6 @@ import type { RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts'
 import { Refusal } from './errors.ts';
 import { boundsOf, countKeys, eachKey, keyValue, PAUSE_BYTES, withValues } from './reading.ts';
 import type { AnswerRows, Found, Readable } from './reading.ts';
-import type { KeyState } from './rows.ts';
 import type { Steps } from './steps.ts';
 
 const NOTHING = new Uint8Array(0);
@@ -20,39 +20,58 @@ export function revisionHeader(revision: number): RangeResponse['header'] {
   return ResponseHeader.fromPartial({ revision: BigInt(revision) });
 }
 
-/** Throws a Refusal for a revision that cannot be read. `answered`: the same rows, which limit what is kept for the answer. */
-export function* range(
-  rows: ReadableRows,
+/** The whole answer, in memory. Throws a Refusal for a revision that cannot be read. */
+export function* range(rows: AnswerRows, now: Readable, request: RangeRequest): Steps<RangeResponse> {
+  const found: Found[] = [];
+  const summary = yield* select(rows, now, request, (each) => found.push(each));
+  return { ...summary, kvs: request.keysOnly ? found.map(withoutValue) : yield* withValues(rows, found) };
+}
+
+/**
+ * Calls `take` for each key of the answer, in order, and returns the rest of the answer. It keeps keys only to sort them, so a range of any
+ * size needs little memory. Throws a Refusal for a revision that cannot be read.
+ */
+export function* select(
+  rows: AnswerRows,
   now: Readable,
   request: RangeRequest,
-  answered: AnswerRows = rows,
-): Steps<RangeResponse> {
+  take: (found: Found) => void,
+): Steps<Omit<RangeResponse, 'kvs'>> {
   const { countOnly, keysOnly, sortTarget } = request;
   const revision = revisionOf(request.revision, now);
   const limit = request.limit > 0n ? Number(request.limit) : Infinity;
+  const needsSorting = isSorted(request);
   // Without an order, as in etcd, only the first keys are sorted.
-  const isCutEarly = (!isSorted(request) || request.sortOrder === Order.NONE) && !hasFilters(request);
+  const isCutEarly = (!needsSorting || request.sortOrder === Order.NONE) && !hasFilters(request);
   const bounds = boundsOf(request.key, request.rangeEnd);
-  const counting = countKeys(rows, bounds, revision, now, answered.hold);
-  const found: Found[] = [];
-  let count = 0;
-  const visit = (each: Found): void => {
-    count++;
-    if (countOnly || (isCutEarly && found.length > limit) || !passes(request, each)) return;
-    answered.hold?.(each.key.length);
-    found.push(each);
+  const counting = countKeys(rows, bounds, revision, now, rows.hold);
+  const give = (found: Found): void => {
+    if (!keysOnly) return take(found);
+    // Sorted by their values, keys are read whole, and so have their leases.
+    const lease = sortTarget === Target.VALUE ? found.state.lease : 0n;
+    take({ key: found.key, state: { ...found.state, lease, size: 0 } });
   };
-  const isEnough = (): boolean => counting !== undefined && (countOnly || (isCutEarly && found.length > limit));
-  yield* eachKey(rows, now, bounds, revision, visit, isEnough);
-  if (counting !== undefined && isEnough()) count = yield* counting;
-  const sorted = isSorted(request) ? yield* sort(answered, found, request, limit) : found;
-  const first = sorted.slice(0, limit);
-  // Sorted by their values, keys are read whole, and so have their leases.
-  const leaseOf = ({ lease }: KeyState): bigint => (sortTarget === Target.VALUE ? lease : 0n);
-  const kvs = keysOnly
-    ? first.map(({ key, state }) => keyValue(key, { ...state, lease: leaseOf(state) }, NOTHING))
-    : yield* withValues(answered, first);
-  return { header: revisionHeader(now.revision), kvs, more: found.length > limit, count: BigInt(count) };
+  const unsorted: Found[] = [];
+  let count = 0;
+  let passed = 0;
+  const hasAll = (): boolean => countOnly || (isCutEarly && passed > limit);
+  const visit = (found: Found): void => {
+    count++;
+    if (hasAll() || !passes(request, found)) return;
+    passed++;
+    if (needsSorting) {
+      rows.hold?.(found.key.length + (sortTarget === Target.VALUE ? found.state.size : 0));
+      unsorted.push(found);
+    } else if (passed <= limit) give(found);
+  };
+  yield* eachKey(rows, now, bounds, revision, visit, () => counting !== undefined && hasAll());
+  if (counting !== undefined && hasAll()) count = yield* counting;
+  if (needsSorting) for (const found of (yield* sort(rows, unsorted, request, limit)).slice(0, limit)) give(found);
+  return { header: revisionHeader(now.revision), more: passed > limit, count: BigInt(count) };
+}
+
+export function withoutValue({ key, state }: Found): KeyValue {
+  return keyValue(key, state, NOTHING);
 }
 
 /** Whether the request asks for one key as it is now, with its value and nothing else. Most reads do. */

@@ -52,6 +52,8 @@ interface Plan {
   readonly past?: Past | undefined;
   /** Given if the deletions leave marks. */
   readonly extents?: Extents | undefined;
+  /** Answers a range. Default: `range`. */
+  readonly read?: (request: RangeRequest) => Steps<RangeResponse>;
 }
 
 /** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
@@ -64,20 +66,31 @@ export function isReadOnly({ success, failure }: TxnRequest): boolean {
   );
 }
 
-/** Throws a Refusal before anything changes. `rows` are those of `writing.changes`; `writing` is undefined for a transaction that only reads. */
+/** Throws a Refusal before anything changes. `rows` are those of `changes`. */
 export function* txn(
   rows: ReadableRows,
   now: Readable,
   request: TxnRequest,
-  writing: { readonly changes: Writing; readonly answers: Answers } | undefined,
+  { changes, answers }: { readonly changes: Writing; readonly answers: Answers },
 ): Steps<TxnResponse> {
-  // One that writes keeps the whole log waiting, at every learner.
-  const looked = writing === undefined ? rows : writing.answers.limited(rows, countOps(request));
+  // It keeps the whole log waiting, at every learner.
+  const looked = answers.limited(rows, countOps(request));
   const branch = yield* choose(looked, now, request);
   check(looked, now, branch);
-  const plan = writing === undefined ? {} : yield* prepare(looked, branch, writing.changes, writing.answers);
-  const response = yield* run(rows, now, branch, writing?.changes, plan);
-  return { ...response, header: revisionHeader((writing?.changes ?? now).revision) };
+  const response = yield* run(rows, now, branch, changes, yield* prepare(looked, branch, changes, answers));
+  return { ...response, header: revisionHeader(changes.revision) };
+}
+
+/** The same for one that `isReadOnly`. `read` answers its ranges. */
+export function* readOnlyTxn(
+  rows: AnswerRows,
+  now: Readable,
+  request: TxnRequest,
+  read: NonNullable<Plan['read']>,
+): Steps<TxnResponse> {
+  const branch = yield* choose(rows, now, request);
+  check(rows, now, branch);
+  return yield* run(rows, now, branch, undefined, { read });
 }
 
 function* prepare(looked: AnswerRows, branch: Branch, writing: Writing, answers: Answers): Steps<Plan> {
@@ -200,7 +213,7 @@ function* run(
       const early = plan.past?.get(request.value);
       const value =
         early === undefined
-          ? yield* range(rows, present, request.value)
+          ? yield* plan.read?.(request.value) ?? range(rows, present, request.value)
           : { ...early, header: revisionHeader(present.revision) };
       responses.push({ response: { $case: 'responseRange', value } });
       // Each range may be too short for a pause of its own.

@@ -1,7 +1,7 @@
 /**
  * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is counted, whatever their kind,
  * and one that needs more than its command has for it is put off before it changes anything. The learner that gathered it sends it again, in a
- * command for costly requests (`services/learner/etcd/proposals.ts`).
+ * command for costly requests (`services/learner/etcd/batcher.ts`).
  *
  * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the version of commands.
  */

@@ -62,3 +62,19 @@ export class Pieces {
 export type UnaryHandler<Req, Res> = (request: Req, call: Call) => Res | Pieces | Promise<Res | Pieces>;
 export type ServerStreamHandler<Req, Res> = (request: Req, stream: Stream<Res>) => void | Promise<void>;
 export type BidiHandler<Req, Res> = (stream: Stream<Res>) => Listener<Req>;
+
+/** Sends a message. Resolves with true once the stream has room for more, and with false if it has ended. It takes over `onDrain`. */
+export function sendPaced<Res>(stream: Stream<Res>, message: Res): Promise<boolean> {
+  return stream.send(message) ? Promise.resolve(!stream.isCancelled) : drained(stream);
+}
+
+function drained(stream: Stream<never>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const goOn = (): void => {
+      stream.offCancelled(goOn);
+      resolve(!stream.isCancelled);
+    };
+    stream.onDrain = goOn;
+    stream.onCancelled(goOn);
+  });
+}

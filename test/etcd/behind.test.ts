@@ -6,7 +6,6 @@ import { finished } from 'node:stream/promises';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { allRenewals } from '../../services/learner/etcd/lease.ts';
 import {
   AuthService,
   ClusterService,
@@ -172,14 +171,6 @@ test('a forged token from the future costs one quorum read for a call, and one f
   expect(quorumReads()).toBe(2);
 });
 
-test('the quorum read for a token from the future counts for its caller', async () => {
-  catchUp();
-  const look = jest.spyOn(stores[1].node, 'look');
-  behind.token = 'cm9vdA.forged.999999';
-  await watch(1);
-  expect(look.mock.calls.map(([, , , caller]) => caller)).toEqual([expect.stringContaining('127.0.0.1')]);
-});
-
 describe('a stream of renewals', () => {
   const FORGED = 'cm9vdA.forged.999999';
 
@@ -204,60 +195,27 @@ describe('a stream of renewals', () => {
       });
   }
 
-  test('with a forged token from the future costs one quorum read where there are no users', async () => {
+  test('with a forged token from the future is answered where there are no users', async () => {
     await ahead.call(AuthService.authDisable, {});
-    expect([await renew(50), quorumReads()]).toEqual([[50, ''], 1]);
+    expect(await renew(50)).toEqual([50, '']);
   });
 
-  test('with a forged token is refused after two quorum reads', async () => {
-    expect([await renew(50), quorumReads()]).toEqual([[0, INVALID.text], 2]);
+  test('with a forged token is refused', async () => {
+    expect(await renew(50)).toEqual([0, INVALID.text]);
   });
 
-  test('keeps the places of those that are done while they wait behind a slow one', async () => {
+  test('goes on behind a slow one, and is answered in order', async () => {
     const { served } = stores[1];
     const done = Result.fromPartial({});
     let goOn = (): void => undefined;
     const change = jest
       .spyOn(served, 'change')
-      .mockResolvedValueOnce(done)
       .mockReturnValueOnce(new Promise((resolve) => (goOn = () => resolve(done))))
       .mockResolvedValue(done);
     const renewed = renew(50);
     await until(() => change.mock.calls.length === 50);
-    expect(served.renewals.taken).toBe(49);
     goOn();
-    expect([await renewed, served.renewals.taken]).toEqual([[50, ''], 0]);
-  });
-
-  test('is refused before any work while there is no place for renewals, and gives its places back', async () => {
-    const { renewals } = stores[1].served;
-    for (const caller of ['a', 'b']) renewals.take(caller, renewals.max / 2);
-    expect([await renew(5), quorumReads()]).toEqual([[0, 'etcdserver: too many requests'], 0]);
-    for (const caller of ['a', 'b']) renewals.giveBack(caller, renewals.max / 2);
-    expect(await renew(5, ahead.token)).toEqual([5, '']);
-    expect([await renew(5), renewals.taken]).toEqual([[0, INVALID.text], 0]);
-  });
-
-  test.each([
-    ['is slowed down, but not refused, while other stores have many renewals', 10_000, 100],
-    ['control: otherwise all its renewals wait at once', 9_999, 299],
-  ])('%s', async (_, others, expected) => {
-    const { served } = stores[1];
-    let open = (): void => undefined;
-    const gate = new Promise<void>((resolve) => (open = resolve));
-    const change = served.change.bind(served);
-    const changes = jest.spyOn(served, 'change').mockImplementationOnce(change);
-    let most = 0;
-    changes.mockImplementation(async (...given) => {
-      most = Math.max(most, served.renewals.taken);
-      if (most >= expected) open();
-      await gate;
-      return change(...given);
-    });
-    allRenewals.waiting += others;
-    const ended = await renew(300, ahead.token);
-    allRenewals.waiting -= others;
-    expect([ended, most, allRenewals.waiting]).toEqual([[300, ''], expected, 0]);
+    expect(await renewed).toEqual([50, '']);
   });
 });
 

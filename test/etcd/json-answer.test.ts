@@ -3,7 +3,7 @@ import { createFileRegistry, fromBinary, fromJson, ScalarType, toBinary } from '
 import type { DescField, DescMessage, JsonObject, JsonValue } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect, test } from '@jest/globals';
-import { METHODS } from '../../services/learner/etcd/json-methods.ts';
+import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
 import { DESCRIPTORS } from '../../shared/wire/gen-store/etcd/descriptors.ts';
 import * as election from '../../shared/wire/gen-store/etcd/election.ts';
 import * as lock from '../../shared/wire/gen-store/etcd/lock.ts';

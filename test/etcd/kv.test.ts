@@ -225,7 +225,7 @@ describe('keys', () => {
 
 test('a store that is full says so, and goes on when it is told to', async () => {
   expect(await kv('alarm')).toEqual({ code: 0, out: ['there is no alarm'], err: [] });
-  await store.node.submit({ request: { $case: 'noSpace', value: 10n } }, 'itself');
+  await store.node.submit({ request: { $case: 'noSpace', value: 10n } });
   expect(await kv('put', 'a', '1')).toMatchObject({
     code: 1,
     err: [expect.stringContaining('synodctl kv alarm --off')],
@@ -519,13 +519,6 @@ describe('a whole store', () => {
     halfOver.mockRestore();
     const { out } = await synodctl(['kv', 'lease', 'show', lease, '--json'], {}, other);
     expect((JSON.parse(out[0]!) as { left: number }).left).toBeGreaterThan(800);
-  });
-
-  test('is read in smaller pages where a learner has no memory for large ones', async () => {
-    await fill();
-    const before = await all(store);
-    store.served.settings = { ...store.served.settings, answerBytesMax: 2_500 };
-    expect(await all(store)).toEqual(before);
   });
 
   test('is restored with the largest value that it ever took', async () => {

@@ -1,9 +1,9 @@
 /** A store that is served as a learner serves it, on a log in memory that nobody else writes: what it answers, without a cluster. */
-import { gateway } from '../../services/learner/etcd/gateway.ts';
-import { pagesOf } from '../../services/learner/etcd/pages.ts';
-import { storeServing } from '../../services/learner/etcd/services.ts';
-import { numberOf, ServedStore } from '../../services/learner/etcd/served-store.ts';
-import type { StoreSettings } from '../../services/learner/etcd/served-store.ts';
+import { gateway } from '../../services/learner/etcd/grpc/gateway.ts';
+import { pagesOf } from '../../services/learner/etcd/grpc/pages.ts';
+import { storeServing } from '../../services/learner/etcd/grpc/services.ts';
+import { numberOf } from '../../services/learner/etcd/grpc/cryptography.ts';
+import type { ServedStore, StoreSettings } from '../../services/learner/etcd/served-store.ts';
 import type { StoreNode } from '../../services/learner/etcd/node.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
 import { realClock } from '../../shared/process/clock.ts';
@@ -12,7 +12,7 @@ import type { RunningServer, ServeOptions } from '../../shared/rpc/serve.ts';
 import { MembershipSecret } from '../../shared/rpc/membership-secret.ts';
 import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { StoreLog } from '../support/store-log.ts';
+import { servedStore, StoreLog } from '../support/store-log.ts';
 
 const noMetrics = { contentType: 'text/plain', scrape: () => Promise.resolve('') };
 const scheduler = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });
@@ -44,11 +44,8 @@ export class LocalStore {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
     node.start();
-    const served = new ServedStore(
-      node,
-      { member: numberOf('member'), cluster: numberOf(`cluster ${++LocalStore.#started}`) },
-      { quotaBytes: 2 ** 31, ttlMin: 2, progressMs: 600_000, answerBytesMax: Infinity, ...settings },
-    );
+    const identity = { member: numberOf('member'), cluster: numberOf(`cluster ${++LocalStore.#started}`) };
+    const served = servedStore(node, settings, identity);
     const status = { storeBytes: () => 0, applied: () => learner.end, leader: () => served.identity.member, deafness };
     const server = await serve({
       ...storeServing(served, status),

@@ -279,8 +279,7 @@ describe('a client with an address of another store that has users', () => {
     ends.push(() => root.end());
     const put = () => root.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k') }), { effect: 'once' });
     await put();
-    // Only a login reads as nobody.
-    const logins = [store, other].map(({ served }) => jest.spyOn(served, 'lookAsNobody'));
+    const logins = [store, other].map(({ served }) => jest.spyOn(served.ports.secrets, 'isPassword'));
     if (isLoggedOut)
       root.recover(
         new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none').because('token-expired'),

@@ -28,9 +28,8 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { METHODS } from '../../services/learner/etcd/json-methods.ts';
-import { takePlace, waitForTurn } from '../../services/learner/etcd/line.ts';
-import { ServedStore } from '../../services/learner/etcd/served-store.ts';
+import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
+import { enqueue, waitUntilFirst } from '../../services/learner/etcd/line.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { ReadableRows } from '../../shared/machine/state-machine.ts';
 import { Permits } from '../../shared/kv/rights.ts';
@@ -81,31 +80,6 @@ test('a plain get answers as the range that holds only its key', async () => {
     }
 });
 
-const servedStore = (): ServedStore =>
-  new ServedStore(
-    store.node,
-    { member: 1n, cluster: 1n },
-    { quotaBytes: 2 ** 31, ttlMin: 2, progressMs: 600_000, answerBytesMax: Infinity },
-  );
-test('few reads of a large value that is still in memory are answered in one turn', async () => {
-  await get('a');
-  // The next turn has all its time.
-  await new Promise(setImmediate);
-  const served = servedStore();
-  const value = new Uint8Array(2 ** 20);
-  let done = 0;
-  const read = (rows: ReadableRows): void => {
-    served.answerable({ ...rows, get: () => value }).get(utf8('large'));
-    done++;
-  };
-  const frozen = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
-  const reads = Array.from({ length: 50 }, () => served.look(contextOf({}), true, read));
-  await reads[0];
-  frozen.mockRestore();
-  expect(done).toBe(5);
-  await Promise.all(reads);
-});
-
 const contextOf = ({ cancelled = false, caller }: { cancelled?: boolean; caller?: Caller }): Call =>
   Object.assign(new MemoryCall(caller && { caller }), { isCancelled: cancelled });
 
@@ -131,12 +105,8 @@ test.each([
   store.served.settings = { ...store.served.settings, quotaBytes };
   await put('k', 'v'.repeat(500_000));
   const value = PutRequest.fromPartial({ key: utf8('k'), ignoreValue: true });
-  const copy = async (): Promise<unknown> =>
-    store.served.change(contextOf({}), { $case: 'put', value }).catch((error: unknown) => {
-      // On a machine that stalls, those that wait are refused as too many.
-      return !areStopped && String(error).includes('too many requests') ? copy() : error;
-    });
-  await Promise.all(Array.from({ length: 60 }, copy));
+  const copy = (): Promise<unknown> => store.served.change(contextOf({}), { $case: 'put', value });
+  await Promise.allSettled(Array.from({ length: 60 }, copy));
   expect([store.node.head.full > 0, store.node.head.bytes < 20_000_000]).toEqual([areStopped, areStopped]);
 });
 
@@ -193,10 +163,9 @@ describe('a lock', () => {
   test('stays with its owner, who asks for it again and gives up', async () => {
     await grant(1n);
     await lock(1n).answer;
-    const served = servedStore();
-    const call = contextOf({ cancelled: true });
     const name = utf8('l');
-    await waitForTurn(served, call, name, await takePlace(served, call, { name, lease: 1n, value: utf8('') }));
+    const ticket = await enqueue(store.served, contextOf({}), { name, lease: 1n, value: utf8('') });
+    await waitUntilFirst(store.served, contextOf({ cancelled: true }), name, ticket);
     await put('other');
     expect(await get('l/1')).toMatchObject({ count: '1' });
   });
@@ -236,11 +205,11 @@ describe('a lock', () => {
 
   test('may yet come to a caller whose wait failed: its place in line is an effect', async () => {
     await grant(1n);
-    const served = servedStore();
+    const served = store.served;
     const [call, name] = [contextOf({}), utf8('l')];
-    const place = await takePlace(served, call, { name, lease: 1n, value: utf8('') });
+    const place = await enqueue(served, call, { name, lease: 1n, value: utf8('') });
     served.read = () => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answers'));
-    await expect(waitForTurn(served, call, name, place)).rejects.toMatchObject({ outcome: 'unknown' });
+    await expect(waitUntilFirst(served, call, name, place)).rejects.toMatchObject({ outcome: 'unknown' });
   });
 
   test('is not had by a lease that ended while it waited', async () => {
@@ -286,10 +255,10 @@ test('who observes an election hears of each leader in turn, and values of other
     await put(`e/${id}`, `by ${id}`);
   }
   const { node } = store;
-  const read = node.read.bind(node);
+  const run = node.reads.run.bind(node.reads);
   let values = 0;
-  node.read = (serializable, timeoutMs, work) =>
-    read(serializable, timeoutMs, (rows, head) => {
+  node.reads.run = (call, work) =>
+    run(call, (rows, head) => {
       const get = (key: Uint8Array): Uint8Array | undefined => {
         if (key[0] === KIND.event) values++;
         return rows.get(key);
@@ -349,9 +318,10 @@ describe('a watch', () => {
           })
           .resume();
       });
+    await store.node.ready();
     const other = open();
     const led = open(metadata);
-    store.node.look = () => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
+    store.node.barrier = () => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
     expect(await led).toEqual({ code: 14, details: 'etcdserver: no leader' });
     // The control: whoever does not ask for it stays.
     expect(await Promise.race([other, Promise.resolve('open')])).toBe('open');
@@ -370,7 +340,7 @@ describe('a watch', () => {
     await watch({ key: Buffer.alloc(1_000_000, 'a'), rangeEnd: Buffer.alloc(1_000_000, 'b') });
     expect(kept).toBeLessThan(4_000);
     // So much would fill the memory if there were as many as of others.
-    expect(store.served.watches.common.taken).toBe(8);
+    expect(store.served.ports.watchMemory.used).toBeGreaterThan(8_000);
     for (const key of ['a', 'a'.repeat(1_800), 'b', 'ab', 'c']) await put(key);
     await until(() => client.watched.get('0')?.length === 3);
     expect(client.watched.get('0')).toMatchObject(['created', { kv: { key: 'b' } }, { kv: { key: 'ab' } }]);
@@ -409,10 +379,7 @@ test('a range that is streamed has its keys in order, also with a target to sort
 test('the status names no leader while the cluster does not decide', async () => {
   const status = (): Promise<unknown> => client.call(MaintenanceService.status, {});
   expect(await status()).toMatchObject({ leader: expect.not.stringMatching(/^0$/) as unknown, errors: [] });
-  const { node } = store;
-  const look = node.look.bind(node);
-  node.look = (isSerializable, ...rest) =>
-    isSerializable ? look(true, ...rest) : Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
+  store.node.barrier = () => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
   expect(await status()).toMatchObject({ leader: '0', errors: ['etcdserver: no leader'] });
 });
 
@@ -423,9 +390,8 @@ test('pages for monitors say whether this learner is alive, and whether the clus
   const deciding = ['/readyz', '/readyz/linearizable_read', '/health'];
   const codes = async (paths: readonly string[]): Promise<number[]> => Promise.all(paths.map(codeOf));
   expect(await codes([...alive, ...reading, ...deciding])).toEqual([200, 200, 200, 200, 200, 200, 200]);
-  const look = store.node.look.bind(store.node);
   const fail = (): Promise<never> => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
-  store.node.look = (isSerializable, ...rest) => (isSerializable ? look(true, ...rest) : fail());
+  store.node.barrier = fail;
   expect(await codes([...alive, ...reading, ...deciding])).toEqual([200, 200, 200, 200, 503, 503, 503]);
   expect(await codeOf('/readyz/data_corruption')).toBe(200);
   store.node.requireUnstopped = () => {
@@ -433,7 +399,7 @@ test('pages for monitors say whether this learner is alive, and whether the clus
   };
   expect(await codeOf('/readyz/data_corruption')).toBe(503);
   // As after a start without a quorum.
-  store.node.look = fail;
+  store.node.ready = fail;
   expect(await codes([...alive, ...reading])).toEqual([200, 200, 503, 503]);
 });
 
@@ -501,7 +467,7 @@ describe('with users', () => {
       const call = contextOf({ caller: { role, id: undefined, name } });
       try {
         store.node.view((rows) => {
-          servedStore().permitsOf(rows, call).manage();
+          store.served.permitsOf(rows, call).manage();
         });
         return true;
       } catch {
@@ -546,14 +512,15 @@ describe('with users', () => {
     ]);
   });
 
-  test('a short transaction is proposed although its caller has left, as one that gives up a place in line must be', async () => {
+  test('a change whose caller has left is not proposed', async () => {
     await put('l/1');
     await enable();
     const caller = { role: 'client', id: undefined, name: 'client root' } as const;
     const call = contextOf({ caller, cancelled: true });
     const success = [{ request: { $case: 'requestDeleteRange', value: { key: utf8('l/1') } } } as const];
-    const result = await store.served.change(call, { $case: 'txn', value: TxnRequest.fromPartial({ success }) });
-    expect(result).toMatchObject({ error: '', revision: 3n });
+    const changed = store.served.change(call, { $case: 'txn', value: TxnRequest.fromPartial({ success }) });
+    await expect(changed).rejects.toMatchObject({ code: 'CANCELLED', outcome: 'none' });
+    expect(store.node.head.revision).toBe(2);
   });
 
   test('nobody logs in with an empty password', async () => {
@@ -687,72 +654,6 @@ test.each([
   for (const learner of store.log.learners) Object.defineProperty(learner.store, 'space', { value: space });
   await put('a');
   expect([told, store.node.head.full]).toEqual([causes, causes.length]);
-});
-
-test('an answer that needs too much memory is refused, and the learner goes on', async () => {
-  client.close();
-  await store.stop();
-  store = await LocalStore.start({ answerBytesMax: 10_000 });
-  client = new Peer(store.address);
-  for (const key of ['a', 'b', 'c']) await put(key, 'x'.repeat(4_000));
-  expect(await get('a', 'z')).toEqual({ code: 3, text: 'etcdserver: request is too large' });
-  expect(await get('a', 'c')).toMatchObject({ count: '2' });
-  // As a stream, it comes in parts that need less; small values before large ones do not change that.
-  for (let i = 0; i < 10; i++) await put(`a${i}`, '');
-  for (const key of ['x', 'y']) await put(key, 'x'.repeat(4_000));
-  const parts = await streamed();
-  expect(parts.flat()).toHaveLength(15);
-  expect(Math.max(...parts.map((part) => part.filter((key) => key.length === 1).length))).toBeLessThan(3);
-  // What a key was later does not count.
-  for (let i = 0; i < 5; i++) await put('hot', 'x'.repeat(4_000));
-  const revision = BigInt(store.node.head.revision - 4);
-  expect(await client.call(KVService.range, RangeRequest.fromPartial({ key: utf8('hot'), revision }))).toMatchObject({
-    count: '1',
-  });
-  const { path, requestSerialize, responseDeserialize } = WatchService.watch;
-  const watcher = grpcClient(store.address);
-  const stream = watcher.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
-  const ended = new Promise((resolve) => stream.once('error', resolve));
-  const all = WatchCreateRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), prevKv: true });
-  stream.write({ requestUnion: { $case: 'createRequest', value: all } });
-  await new Promise((resolve) => stream.once('data', resolve));
-  stream.resume();
-  await client.call(KVService.deleteRange, DeleteRangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z') }));
-  expect(await ended).toMatchObject({ details: 'etcdserver: request is too large' });
-  watcher.close();
-  expect(await get('a', 'z')).toMatchObject({ count: '0' });
-});
-
-test('so is one that has very many keys, or leases, without values', async () => {
-  client.close();
-  await store.stop();
-  store = await LocalStore.start({ answerBytesMax: 10_000 });
-  client = new Peer(store.address);
-  for (let i = 1n; i <= 60n; i++) {
-    await put(`k${i}`);
-    await grant(i);
-  }
-  const range = (more: Partial<RangeRequest>): Promise<unknown> =>
-    client.call(KVService.range, RangeRequest.fromPartial({ key: utf8('k'), rangeEnd: utf8('l'), ...more }));
-  const refused = { code: 3, text: 'etcdserver: request is too large' };
-  expect(await range({ keysOnly: true })).toEqual(refused);
-  expect(await range({ sortTarget: Target.CREATE, sortOrder: Order.DESCEND, limit: 1n })).toEqual(refused);
-  expect(await client.call(LeaseService.leaseLeases, {})).toEqual(refused);
-  // The controls: what is counted or left out takes no memory.
-  expect(await range({ countOnly: true })).toMatchObject({ count: '60' });
-  expect(await range({ keysOnly: true, limit: 10n })).toMatchObject({ count: '60', more: true });
-  expect(await range({ keysOnly: true, minModRevision: 60n })).toMatchObject({ count: '60' });
-});
-
-test('inner transactions that read more than 64 MiB are refused', async () => {
-  expect(await put('a', 'x'.repeat(80_000))).toHaveProperty('header');
-  const range = { request: { $case: 'requestRange' as const, value: { key: utf8('a') } } };
-  const inner = { request: { $case: 'requestTxn' as const, value: { success: Array<typeof range>(30).fill(range) } } };
-  const ask = (count: number): Promise<unknown> =>
-    client.call(KVService.txn, TxnRequest.fromPartial({ success: Array<typeof inner>(count).fill(inner) }));
-  expect(await ask(30)).toEqual({ code: 3, text: 'etcdserver: request is too large' });
-  // The control.
-  expect(await ask(1)).toMatchObject({ succeeded: true });
 });
 
 describe('HTTP/1 at the same port', () => {
@@ -949,20 +850,6 @@ describe('HTTP/1 at the same port', () => {
     expect(await put('a')).toMatchObject({ header: { revision: '2' } });
     for (const half of halves) half.destroy();
   });
-});
-
-test('a snapshot needs one of a few places, and gives it back', async () => {
-  const { snapshots } = store.served;
-  const { path, requestSerialize, responseDeserialize } = MaintenanceService.snapshot;
-  const caller = grpcClient(store.address);
-  const save = (): Promise<unknown[]> =>
-    caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, {}).toArray();
-  const others = Array.from('aaaabbbb', (name) => ({ name }));
-  for (const other of others) snapshots.take(other, other.name);
-  await expect(save()).rejects.toThrow('too many requests');
-  snapshots.giveBack(others[0]!);
-  for (let i = 0; i < 2; i++) expect(await save()).not.toEqual([]);
-  caller.close();
 });
 
 test('a renewal at a learner that has just started names no revision from before it caught up', async () => {

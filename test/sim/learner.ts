@@ -277,7 +277,8 @@ export class SimLearner extends SimNode {
       clock,
       setup,
       others: () => world.learners.map(({ id }) => id).filter((id) => id !== this.id),
-      propose: (log, command, timeoutMs) => node.logs.of(log).execute(command, { timeoutMs }),
+      stir: () => world.stir(),
+      fail: (error) => world.fail(error),
     });
   }
 

@@ -137,7 +137,6 @@ export class TestCluster {
       'store.keep.revisions': undefined,
       'store.lease.min': 2_000,
       'store.progress': 600_000,
-      'store.read.time': 60_000,
       'discovery.interval': 100,
       'discovery.forget': 60_000,
       'discovery.server': undefined,

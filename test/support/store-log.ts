@@ -9,6 +9,15 @@ import type { Result } from '../../services/learner/replicated-log.ts';
 import { StoppedLogs } from '../../services/learner/stopped.ts';
 import { Waiting } from '../../services/learner/waiting.ts';
 import { StoreNode } from '../../services/learner/etcd/node.ts';
+import { nodeCryptography } from '../../services/learner/etcd/grpc/cryptography.ts';
+import { SNAPSHOTS_MAX } from '../../services/learner/etcd/reads.ts';
+import { Secrets } from '../../services/learner/etcd/secrets.ts';
+import { Semaphore } from '../../services/learner/etcd/semaphore.ts';
+import { ServedStore } from '../../services/learner/etcd/served-store.ts';
+import type { Identity, StoreSettings } from '../../services/learner/etcd/served-store.ts';
+import { Budget } from '../../shared/base/budget.ts';
+import { Scheduler } from '../../shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
@@ -20,9 +29,27 @@ import { onResult } from './replica.ts';
 const LOG = storeLog(1);
 const BALLOT = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC } as const;
 
+/** A store as its clients see it, with the default settings of a learner. */
+export function servedStore(
+  node: StoreNode,
+  settings: Partial<StoreSettings> = {},
+  identity: Identity = { member: 1n, cluster: 1n },
+): ServedStore {
+  return new ServedStore(
+    node,
+    identity,
+    { quotaBytes: 2 ** 31, ttlMin: 2, progressMs: 600_000, ...settings },
+    {
+      secrets: new Secrets(nodeCryptography),
+      watchMemory: new Budget('watches', 2 ** 28, silentLog, node.ports.clock),
+      unixMs: Date.now,
+    },
+  );
+}
+
 export class StoreLog {
-  /** `reads.waiting.max` of the learners that join. */
-  waitingMax = 20_000;
+  /** Bytes of `Memory.answers` at the learners that join. */
+  answersMax = 2 ** 28;
   /** See `StoreNodePorts`. */
   markAbove: number | undefined;
   readonly clock: Clock;
@@ -84,7 +111,7 @@ export class StoreLearner {
     this.store = store;
     this.#log = log;
     this.#session = session;
-    this.waiting = new Waiting(log.clock, log.waitingMax);
+    this.waiting = new Waiting(log.clock, 20_000);
     this.stopped = new StoppedLogs(silentLog, this.waiting);
     this.node = new StoreNode(LOG, id, {
       version: () => STORE_VERSION,
@@ -93,7 +120,14 @@ export class StoreLearner {
       soon: (callback) => {
         setImmediate(callback);
       },
-      propose: (_log, command) => this.#propose(command),
+      timing: DEFAULT_TIMING,
+      scheduler: new Scheduler({ now: () => performance.now(), nextTick: setImmediate }),
+      answers: new Budget('answers', log.answersMax, silentLog, log.clock),
+      snapshots: new Semaphore(SNAPSHOTS_MAX),
+      replicated: {
+        execute: (command) => this.#propose(command),
+        barrier: async () => void (await this.barrier.linearizable()),
+      },
       others: () => [...log.idle, ...log.learners.map((each) => each.id)].filter((other) => other !== id),
       learner: this,
     });

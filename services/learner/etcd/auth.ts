@@ -11,42 +11,24 @@ import type {
   AuthenticateResponse,
   ResponseHeader,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { hashPassword, isPassword, makeToken, newTokenKey } from './tokens.ts';
-import { unsupported } from './served-store.ts';
-import type { ServedStore } from './served-store.ts';
+import { unsupported } from './errors.ts';
+import type { Change, ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 const EVERYTHING = { permType: Permission_Type.READWRITE, key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) };
 
-/** Of a name or a password. They stay on the heap while their call waits, and anybody may try to log in (R14). */
-const TEXT_LENGTH_MAX = 2_048;
-
 export function authService(store: ServedStore): ServedService {
-  const { definition, handlers } = unlimitedService(store);
-  const limited = Object.entries(handlers).map(([name, handler]) => [
-    name,
-    (request: object, call: Call): unknown => {
-      if (Object.values(request).some((field) => typeof field === 'string' && field.length > TEXT_LENGTH_MAX))
-        throw new Refusal('request is too large');
-      return (handler as (request: object, call: Call) => unknown)(request, call);
-    },
-  ]);
-  return { definition, handlers: Object.fromEntries(limited) as ServedService['handlers'] };
-}
-
-function unlimitedService(store: ServedStore): ServedService {
-  type Change = NonNullable<Request['request']>;
+  const { secrets } = store.ports;
   const change = async (call: Call, request: Change): Promise<{ readonly header: ResponseHeader }> => {
     const { revision } = await store.change(call, request);
     return { header: store.header(revision) };
   };
   return service(served(AuthService), {
-    authEnable: (_request, call) => change(call, { $case: 'authEnable', value: { tokenKey: newTokenKey() } }),
+    authEnable: (_request, call) => change(call, { $case: 'authEnable', value: { tokenKey: secrets.newTokenKey() } }),
     authDisable: (value, call) => change(call, { $case: 'authDisable', value }),
     authStatus: async (_request, call) => {
-      const { isOn, revision } = await store.look(call, false, (rows) => {
+      const { isOn, revision } = await store.look(call, 'linearizable', (rows) => {
         return readRights(rows);
       });
       return { header: store.header(), enabled: isOn, authRevision: BigInt(revision) };
@@ -55,22 +37,21 @@ function unlimitedService(store: ServedStore): ServedService {
     userAdd: async ({ name, password, options }, call) => {
       // A hash takes long, so nobody else may ask for one.
       await store.requireRoot(call);
-      const hashedPassword =
-        options?.noPassword === true ? '' : await hashPassword(password, call.source, store.passwords);
+      const hashedPassword = options?.noPassword === true ? '' : await secrets.hashPassword(password, call);
       return change(call, { $case: 'userAdd', value: { name, options, hashedPassword, password: '' } });
     },
     userGet: async ({ name }, call) => {
-      const user = await store.look(call, false, (rows, _head, permits) => {
+      const user = await store.look(call, 'linearizable', (rows, _head, permits) => {
         permits.see({ user: name });
-        return userOf(store.answerable(rows), name);
+        return userOf(rows, name);
       });
       if (user === undefined) throw new Refusal('user name not found');
       return { header: store.header(), roles: user.roles };
     },
     userList: async (_request, call) => {
-      const users = await store.read(call, false, (rows, _head, permits) => {
+      const users = await store.read(call, 'linearizable', (rows, _head, permits) => {
         permits.manage();
-        return namesOf(store.answerable(rows), 'user');
+        return namesOf(rows, 'user');
       });
       return { header: store.header(), users };
     },
@@ -80,24 +61,24 @@ function unlimitedService(store: ServedStore): ServedService {
       // etcd would store it as a hash of bcrypt, which no learner can check.
       if (given !== '') throw unsupported('hashedPassword is not supported: give the password itself');
       // Without a password, as in etcd, nobody can log in.
-      const hashedPassword = password === '' ? '' : await hashPassword(password, call.source, store.passwords);
+      const hashedPassword = password === '' ? '' : await secrets.hashPassword(password, call);
       return change(call, { $case: 'userChangePassword', value: { name, hashedPassword, password: '' } });
     },
     userGrantRole: (value, call) => change(call, { $case: 'userGrantRole', value }),
     userRevokeRole: (value, call) => change(call, { $case: 'userRevokeRole', value }),
     roleAdd: (value, call) => change(call, { $case: 'roleAdd', value }),
     roleGet: async ({ role: name }, call) => {
-      const role = await store.look(call, false, (rows, _head, permits) => {
+      const role = await store.look(call, 'linearizable', (rows, _head, permits) => {
         permits.see({ role: name });
-        return roleOf(store.answerable(rows), name);
+        return roleOf(rows, name);
       });
       if (role === undefined) throw new Refusal('role name not found');
       return { header: store.header(), perm: name === ROOT ? [EVERYTHING] : role.keyPermission };
     },
     roleList: async (_request, call) => {
-      const roles = await store.read(call, false, (rows, _head, permits) => {
+      const roles = await store.read(call, 'linearizable', (rows, _head, permits) => {
         permits.manage();
-        return namesOf(store.answerable(rows), 'role');
+        return namesOf(rows, 'role');
       });
       return { header: store.header(), roles };
     },
@@ -112,15 +93,17 @@ async function authenticate(
   { name, password }: AuthenticateRequest,
   call: Call,
 ): Promise<AuthenticateResponse> {
-  // Whoever logs in may still show an old token.
-  const login = await store.lookAsNobody(call, (rows) => {
+  const { secrets } = store.ports;
+  // Not as the caller, who may still show an old token.
+  await store.catchUp(call, 'linearizable');
+  const login = store.node.view((rows) => {
     const rights = readRights(rows);
     if (!rights.isOn) throw new Refusal('authentication is not enabled');
     // The user is not kept while the call waits for its hash: it may have thousands of roles.
     const user = userOf(rows, name);
-    return user && { hash: Buffer.from(user.password).toString(), token: makeToken(rights, name, user) };
+    return user && { hash: Buffer.from(user.password).toString(), token: secrets.makeToken(rights, name, user) };
   });
-  const isRight = login !== undefined && (await isPassword(password, login.hash, call.source, store.passwords));
+  const isRight = login !== undefined && (await secrets.isPassword(password, login.hash, call));
   if (!isRight) throw new Refusal('authentication failed, invalid user ID or password');
   return { header: store.header(), token: login.token };
 }

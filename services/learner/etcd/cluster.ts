@@ -1,5 +1,4 @@
 /** etcd's Cluster service. The members of a store are the learners that serve it. */
-import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { service } from '../../../shared/rpc/methods.ts';
@@ -9,6 +8,7 @@ import { membersOf } from '../../../shared/kv/members.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Member, MemberListResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
+import { afterChange } from './errors.ts';
 import { requireUserOrOperator } from './privilege.ts';
 import type { Change, ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -31,20 +31,24 @@ export function clusterService(
   const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
   const change = async (call: Call, request: Change): Promise<MemberListResponse> => {
     await store.change(call, request);
-    return store.lookAfterChange(call, answer);
+    // Not as the caller: its token may have ended since, and that must not look like a refusal.
+    try {
+      return store.node.view(answer);
+    } catch (error) {
+      throw afterChange(error);
+    }
   };
   return service(served(ClusterService), {
     memberList: async ({ linearizable }, call) => {
       const why = call.metadata('hasleader') === 'true' ? deafness?.() : undefined;
       if (why !== undefined) throw new SynodError('UNAVAILABLE', why);
-      return store.look(call, !linearizable, (rows, _head, permits) => {
+      return store.look(call, linearizable ? 'linearizable' : 'serializable', (rows, _head, permits) => {
         requireUserOrOperator(permits, call);
         return { header: store.header(0n), members: listing(membersOf(rows)) };
       });
     },
     memberAdd: async ({ peerURLs, isLearner }, call) => {
-      // Not 0, which stands for none.
-      const ID = randomBytes(8).readBigUInt64BE() | 1n;
+      const ID = store.ports.secrets.newId();
       const member: Member = { ID, name: '', peerURLs: readUrls(peerURLs), clientURLs: [], isLearner };
       return { ...(await change(call, { $case: 'memberAdd', value: member })), member };
     },

@@ -59,7 +59,7 @@ export class Compactor {
     const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0), unsettled);
     if (wanted <= Math.max(0, head.compacted)) return;
     // A learner that is cut off from the acceptors must not act on the revisions that it has.
-    await this.#node.look(false, STEP_MS_MAX, () => undefined);
+    await this.#node.barrier();
     if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;
     const authRevision = BigInt(this.#node.view(readRights).revision);

@@ -6,7 +6,7 @@ import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts
 import type { LeaderKey } from '../../../shared/wire/gen-store/etcd/election.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { first, ifCreatedAt, newLease, takePlace, waitForTurn } from './line.ts';
+import { first, ifCreatedAt, newLease, enqueue, waitUntilFirst } from './line.ts';
 import { observe } from './observe.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -16,11 +16,11 @@ const NOTHING = new Uint8Array(0);
 export function electionService(store: ServedStore): ServedService {
   return service(served(ElectionService), {
     campaign: async ({ name, lease: given, value }, call) => {
-      const place = await takePlace(store, call, { name, lease: given, value });
-      const { key, lease, revision: rev, hasOtherValue } = place;
+      const ticket = await enqueue(store, call, { name, lease: given, value });
+      const { key, lease, revision: rev, hasOtherValue } = ticket;
       const leader: LeaderKey = { name, key, rev, lease };
       if (hasOtherValue) await proclaim(store, call, leader, value);
-      if (!(await waitForTurn(store, call, name, place))) throw new SynodError('UNKNOWN', 'election: not leader');
+      if (!(await waitUntilFirst(store, call, name, ticket))) throw new SynodError('UNKNOWN', 'election: not leader');
       return { header: store.header(), leader };
     },
     proclaim: async ({ leader: given, value }, call) => {
@@ -33,7 +33,7 @@ export function electionService(store: ServedStore): ServedService {
       if (kv === undefined) throw new SynodError('UNKNOWN', 'election: no leader');
       return { header: store.header(), kv };
     },
-    observe: ({ name }, stream) => observe(store, name, stream, stream),
+    observe: ({ name }, stream) => observe(store, name, stream),
     resign: async ({ leader }, call) => {
       const { key, rev } = requireLeader(leader);
       const value = { key, rangeEnd: NOTHING, prevKv: false };

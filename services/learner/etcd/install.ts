@@ -10,7 +10,6 @@ import { Install } from '../../../shared/wire/gen-store/synod/store/v1/store.ts'
 import { served } from '../../../shared/wire/raw.ts';
 import { requireInstaller } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
-import { hashPassword, newTokenKey } from './tokens.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /** The largest key and value that a put can have, with their revisions. It leaves room for the command around them in a slot. */
@@ -23,7 +22,7 @@ export function installService(store: ServedStore): ServedService {
       if (InstallRequest.encode(request).finish().length > STEP_BYTES_MAX) throw new Refusal('request is too large');
       if (request.step?.$case === 'publish') store.settings.onManaging?.('install', '', call);
       const value = await settled(store, request, call);
-      const { response } = await store.node.submit({ request: { $case: 'install', value } }, call.source);
+      const { response } = await store.node.submit({ request: { $case: 'install', value } }, call);
       if (response?.$case !== 'install') throw new Error('a step of an install has no answer');
       return response.value;
     },
@@ -36,7 +35,11 @@ async function settled(store: ServedStore, { id, step }: InstallRequest, call: C
   if (step.$case === 'part') return plain({ $case: 'part', value: await admitted(store, id, step.value) });
   if (step.$case !== 'publish') return plain(step);
   const value = await hashed(store, step.value, call);
-  return { ...plain({ $case: 'publish', value }), unixMs: BigInt(Date.now()), tokenKey: newTokenKey() };
+  return {
+    ...plain({ $case: 'publish', value }),
+    unixMs: BigInt(store.ports.unixMs()),
+    tokenKey: store.ports.secrets.newTokenKey(),
+  };
 }
 
 /** The new state must fit into the quota by itself: the one that it replaces does not count. */
@@ -56,5 +59,5 @@ async function hashed(store: ServedStore, publish: InstallPublish, call: Call): 
   if ((origin?.revision ?? 0n) > LIMITS.firstRevisionMax)
     throw new Refusal('a revision or version of the install is out of range');
   if (rootPassword === '') return publish;
-  return { ...publish, rootPassword: await hashPassword(rootPassword, call.source, store.passwords) };
+  return { ...publish, rootPassword: await store.ports.secrets.hashPassword(rootPassword, call) };
 }

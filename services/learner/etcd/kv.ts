@@ -1,40 +1,54 @@
 /** etcd's KV service. */
+import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/kv/checks.ts';
+import { isSwept } from '../../../shared/kv/compaction.ts';
+import { readHead } from '../../../shared/kv/head.ts';
+import { hasFilters, isSorted, select } from '../../../shared/kv/range.ts';
+import { isReadOnly, readOnlyTxn } from '../../../shared/kv/txn.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { checkPut, checkRange, checkTxn, countOps, requireKey } from '../../../shared/kv/checks.ts';
-import { isSwept } from '../../../shared/kv/compaction.ts';
-import { isPlainGet, range } from '../../../shared/kv/range.ts';
-import { find } from '../../../shared/kv/reading.ts';
-import { isReadOnly, txn } from '../../../shared/kv/txn.ts';
-import { orEncoded, withSharedWriter } from '../../../shared/wire/encoded.ts';
-import { KVService, PutResponse, RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { sendPaced } from '../../../shared/wire/calls.ts';
+import type { Call, Pieces, Stream } from '../../../shared/wire/calls.ts';
+import { withSharedWriter } from '../../../shared/wire/encoded.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import {
+  KVService,
+  PutResponse,
+  RangeRequest_SortOrder as Order,
+  RangeRequest_SortTarget as Target,
+  RangeResponse,
+  TxnResponse,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest, RangeStreamResponse, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { wholeDeletion, wholeTxn } from './previous.ts';
+import { Answer, batchesOf } from './answer.ts';
+import type { Deletion } from './answer.ts';
+import { afterChange, unsupported } from './errors.ts';
+import type { LongAnswer } from './reads.ts';
+import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
-import { streamRange } from './range-stream.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Operations of one transaction, as in etcd. */
 const OPS_MAX = 128;
-/** Inner transactions can read one large value a thousand times, and an answer is encoded in one turn. */
-const NESTED_ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
 const DEFINITION = {
   ...KVService,
   range: withSharedWriter(KVService.range, RangeResponse),
   put: withSharedWriter(KVService.put, PutResponse),
-  deleteRange: orEncoded(KVService.deleteRange),
-  txn: orEncoded(withSharedWriter(KVService.txn, TxnResponse)),
+  txn: withSharedWriter(KVService.txn, TxnResponse),
 };
 
 export function kvService(store: ServedStore): ServedService {
   return service(served(DEFINITION), {
     range: (request, call) => {
       checkRange(request);
-      return isPlainGet(request) ? get(store, request, call) : getRange(store, request, call);
+      return store.read(call, consistencyOf(request), function* (rows, head, permits) {
+        permits.read(request.key, request.rangeEnd);
+        const answer = new Answer(rows);
+        const response = yield* answer.range(head, request);
+        return answer.ofRange({ ...response, header: store.header(BigInt(head.revision)) });
+      });
     },
-    rangeStream: (request, stream) => streamRange(store, request, stream, stream),
+    rangeStream: (request, stream) => streamRange(store, request, stream),
     put: async (request, call) => {
       checkPut(request);
       const { response, revision } = await store.change(call, { $case: 'put', value: request });
@@ -42,16 +56,21 @@ export function kvService(store: ServedStore): ServedService {
     },
     deleteRange: async (request, call) => {
       requireKey(request);
-      const { response, revision } = await store.change(call, { $case: 'deleteRange', value: request });
-      const { deleted, prevKvs } = response?.$case === 'deleteRange' ? response.value : { deleted: 0n, prevKvs: [] };
-      return wholeDeletion(store, call, request, { header: store.header(revision), deleted, prevKvs });
+      const { response: done, revision } = await store.change(call, { $case: 'deleteRange', value: request });
+      const { deleted, prevKvs } = done?.$case === 'deleteRange' ? done.value : { deleted: 0n, prevKvs: [] };
+      const response = { header: store.header(revision), deleted, prevKvs };
+      if (!lacksValues({ request, response })) return response;
+      return withPrevious(store, call, revision, [{ request, response }], (answer) => answer.ofDeletion(response));
     },
     txn: async (request, call) => {
       checkTxn(request, OPS_MAX);
       if (isReadOnly(request)) return readTxn(store, request, call);
-      const { response, revision } = await store.change(call, { $case: 'txn', value: request });
-      const { succeeded, responses } = response?.$case === 'txn' ? response.value : { succeeded: false, responses: [] };
-      return wholeTxn(store, call, request, { header: store.header(revision), succeeded, responses });
+      const { response: done, revision } = await store.change(call, { $case: 'txn', value: request });
+      const { succeeded, responses } = done?.$case === 'txn' ? done.value : { succeeded: false, responses: [] };
+      const response = { header: store.header(revision), succeeded, responses };
+      const deletions = deletionsIn(request, response);
+      if (!deletions.some(lacksValues)) return response;
+      return withPrevious(store, call, revision, deletions, (answer) => answer.ofTxn(response));
     },
     compact: async (request, call) => {
       const { revision } = await store.change(call, { $case: 'compaction', value: request });
@@ -61,41 +80,84 @@ export function kvService(store: ServedStore): ServedService {
   });
 }
 
-/** The same answer as that of `getRange`, for a fraction of the work. */
-function get(store: ServedStore, { key, rangeEnd, serializable }: RangeRequest, call: Call): Promise<RangeResponse> {
-  return store.look(call, serializable, (rows, head, permits) => {
-    permits.read(key, rangeEnd);
-    const found = find(store.answerable(rows), head, key);
-    const kvs = found === undefined ? [] : [found];
-    return { header: store.header(BigInt(head.revision)), kvs, more: false, count: BigInt(kvs.length) };
-  });
-}
-
-async function getRange(store: ServedStore, request: RangeRequest, call: Call): Promise<RangeResponse> {
-  const response = await store.read(call, request.serializable, (rows, head, permits) => {
-    permits.read(request.key, request.rangeEnd);
-    return range(rows, head, request, store.answerable(rows));
-  });
-  return { ...response, header: store.header(response.header?.revision) };
-}
-
-async function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<TxnResponse> {
+function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<TxnResponse | Pieces> {
   const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
-  const hasInner = ops.some((op) => op?.$case === 'requestTxn');
   // As in etcd, one with an inner transaction is linearizable.
   const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
-  const isDivisible = countOps(request) > 1;
-  const response = await store.read(
-    call,
-    serializable,
-    function* (rows, head, permits) {
-      yield* permits.txn(request);
-      // Inner transactions may name no key, and still make a long answer.
-      if (hasInner) permits.identify();
-      const limited = store.answerable(rows, hasInner ? { bytesMax: NESTED_ANSWER_BYTES_MAX } : {});
-      return yield* txn(limited, head, request, undefined);
-    },
-    { isDivisible },
-  );
-  return { ...response, header: store.header(response.header?.revision) };
+  return store.read(call, consistencyOf({ serializable }), function* (rows, head, permits) {
+    yield* permits.txn(request);
+    // Inner transactions may name no key, and still make a long answer.
+    if (ops.some((op) => op?.$case === 'requestTxn')) permits.identify();
+    const answer = new Answer(rows);
+    const response = yield* readOnlyTxn(rows, head, request, (range) => answer.range(head, range));
+    return answer.ofTxn({ ...response, header: store.header(BigInt(head.revision)) });
+  });
+}
+
+/** The answer of a Range in parts, all of one revision. The last one has the header and the count. */
+async function streamRange(
+  store: ServedStore,
+  asked: RangeRequest,
+  stream: Stream<RangeStreamResponse>,
+): Promise<void> {
+  checkRange(asked);
+  // A target without an order sorts nothing.
+  const request = { ...asked, sortTarget: asked.sortOrder === Order.NONE ? Target.KEY : asked.sortTarget };
+  if (isSorted(request)) throw unsupported('RangeStream does not support custom sort orders');
+  if (hasFilters(request)) throw unsupported('RangeStream does not support revision filters');
+  await store.catchUp(stream, consistencyOf(request));
+  const snapshot = await store.node.reads.snapshot(stream);
+  try {
+    const { rows } = snapshot;
+    const head = readHead(rows);
+    store.permitsOf(rows, stream).read(request.key, request.rangeEnd);
+    const batches = batchesOf(rows, (take) => select(rows, head, request, take), request.keysOnly);
+    // One batch is held back: only the next step tells whether it is the last.
+    let kvs: KeyValue[] = [];
+    let step = await snapshot.next(batches);
+    for (; step.done !== true; step = await snapshot.next(batches)) {
+      const rangeResponse = { header: undefined, kvs, more: false, count: 0n };
+      if (kvs.length > 0 && !(await sendPaced(stream, { rangeResponse }))) return;
+      kvs = step.value;
+    }
+    stream.send({ rangeResponse: { ...step.value, kvs, header: store.header(BigInt(head.revision)) } });
+    stream.end();
+  } catch (error) {
+    throw snapshot.fail(error);
+  } finally {
+    snapshot.close();
+  }
+}
+
+function lacksValues({ request, response }: Deletion): boolean {
+  return request.prevKv && response.prevKvs.length < response.deleted;
+}
+
+/** Reads the values that large deletions left out. The caller's token may have ended since, and that must not look like a refusal. */
+function withPrevious<T>(
+  store: ServedStore,
+  call: Call,
+  revision: bigint,
+  deletions: readonly Deletion[],
+  finish: (answer: Answer) => T | LongAnswer,
+): Promise<T | Pieces> {
+  const sendable = store.node.reads.run(call, function* (rows) {
+    const answer = new Answer(rows);
+    yield* answer.addPrevious(Number(revision), deletions);
+    return finish(answer);
+  });
+  return sendable.catch((error: unknown) => {
+    throw afterChange(error);
+  });
+}
+
+/** Those that found keys, in the order in which they were done. */
+function deletionsIn({ success, failure }: TxnRequest, { succeeded, responses }: TxnResponse): Deletion[] {
+  return (succeeded ? success : failure).flatMap(({ request }, at): Deletion[] => {
+    const response = responses[at]?.response;
+    if (request?.$case === 'requestTxn' && response?.$case === 'responseTxn')
+      return deletionsIn(request.value, response.value);
+    if (request?.$case !== 'requestDeleteRange' || response?.$case !== 'responseDeleteRange') return [];
+    return response.value.deleted > 0n ? [{ request: request.value, response: response.value }] : [];
+  });
 }

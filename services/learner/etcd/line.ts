@@ -17,15 +17,17 @@ import {
   TxnRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Compare, RequestOp, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { afterChange, newLeaseId } from './served-store.ts';
+import { afterChange, cancelled } from './errors.ts';
+import { consistencyOf } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
+import type { Watcher } from './watches.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /** A lease that the server makes for somebody who has none. Seconds; nobody renews it. */
 const OWN_TTL = 60n;
 const NOTHING = new Uint8Array(0);
 
-export interface Place {
+export interface Ticket {
   readonly key: Uint8Array;
   /** The revision that made the key. */
   readonly revision: bigint;
@@ -42,12 +44,12 @@ export function lineOf(name: Uint8Array): { readonly from: Uint8Array; readonly 
   return { from: Buffer.concat([cut, Buffer.from('/')]), below: Buffer.concat([cut, Buffer.from('0')]) };
 }
 
-/** Takes a place in line; the same lease gets the same place again. */
-export async function takePlace(
+/** Joins the line; the same lease gets the same key again. */
+export async function enqueue(
   store: ServedStore,
   call: Call,
   { name, lease: given, value }: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
-): Promise<Place> {
+): Promise<Ticket> {
   const lease = given === 0n ? await newLease(store, call) : given;
   const key = Buffer.concat([lineOf(name).from, Buffer.from(lease.toString(16))]);
   const { succeeded, header, responses } = await ifCreatedAt(store, call, { key, revision: 0n }, [
@@ -65,7 +67,7 @@ const PUT = { key: NOTHING, value: NOTHING, lease: 0n, prevKv: false, ignoreValu
 export async function ifCreatedAt(
   store: ServedStore,
   call: Call,
-  { key, revision }: Pick<Place, 'key' | 'revision'>,
+  { key, revision }: Pick<Ticket, 'key' | 'revision'>,
   success: RequestOp[],
   other?: KeyValue,
 ): Promise<TxnResponse> {
@@ -89,29 +91,45 @@ export async function ifCreatedAt(
 }
 
 /**
- * Resolves once no key is left that was made before, with whether the place is still the same: it goes with its lease, and when another call of
- * this lease gives up. If the caller gives up, or a read fails, the place is given back if somebody was seen ahead; otherwise the key stays until
+ * Resolves once no key is left that was made before, with whether the ticket is still the same: it goes with its lease, and when another call of
+ * this lease gives up. If the caller gives up, or a read fails, the ticket is given back if somebody was seen ahead; otherwise the key stays until
  * its lease ends or somebody unlocks it.
  */
-export async function waitForTurn(store: ServedStore, call: Call, name: Uint8Array, place: Place): Promise<boolean> {
+export async function waitUntilFirst(
+  store: ServedStore,
+  call: Call,
+  name: Uint8Array,
+  ticket: Ticket,
+): Promise<boolean> {
   let ahead: KeyValue | undefined;
   try {
     for (;;) {
       // Without its value, which each of those who wait would keep.
-      const which = { maxCreateRevision: place.revision - 1n, sortOrder: Order.DESCEND, keysOnly: true };
+      const which = { maxCreateRevision: ticket.revision - 1n, sortOrder: Order.DESCEND, keysOnly: true };
       const { kv: before, revision } = await first(store, call, name, which);
       ahead = before;
-      if (before === undefined) return (await present(store, call, place.key))?.createRevision === place.revision;
+      if (before === undefined) return (await present(store, call, ticket.key))?.createRevision === ticket.revision;
       await deletion(store, call, before.key, revision);
-      if (call.isCancelled) throw new SynodError('CANCELLED', 'the caller has left');
+      if (call.isCancelled) throw cancelled();
     }
   } catch (error) {
-    const value = { key: place.key, rangeEnd: NOTHING, prevKv: false };
+    const value = { key: ticket.key, rangeEnd: NOTHING, prevKv: false };
     const leaving = [{ request: { $case: 'requestDeleteRange', value } } as const];
     // Only while somebody is ahead: otherwise another call of this lease may have been told that it has its turn.
-    if (ahead !== undefined) void ifCreatedAt(store, call, place, leaving, ahead).catch(() => undefined);
+    if (ahead !== undefined) void ifCreatedAt(store, outliving(call), ticket, leaving, ahead).catch(() => undefined);
     throw afterChange(error);
   }
+}
+
+/** The same client, for what is to be done even though it has left. */
+function outliving(call: Call): Call {
+  const { caller, hasCertificate, peer, source } = call;
+  const never = (): void => undefined;
+  return {
+    ...{ caller, hasCertificate, peer, source, timeoutMs: Infinity, isCancelled: false },
+    ...{ onCancelled: never, offCancelled: never, onStopping: never },
+    metadata: (name) => call.metadata(name),
+  };
 }
 
 /** The key of a line that was made first, or last. */
@@ -123,16 +141,16 @@ export async function first(
 ): Promise<{ readonly kv: KeyValue | undefined; readonly revision: number }> {
   const { from: key, below: rangeEnd } = lineOf(name);
   const request = RangeRequest.fromPartial({ key, rangeEnd, limit: 1n, sortTarget: Target.CREATE, ...which });
-  const { kvs, header } = await store.read(call, request.serializable, (rows, head, permits) => {
+  const { kvs, header } = await store.read(call, consistencyOf(request), (rows, head, permits) => {
     permits.read(request.key, request.rangeEnd);
-    return range(rows, head, request, store.answerable(rows));
+    return range(rows, head, request);
   });
   return { kv: kvs[0], revision: Number(header?.revision ?? 0n) };
 }
 
 /** The key as it is now. */
 function present(store: ServedStore, call: Call, key: Uint8Array): Promise<KeyValue | undefined> {
-  return store.look(call, false, (rows, head) => find(rows, head, key));
+  return store.look(call, 'linearizable', (rows, head) => find(rows, head, key));
 }
 
 /** Resolves when the key, which was there at this revision, is deleted, or the caller has left. */
@@ -144,20 +162,17 @@ function deletion({ node }: ServedStore, call: Call, key: Uint8Array, revision: 
       call.offCancelled(end);
       resolve();
     };
-    const watcher = {
-      caller: call.source,
+    const watcher: Watcher = {
       bounds: boundsOf(key, NOTHING),
-      wants: ({ version }: { readonly version: number }) => version === 0,
+      wants: ({ version }) => version === 0,
       hasRoom: () => true,
       take: end,
       // It is looked for again.
       compacted: end,
-      stopped: () => {
-        reject(new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner', 'unknown'));
-      },
+      stopped: reject,
     };
-    node.watches.add(watcher, revision + 1);
     call.onCancelled(end);
+    if (!call.isCancelled) node.watches.add(watcher, revision + 1);
     call.onStopping(() => {
       node.watches.delete(watcher);
       reject(new SynodError('UNAVAILABLE', 'this learner is stopping', 'unknown'));
@@ -166,7 +181,7 @@ function deletion({ node }: ServedStore, call: Call, key: Uint8Array, revision: 
 }
 
 export async function newLease(store: ServedStore, call: Call): Promise<bigint> {
-  const ID = newLeaseId();
+  const ID = store.ports.secrets.newId();
   await store.change(call, { $case: 'leaseGrant', value: { ID, TTL: OWN_TTL } });
   return ID;
 }

@@ -9,7 +9,7 @@ import { AlarmType, MaintenanceService } from '../../../shared/wire/gen-store/et
 import type { HashKVResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { requireUserOrOperator } from './privilege.ts';
-import { unsupported } from './served-store.ts';
+import { unsupported } from './errors.ts';
 import type { ServedStore } from './served-store.ts';
 import { sendSnapshot } from './snapshot.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -30,7 +30,7 @@ export interface StoreStatus {
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {
   const hashKV = async (revision: bigint, call: Call): Promise<HashKVResponse> => {
-    const found = await store.read(call, true, function* (rows, head, permits) {
+    const found = await store.read(call, 'serializable', function* (rows, head, permits) {
       permits.manage();
       return { ...(yield* hashAt(rows, head, revision)), compacted: head.compacted };
     });
@@ -48,10 +48,9 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     },
     status: async (_request, call) => {
       // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at once.
-      await store.look(call, true, (_rows, _head, permits) => requireUserOrOperator(permits, call));
-      const isLed = await store.led.isLed();
-      // In the caller's turn: the lists may be long, and many calls go on together after `isLed`.
-      return store.look(call, true, (rows) => {
+      await store.look(call, 'serializable', (_rows, _head, permits) => requireUserOrOperator(permits, call));
+      const hasLeader = await store.leader.hasLeader();
+      return store.look(call, 'serializable', (rows) => {
         const own = membersOf(rows).find(({ ID }) => ID === store.identity.member);
         const slots = BigInt(status.applied());
         const header = store.header();
@@ -61,12 +60,12 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
           dbSize: BigInt(status.storeBytes()),
           dbSizeInUse: BigInt(store.node.head.bytes),
           dbSizeQuota: BigInt(store.settings.quotaBytes),
-          leader: isLed ? status.leader() : 0n,
+          leader: hasLeader ? status.leader() : 0n,
           raftIndex: slots,
           raftAppliedIndex: slots,
           raftTerm: header.raftTerm,
           errors: [
-            ...(isLed ? [] : [new Refusal('no leader').message]),
+            ...(hasLeader ? [] : [new Refusal('no leader').message]),
             ...alarmsOf(rows).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${nameOf(alarm)} `),
           ],
           isLearner: own?.isLearner === true,
@@ -85,7 +84,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
       return { header, hash };
     },
     hashKv: ({ revision }, call) => hashKV(revision, call),
-    snapshot: (_request, stream) => sendSnapshot(store, stream, stream),
+    snapshot: (_request, stream) => sendSnapshot(store, stream),
     moveLeader: () => {
       throw unsupported('every learner takes writes. To move the proposer that leads the log: synodctl leader move');
     },

@@ -15,27 +15,16 @@ import { first, lineOf } from './line.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Call, Stream } from '../../../shared/wire/calls.ts';
 
-export async function observe(
-  store: ServedStore,
-  name: Uint8Array,
-  stream: Stream<LeaderResponse>,
-  call: Call,
-): Promise<void> {
+export async function observe(store: ServedStore, name: Uint8Array, stream: Stream<LeaderResponse>): Promise<void> {
   const { watches } = store.node;
   let hasRoom = true;
-  let isDenied = false;
   let resume = (): void => undefined;
   let leave = (): void => undefined;
   stream.onDrain = () => {
     hasRoom = true;
     resume();
   };
-  let unguard: (() => void) | undefined;
-  const left = (): void => {
-    unguard?.();
-    leave();
-  };
-  stream.onCancelled(left);
+  stream.onCancelled(() => leave());
   const tell = (kv: KeyValue): void => {
     hasRoom = stream.send({ header: store.header(), kv });
   };
@@ -47,7 +36,6 @@ export async function observe(
         resolve(revision);
       };
       const watcher: Watcher = {
-        caller: call.source,
         bounds,
         wants: () => true,
         hasRoom: () => hasRoom,
@@ -58,10 +46,7 @@ export async function observe(
         compacted: () => {
           reject(new SynodError('UNAVAILABLE', 'what happened in the election meanwhile was compacted'));
         },
-        stopped: (error) => {
-          const stopped = new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner');
-          reject(error instanceof Error ? error : stopped);
-        },
+        stopped: reject,
       };
       resume = () => {
         watches.resume(watcher);
@@ -69,22 +54,19 @@ export async function observe(
       leave = end;
       watches.add(watcher, from);
     });
-  const guard = (): (() => void) =>
-    store.guard(call, (mayRead) => {
-      if (mayRead(lineOf(name))) return;
-      isDenied = true;
-      stream.fail(new Refusal('permission denied'));
-      leave();
+  const guard = (): void =>
+    store.guard(stream, (mayRead) => {
+      if (!mayRead(lineOf(name))) stream.fail(new Refusal('permission denied'));
     });
-  const isOver = (): boolean => isDenied || stream.isCancelled;
+  const isOver = (): boolean => stream.isCancelled;
   for (let at: number | undefined; ;) {
     // Only the key comes here: this loop would keep the value for as long as it waits.
-    const { key, revision } = await leaderAt(store, call, name, at).then(({ kv, ...rest }) => {
+    const { key, revision } = await leaderAt(store, stream, name, at).then(({ kv, ...rest }) => {
       if (kv !== undefined && !isOver()) tell(kv);
       return { key: kv?.key, ...rest };
     });
     // Only after the first read: this learner may not have known of the permission before.
-    if (!isOver()) unguard ??= guard();
+    if (at === undefined) guard();
     if (isOver()) return;
     if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
     else {

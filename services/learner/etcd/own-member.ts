@@ -1,13 +1,8 @@
 /** This learner among the members of a store. Clients find the other members by that list. */
-import { Slices } from '../../../shared/process/shared-work.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { isStarted, membersOf } from '../../../shared/kv/members.ts';
 import type { Member } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Change, ServedStore } from './served-store.ts';
-
-const READ_MS = 5_000;
-/** All stores look at their members at the same moment, and clients can make each list long (R14). */
-const slices = new Slices();
 
 export class OwnMember {
   readonly #store: ServedStore;
@@ -47,11 +42,11 @@ export class OwnMember {
   async publish(url: string): Promise<void> {
     const { node } = this.#store;
     await node.ready();
-    const next = (): Promise<Change | undefined> => slices.get('', () => this.#next(node.view(membersOf), url));
-    if ((await next()) === undefined) return;
+    const next = (): Change | undefined => this.#next(node.view(membersOf), url);
+    if (next() === undefined) return;
     // An operator may have changed the list a moment ago.
-    await node.look(false, READ_MS, () => undefined);
-    const request = await next();
+    await node.barrier();
+    const request = next();
     if (request === undefined) return;
     await node.submit({ request });
     this.#note(this.#find(node.view(membersOf), this.#learner));

@@ -25,6 +25,7 @@ export function requireUserOrOperator(permits: Permits, call: Call): void {
 
 /** Throws a Refusal unless the caller may replace the store. */
 export async function requireInstaller(store: ServedStore, call: Call): Promise<void> {
-  const may = await store.lookAsNobody(call, (rows) => isPrivileged(store, rows, call));
+  await store.catchUp(call, 'linearizable');
+  const may = store.node.view((rows) => isPrivileged(store, rows, call));
   if (!may) throw new Refusal('only root or an operator may install a state');
 }

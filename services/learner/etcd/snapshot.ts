@@ -1,5 +1,4 @@
 /** etcd's Snapshot: the store at one revision, in the format of shared/kv/snapshot.ts. */
-import { createHash } from 'node:crypto';
 import { after } from '../../../shared/base/bytes.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
@@ -16,11 +15,10 @@ import type { Steps } from '../../../shared/kv/steps.ts';
 import { namesOf } from '../../../shared/kv/users.ts';
 import type { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { writeTo } from '../grpc/streaming.ts';
+import { sendPaced } from '../../../shared/wire/calls.ts';
 import { isPrivileged } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
-import { isOperator } from '../../../shared/wire/rights.ts';
-import type { Call, Stream } from '../../../shared/wire/calls.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
 
 /** Bytes of keys and values that are read at a time, and of one message. */
 const PART_BYTES = 1024 * 1024;
@@ -28,30 +26,16 @@ const PART_BYTES = 1024 * 1024;
 const KEY_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
-export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotResponse>, call: Call): Promise<void> {
-  // Before it takes a place.
-  await store.look(call, true, (rows) => isPrivileged(store, rows, call));
-  const { source } = call;
-  // Eight clients can keep all places, and must not prevent backups.
-  if (isOperator(call)) return sendParts(store, stream, call);
-  if (!store.snapshots.take(stream, source)) throw new Refusal('too many requests');
-  try {
-    await sendParts(store, stream, call);
-  } finally {
-    store.snapshots.giveBack(stream);
-  }
-}
-
-async function sendParts(store: ServedStore, stream: Stream<SnapshotResponse>, call: Call): Promise<void> {
-  const sum = createHash('sha256');
+export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotResponse>): Promise<void> {
+  const sum = store.ports.secrets.cryptography.newHash();
   let size = 0;
   let header: SnapshotResponse['header'];
-  /** `left`: bytes that are to follow; nobody knows exactly. All of `bytes` goes to the stream at once, where limits count it (R14). */
+  /** `left`: bytes that are to follow; nobody knows exactly. All of `bytes` goes to the stream at once, where the server counts it (R14). */
   const send = (bytes: Uint8Array, left: number): Promise<boolean> => {
     for (let at = 0; at < bytes.length; at += PART_BYTES) {
       const message = { header, remainingBytes: BigInt(left), blob: bytes.subarray(at, at + PART_BYTES), version: '' };
       header = undefined;
-      if (at + PART_BYTES >= bytes.length) return writeTo(stream, message);
+      if (at + PART_BYTES >= bytes.length) return sendPaced(stream, message);
       stream.send(message);
     }
     return Promise.resolve(true);
@@ -63,8 +47,8 @@ async function sendParts(store: ServedStore, stream: Stream<SnapshotResponse>, c
   };
   // These two return before the caller has taken anything: a function that waited would keep its records, which nothing counts.
   const begin = async (): Promise<{ revision: number; bytes: number; sent: Promise<boolean> }> => {
-    const { revision, bytes, records } = await store.read(call, false, function* (rows, head) {
-      const withHashes = isPrivileged(store, rows, call);
+    const { revision, bytes, records } = await store.read(stream, 'linearizable', function* (rows, head) {
+      const withHashes = isPrivileged(store, rows, stream);
       const records = yield* beginning(rows, head, store.node.now, withHashes);
       return { revision: head.revision, bytes: head.bytes, records };
     });
@@ -72,9 +56,9 @@ async function sendParts(store: ServedStore, stream: Stream<SnapshotResponse>, c
     return { revision, bytes, sent: add(records, bytes) };
   };
   const goOn = async (from: Uint8Array): Promise<{ next: Uint8Array | undefined; sent: Promise<boolean> }> => {
-    const { records, next } = await store.read(call, true, (rows, head) => {
+    const { records, next } = await store.read(stream, 'serializable', (rows, head) => {
       // It throws if the caller has lost the right meanwhile.
-      isPrivileged(store, rows, call);
+      isPrivileged(store, rows, stream);
       return partOf(rows, head, from, revision);
     });
     return { next, sent: add(records, bytes - size) };

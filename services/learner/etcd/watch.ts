@@ -2,9 +2,10 @@
  * etcd's Watch service. Answers of one stream leave in one order: a watch is announced before its events, and a progress answer stands behind
  * all events that it covers.
  */
-import { SynodError } from '../../../shared/base/errors.ts';
 import { compareBytes } from '../../../shared/base/batch.ts';
+import type { Permit } from '../../../shared/base/budget.ts';
 import { copyOf } from '../../../shared/base/bytes.ts';
+import { everyMs } from '../../../shared/base/every.ts';
 import { idKey } from '../../../shared/base/id-key.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Watcher } from './watches.ts';
@@ -42,47 +43,36 @@ const NOTHING = new Uint8Array(0);
 const SHARED_BYTES_MAX = 64 * 1024;
 /** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
-/** Of the events of a large deletion, which are held until the last one. */
+/** Of the events of a large revision, which are held until the last one. */
 const HELD_BYTES_MAX = PREVIOUS_BYTES_MAX;
 
-/** A watch takes one more place for each so many bytes of its longer bound. Both bounds are kept as bytes and as texts. */
-const PLACE_BYTES = 256;
-
-/** A stream looks at so many of its watches at once to tell of progress. With more, it takes turns with other work. */
-const AT_ONCE = 100;
+/** What a watch takes of the heap, as measured, and how often it holds its bounds: as bytes and as texts. */
+const WATCH_BYTES = 1_500;
+const BOUND_COPIES = 2;
 
 interface Open {
   readonly id: bigint;
   readonly watcher: Watcher;
-  /** Of those that the learner has for watches. */
-  readonly places: number;
+  readonly permit: Permit;
   readonly wantsProgress: boolean;
   /** It heard something since the last look. */
   isFresh: boolean;
   /** It gets nothing more, and keeps its id until the caller cancels it. */
   isOver: boolean;
-  /** The parts so far of a revision with a large deletion, as encoded lists of events. */
+  /** The parts so far of a large revision, as encoded lists of events. */
   held?: { readonly lists: Uint8Array[]; bytes: number } | undefined;
-}
-
-/** How the watches of a stream stand. Those that are over are left out. */
-interface Standing {
-  /** Of those that are up to date. */
-  revision: number;
-  readonly synced: Set<Open>;
-  readonly behind: Set<Open>;
 }
 
 export function watchService(store: ServedStore): ServedService {
   const latest = new LatestAnswer();
   return service(METHODS, {
     watch: (stream) => {
-      store.led.add(stream);
+      store.leader.add(stream);
       const watches = new WatchStream(store, stream, latest);
       // Nothing may be shown that is older than what this learner showed before. The token is the same for all watches of the stream.
       stream.pause();
       store
-        .ready(stream)
+        .catchUp(stream, 'serializable')
         .then(() => {
           if (stream.isCancelled) return;
           watches.start();
@@ -120,7 +110,6 @@ class LatestAnswer {
 class WatchStream {
   readonly #store: ServedStore;
   readonly #stream: Stream<Answer>;
-  readonly #source: string;
   readonly #latest: LatestAnswer;
   readonly #open = new Map<string, Open>();
   #nextId = 0n;
@@ -128,46 +117,30 @@ class WatchStream {
   #isAsked = false;
   /** The watch that last held back that answer. It is looked at first, because the look is repeated after every command. */
   #late: bigint | undefined;
-  /** A look at all watches waits for its turn, and serves all requests for progress until then. */
-  #willLook = false;
-  /** Kept from a look that could not wait for its turn, until that turn comes or watches have had more. */
-  #standing: Standing | undefined;
-  #isTelling = false;
   #isFull = false;
 
   constructor(store: ServedStore, stream: Stream<Answer>, latest: LatestAnswer) {
     this.#latest = latest;
     this.#store = store;
     this.#stream = stream;
-    this.#source = stream.source;
   }
 
   start(): void {
     const stream = this.#stream;
     const { node, settings } = this.#store;
-    const timer = setInterval(() => {
-      if (!this.#isTelling) this.#tellProgress().catch(this.#fail);
-    }, settings.progressMs);
-    const unlisten = node.watches.listen(() => {
-      this.#standing = undefined;
-      this.#answerProgress();
-    });
-    const unguard = this.#store.guard(this.#stream, (mayRead) => {
-      this.#deny([...this.#open.values()].filter(({ watcher }) => !mayRead(watcher.bounds)));
-    });
+    const stopTimer = everyMs(node.ports.clock, settings.progressMs, () => this.#tellProgress());
+    const unlisten = node.watches.listen(() => this.#answerProgress());
     stream.onDrain = () => {
       this.#isFull = false;
       for (const { watcher } of this.#open.values()) node.watches.resume(watcher);
     };
     stream.onCancelled(() => {
-      clearInterval(timer);
+      stopTimer();
       unlisten();
-      unguard();
-      for (const { watcher, places } of this.#open.values()) {
-        node.watches.delete(watcher);
-        this.#store.watches.giveBack(this.#source, places);
-      }
-      this.#open.clear();
+      for (const open of this.#open.values()) this.#close(open);
+    });
+    this.#store.guard(stream, (mayRead) => {
+      this.#deny([...this.#open.values()].filter(({ watcher }) => !mayRead(watcher.bounds)));
     });
   }
 
@@ -178,7 +151,8 @@ class WatchStream {
       case 'cancelRequest':
         return this.#cancel(requestUnion.value.watchId);
       case 'progressRequest':
-        return this.#askProgress();
+        this.#isAsked = true;
+        return this.#answerProgress();
       case undefined:
         // Of a kind that is not known: the other watches go on.
         return;
@@ -186,29 +160,28 @@ class WatchStream {
   }
 
   #create(request: WatchCreateRequest): void {
-    const { node } = this.#store;
-    const places = placesOf(request);
-    const refused = this.#whyNot(request, places);
-    if (refused !== undefined) {
-      this.#send({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: refused });
-      return;
+    const { node, ports } = this.#store;
+    const refused = this.#whyNot(request);
+    const permit = refused === undefined ? ports.watchMemory.tryTake(bytesOf(request)) : undefined;
+    if (permit === undefined) {
+      const cancelReason = refused ?? new Refusal('too many requests').message;
+      return this.#send({ watchId: NO_WATCH, created: true, canceled: true, cancelReason });
     }
-    this.#answerBeforeChange();
     let id = request.watchId;
     if (id === 0n) {
       while (this.#open.has(idKey(this.#nextId))) this.#nextId++;
       id = this.#nextId++;
     }
     const watcher = this.#watcher(id, request);
-    const open = { id, watcher, places, wantsProgress: request.progressNotify, isFresh: false, isOver: false };
+    const open = { id, watcher, permit, wantsProgress: request.progressNotify, isFresh: false, isOver: false };
     this.#open.set(idKey(id), open);
     this.#send({ watchId: id, created: true });
-    node.watches.add(watcher, Number(request.startRevision));
-    if (this.#standing !== undefined) this.#note(this.#standing, open);
+    // Sending may have ended the stream.
+    if (!this.#stream.isCancelled) node.watches.add(watcher, Number(request.startRevision));
   }
 
   /** Why a watch cannot be, as etcd says it. */
-  #whyNot(request: WatchCreateRequest, places: number): string | undefined {
+  #whyNot(request: WatchCreateRequest): string | undefined {
     const { key, rangeEnd, startRevision, watchId } = request;
     const { node } = this.#store;
     if (startRevision < 0n) return new Refusal('mvcc: required revision has been compacted').message;
@@ -224,7 +197,7 @@ class WatchStream {
       rangeEnd.length > 0 && !(rangeEnd.length === 1 && rangeEnd[0] === 0) && compareBytes(key, rangeEnd) >= 0;
     if (isEmpty) return 'mvcc: watcher range is empty';
     if (this.#open.has(idKey(watchId)) && watchId !== 0n) return 'mvcc: duplicate watch ID provided on the WatchStream';
-    return this.#store.watches.take(this.#source, places) ? undefined : new Refusal('too many requests').message;
+    return undefined;
   }
 
   #watcher(id: bigint, request: WatchCreateRequest): Watcher {
@@ -235,16 +208,14 @@ class WatchStream {
     const noDeletes = request.filters.includes(Filter.NODELETE);
     const { from, below } = boundsOf(request.key.length === 0 ? Uint8Array.of(0) : request.key, request.rangeEnd);
     return {
-      caller: this.#source,
       bounds: { from: kept(from), below: below === undefined ? undefined : kept(below) },
-      // `answerable` counts more than the values.
-      previousBytesMax: prevKv ? this.#store.settings.answerBytesMax / 2 : undefined,
+      readsPrevious: prevKv,
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
       take: (events, revision, rows, isPart) => {
         const open = this.#open.get(key);
         if (open === undefined) return;
         open.isFresh = true;
-        const previous = prevKv ? this.#store.answerable(rows, { isWatch: true }) : undefined;
+        const previous = prevKv ? rows : undefined;
         if (isPart || open.held !== undefined) {
           this.#hold(open, toSent(events, previous), revision);
           if (!isPart) this.#sendHeld(open, revision, fragment);
@@ -264,9 +235,7 @@ class WatchStream {
         const open = this.#open.get(key);
         if (open !== undefined) this.#compacted(open, revision);
       },
-      stopped: (error) => {
-        this.#stream.fail(error ?? new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner'));
-      },
+      stopped: (error) => this.#stream.fail(error),
     };
   }
 
@@ -315,52 +284,16 @@ class WatchStream {
   #cancel(id: bigint, cancelReason = ''): void {
     const open = this.#open.get(idKey(id));
     if (open === undefined) return;
-    this.#answerBeforeChange();
-    this.#standing?.synced.delete(open);
-    this.#standing?.behind.delete(open);
-    this.#open.delete(idKey(id));
-    this.#store.watches.giveBack(this.#source, open.places);
-    this.#store.node.watches.delete(open.watcher);
+    this.#close(open);
     this.#send({ watchId: id, canceled: true, cancelReason });
+    // It may have been the last one that was behind.
+    this.#answerProgress();
   }
 
-  readonly #fail = (error: unknown): void => {
-    this.#stream.fail(error);
-  };
-
-  /** A request has a few bytes, and thousands may come in one turn. */
-  #askProgress(): void {
-    this.#isAsked = true;
-    if (this.#open.size <= AT_ONCE) return this.#answerProgress();
-    if (this.#willLook) return;
-    this.#willLook = true;
-    this.#store.node
-      .turn(this.#source)
-      .then(() => {
-        this.#willLook = false;
-        this.#standing = undefined;
-        this.#answerProgress();
-      })
-      .catch(this.#fail);
-  }
-
-  /** A watch that comes or goes must not hold back the answer to an earlier request. Thousands may do so in one turn, so they share one look. */
-  #answerBeforeChange(): void {
-    if (!this.#willLook || !this.#isAsked) return;
-    if (this.#standing === undefined) {
-      this.#standing = { revision: 0, synced: new Set(), behind: new Set() };
-      for (const open of this.#open.values()) if (!open.isOver) this.#note(this.#standing, open);
-    }
-    const { revision, synced, behind } = this.#standing;
-    if (behind.size > 0 || synced.size === 0) return;
-    this.#isAsked = false;
-    this.#send({ watchId: NO_WATCH }, revision);
-  }
-
-  #note(standing: Standing, open: Open): void {
-    const revision = this.#store.node.watches.syncedAt(open.watcher);
-    (revision === undefined ? standing.behind : standing.synced).add(open);
-    standing.revision = revision ?? standing.revision;
+  #close({ id, watcher, permit }: Open): void {
+    this.#open.delete(idKey(id));
+    this.#store.node.watches.delete(watcher);
+    permit.release();
   }
 
   /** Answers whoever asked, once every watch has had all changes up to the revision that it names. */
@@ -382,18 +315,14 @@ class WatchStream {
   }
 
   /** Tells watches that want it, and that heard nothing since the last time, that nothing has happened. */
-  async #tellProgress(): Promise<void> {
-    const { node } = this.#store;
-    this.#isTelling = true;
-    let told = 0;
+  #tellProgress(): void {
+    // A client that does not read gets nothing beyond its window.
+    if (this.#isFull) return;
     for (const open of this.#open.values()) {
-      // Also before the first: the timers of many streams may fire together.
-      if (open.wantsProgress && told++ % AT_ONCE === 0) await node.turn(this.#source);
-      const revision = node.watches.syncedAt(open.watcher);
+      const revision = this.#store.node.watches.syncedAt(open.watcher);
       if (open.wantsProgress && !open.isFresh && revision !== undefined) this.#send({ watchId: open.id }, revision);
       open.isFresh = false;
     }
-    this.#isTelling = false;
   }
 
   #send(response: Partial<WatchResponse>, revision?: number): void {
@@ -419,9 +348,8 @@ class WatchStream {
   }
 }
 
-function placesOf({ key, rangeEnd }: WatchCreateRequest): number {
-  const longest = Math.min(Math.max(key.length, rangeEnd.length), STORE_KEY_BYTES_MAX);
-  return 1 + Math.floor(longest / PLACE_BYTES);
+function bytesOf({ key, rangeEnd }: WatchCreateRequest): number {
+  return WATCH_BYTES + 2 * BOUND_COPIES * Math.min(Math.max(key.length, rangeEnd.length), STORE_KEY_BYTES_MAX);
 }
 
 /** A copy, because the bytes are part of the request. Keys have a greatest length, so what follows it makes no difference. */

@@ -34,8 +34,8 @@ import type { LearnerConfig } from '../config.ts';
 import { openCopy } from './copies.ts';
 import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
-import type { VirtualTime } from '../etcd/server.ts';
-import { Stores } from '../etcd/stores.ts';
+import type { VirtualTime } from '../etcd/grpc/server.ts';
+import { Stores } from '../etcd/grpc/stores.ts';
 import { keepDisputes, restoreDisputes } from './disputes.ts';
 import { ProposerLinks } from './proposers.ts';
 import { Forgetting } from './forgetting.ts';
@@ -173,8 +173,6 @@ class LearnerProcess implements RunningLearner {
     this.#stores = new Stores(config, {
       host,
       node: this.#node,
-      propose: (log, command, timeoutMs) =>
-        this.#node.logs.of(log).execute(command, { timeoutMs, longMs: host.timing.idleMs }),
       storeBytes: () => data.bytes,
       others: () => this.#peers.links.flatMap(({ id: other, stream }) => (stream.up ? [other] : [])),
       versionOf: (machine) => this.#peers.versionOf(machine),

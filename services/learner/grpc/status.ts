@@ -16,7 +16,7 @@ import type {
   RememberedAcceptor,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { AcceptorStreams } from './acceptors.ts';
-import type { Stores } from '../etcd/stores.ts';
+import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
 import { sparing } from './sparing.ts';
 import type { Subscriptions } from './subscriptions.ts';

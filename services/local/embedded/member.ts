@@ -7,7 +7,7 @@ import { openData, startAcceptor } from '../../acceptor/grpc/start.ts';
 import type { Data } from '../../acceptor/grpc/start.ts';
 import { acceptorSettings } from '../../acceptor/config.ts';
 import { learnerSettings } from '../../learner/config.ts';
-import type { VirtualTime } from '../../learner/etcd/server.ts';
+import type { VirtualTime } from '../../learner/etcd/grpc/server.ts';
 import { startLearner } from '../../learner/grpc/start.ts';
 import type { RunningLearner } from '../../learner/grpc/start.ts';
 import { proposerSettings } from '../../proposer/config.ts';

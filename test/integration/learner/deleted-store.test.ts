@@ -3,8 +3,7 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
 import { ReplicatedLogs } from '../../../services/learner/replicated-log.ts';
-import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
-import { StoreServer } from '../../../services/learner/etcd/server.ts';
+import { StoreServer } from '../../../services/learner/etcd/grpc/server.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { MissingLogs } from '../../../services/learner/copy/missing.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
@@ -42,16 +41,14 @@ test('the list of stores shows a time to keep as it was given', async () => {
 });
 
 /** Starts a cluster whose learner serves the default store and `two`. */
-async function twoStores(): Promise<{ readonly urls: string[]; readonly stores: ServedStore[] }> {
+async function twoStores(): Promise<{ readonly urls: string[] }> {
   cluster = await TestCluster.startAll();
   await cluster.stopLearner();
   await cluster.startLearner(SERVING);
   expect(await store('create')).toBe(0);
   const urls = (): string[] => cluster.learner.stores.places.map(({ url }) => url).filter((url) => url !== '');
   await until(() => urls().length === 2);
-  const asked = jest.spyOn(ServedStore.prototype, 'whyUnhealthy');
-  for (const url of urls()) await getPage(`${url}/livez`);
-  return { urls: urls(), stores: asked.mock.contexts as ServedStore[] };
+  return { urls: urls() };
 }
 
 /** The first line of the answer; a stream is then ended. */
@@ -65,30 +62,6 @@ async function post(url: string, body: object, token?: string): Promise<string> 
   }
   return text;
 }
-
-test('the stores of a learner share one limit for watches', async () => {
-  const { stores } = await twoStores();
-  expect([new Set(stores).size, new Set(stores.map(({ watches }) => watches.common)).size]).toEqual([2, 1]);
-});
-
-test.each([
-  ['watches', '/v3/watch', { create_request: { key: 'YQ==' } }],
-  ['passwords', '/v3/auth/user/add', { name: 'ann', password: 'p' }],
-] as const)('callers that take all places for %s at one store leave some to another one', async (kind, path, body) => {
-  const { urls, stores } = await twoStores();
-  const places = stores[0]![kind];
-  const taken: string[] = [];
-  for (const caller of ['a', 'b']) while (places.take(caller)) taken.push(caller);
-  try {
-    expect(await post(`${urls[0]}${path}`, body)).toContain('too many requests');
-    const answer = await post(`${urls[1]}${path}`, body);
-    expect(answer).toContain('"header"');
-    expect(answer).not.toContain('too many requests');
-  } finally {
-    // The common places outlast the learner.
-    for (const caller of taken) places.giveBack(caller);
-  }
-});
 
 test('a learner logs who asks to change the users or roles of a store, and which store, but no password', async () => {
   const { urls } = await twoStores();

@@ -1,6 +1,8 @@
 /** Clients of the store. Each asks until it is answered; one that does not know what became of a change asks for it anew. */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
+import { isReadOnly } from '../../../shared/kv/txn.ts';
+import type { RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreCall } from '../../linear/store/calls.ts';
 import { rangeOf, requestOf, revisionOf } from '../../linear/store/requests.ts';
 import { nextOf } from '../../linear/store/watched.ts';
@@ -102,9 +104,22 @@ export class StoreClients {
         this.#oracle.read(learner, call, request, read);
       };
     }
-    // Without users nobody looks at their revision, so it can say whose request this is.
-    const request = { authRevision: BigInt(call.number), request: requestOf(what, heard, String(call.number)) };
-    const result = await store.change(request).catch((error: unknown) => {
+    const request = requestOf(what, heard, String(call.number))!;
+    if (request.$case === 'txn' && isReadOnly(request.value)) {
+      const { next, response } = await store.readTxn(request.value);
+      return () => {
+        // Which range was refused is not told.
+        if (response instanceof Refusal) return;
+        for (const [at, { request: op }] of (response.succeeded
+          ? request.value.success
+          : request.value.failure
+        ).entries()) {
+          const read = { next, response: response.responses[at]?.response?.value as RangeResponse };
+          this.#oracle.read(learner, call, op?.value as RangeRequest, read);
+        }
+      };
+    }
+    const result = await store.change(call.number, request).catch((error: unknown) => {
       if (error instanceof Refusal) return error;
       throw error;
     });
@@ -151,19 +166,12 @@ class StoreWatch {
       const number = told++;
       network.send(learner.name, 'client', () => hear(number, heard), true);
     };
-    const open = async (store: SimStore): Promise<() => void> => {
-      let close: () => void;
-      try {
-        close = await store.watch({ ...this.#part, from }, tell);
-      } catch (error) {
-        // The log is stopped there, or nobody decides. The caller hears nothing, and goes on elsewhere.
-        if (error instanceof SynodError) return () => undefined;
-        throw error;
-      }
-      return () => {
+    const open = (store: SimStore): Promise<() => void> => {
+      const close = store.watch({ ...this.#part, from }, tell);
+      return Promise.resolve(() => {
         if (stream === this.#stream) this.#close = () => this.#call(learner, close);
         else close();
-      };
+      });
     };
     this.#call(learner, () => {
       learner.withStore(open);

@@ -1,36 +1,56 @@
-/** The shipped store node at a simulated learner, and what the services of a learner make of it. */
-import { STORE_VERSION } from '../../../shared/kv/machine.ts';
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { everyMs } from '../../../shared/base/every.ts';
-import type { LearnerNode } from '../../../services/learner/node.ts';
+/** The shipped store at a simulated learner. Clients reach it through the handlers of KV, Lease and Watch, on calls in memory. */
 import { Compactor } from '../../../services/learner/etcd/compactor.ts';
+import { nodeCryptography } from '../../../services/learner/etcd/grpc/cryptography.ts';
+import { kvService } from '../../../services/learner/etcd/kv.ts';
+import { leaseService } from '../../../services/learner/etcd/lease.ts';
 import { StoreNode } from '../../../services/learner/etcd/node.ts';
 import type { StoreNodePorts } from '../../../services/learner/etcd/node.ts';
-import type { Watcher } from '../../../services/learner/etcd/watches.ts';
+import { Secrets } from '../../../services/learner/etcd/secrets.ts';
+import { Semaphore } from '../../../services/learner/etcd/semaphore.ts';
+import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
+import { watchService } from '../../../services/learner/etcd/watch.ts';
+import type { LearnerNode } from '../../../services/learner/node.ts';
+import { memoryOf } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { everyMs } from '../../../shared/base/every.ts';
+import { Scheduler } from '../../../shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
-import { range } from '../../../shared/kv/range.ts';
-import { boundsOf } from '../../../shared/kv/reading.ts';
-import type { RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { STORE_VERSION } from '../../../shared/kv/machine.ts';
+import type { BidiHandler, Call } from '../../../shared/wire/calls.ts';
+import { WatchCreateRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type {
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
+  RangeRequest,
+  RangeResponse,
+  ResponseHeader,
+  TxnRequest,
+  TxnResponse,
+  WatchRequest,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { eventOf } from '../../linear/store/watched.ts';
 import type { Heard } from '../../linear/store/watched.ts';
-import { heardOf } from './oracle.ts';
-import type { Read } from './oracle.ts';
+import { text } from '../../linear/store/model.ts';
+import { MemoryCall, MemoryStream } from '../../support/calls.ts';
+import { silentLog } from '../../support/silent-log.ts';
+import type { Read, Told } from './oracle.ts';
 import type { StoreSetup } from './plan.ts';
 
 export const STORE = storeLog(1);
 
 const READ_MS = 1_500;
 const PROGRESS_MS = 300;
-/** Answers to a watch that its caller has not taken yet, before there is no room. */
-const ROOM = 2;
 
-export interface WatchRequest {
+export interface Watching {
   readonly key: string;
   readonly end: string;
   /** 0: with the next change. */
   readonly from: number;
+  /** How often its client reads; 0: at once. */
   readonly slowMs: number;
 }
 
@@ -39,30 +59,58 @@ export interface SimStorePorts {
   readonly learner: LearnerNode;
   readonly clock: Clock;
   readonly setup: StoreSetup;
-  readonly propose: StoreNodePorts['propose'];
   readonly others: StoreNodePorts['others'];
+  /** Promises are to run before time goes on. */
+  readonly stir: () => void;
+  /** Ends the run. */
+  readonly fail: (error: unknown) => void;
 }
 
-export class SimStore {
-  readonly #node: StoreNode;
-  readonly #learner: LearnerNode;
-  readonly #clock: Clock;
+type Change = NonNullable<Request['request']>;
 
-  constructor({ id, learner, clock, setup, propose, others }: SimStorePorts) {
-    this.#learner = learner;
-    this.#clock = clock;
+export class SimStore {
+  readonly #ports: SimStorePorts;
+  readonly #handlers: Readonly<Record<string, unknown>>;
+  /** The numbers by which the oracle knows changes. */
+  readonly #numbers = new WeakMap<object, number>();
+  /** How much of the log each read has seen. */
+  readonly #seen = new WeakMap<Call, number>();
+
+  constructor(ports: SimStorePorts) {
+    const { id, learner, clock, setup, others } = ports;
+    const soon = (callback: () => void): void => void clock.after(0, () => (ports.stir(), callback()));
+    const memory = memoryOf(2 ** 26, silentLog, clock);
+    // Work takes no simulated time, so a slice ends after a few looks at the clock.
+    let looks = 0;
     const node = new StoreNode(STORE, id, {
       learner,
+      replicated: learner.logs.of(STORE),
       clock,
-      soon: (callback) => {
-        clock.after(0, callback);
-      },
-      propose,
+      timing: DEFAULT_TIMING,
+      scheduler: new Scheduler({ now: () => (looks += 4), nextTick: soon }),
+      answers: memory.answers,
+      snapshots: new Semaphore(2),
+      soon,
       others,
       version: () => STORE_VERSION,
       markAbove: setup.markAbove,
     });
-    this.#node = node;
+    const store = new ServedStore(
+      node,
+      { member: BigInt(id), cluster: 1n },
+      { quotaBytes: Infinity, ttlMin: 1, progressMs: PROGRESS_MS },
+      { secrets: new Secrets(nodeCryptography), watchMemory: memory.state, unixMs: () => 0 },
+    );
+    const [submit, permitsOf] = [node.submit.bind(node), store.permitsOf.bind(store)];
+    // Without users nobody looks at their revision, so it can say whose request this is.
+    node.submit = (request, call) =>
+      submit({ ...request, authRevision: BigInt(this.#numbers.get(call ?? {}) ?? 0) }, call);
+    store.permitsOf = (rows, call) => {
+      this.#seen.set(call, learner.store.progress(STORE)?.next ?? 0);
+      return permitsOf(rows, call);
+    };
+    this.#ports = ports;
+    this.#handlers = { ...kvService(store).handlers, ...leaseService(store).handlers, ...watchService(store).handlers };
     learner.onCommand = (log) => {
       if (log === STORE) node.applied();
     };
@@ -70,66 +118,82 @@ export class SimStore {
     new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
   }
 
-  /** Rejects like `StoreNode.submit`. */
-  async change(request: Partial<Request>): Promise<Result> {
-    await this.#node.ready();
-    return this.#node.submit(request);
+  /** Rejects as the handler does. */
+  async change(number: number, { $case, value }: Change): Promise<Told> {
+    if ($case === 'leaseKeepAlive') return { response: { $case, value: await this.#renew(number, value) } };
+    const call = new MemoryCall();
+    this.#numbers.set(call, number);
+    const answer = await this.#ask<{ header: ResponseHeader }>($case === 'compaction' ? 'compact' : $case, value, call);
+    const hasResponse = $case !== 'compaction' && $case !== 'leaseRevoke';
+    const response = hasResponse ? ({ $case, value: answer } as Result['response']) : undefined;
+    return { revision: answer.header.revision, response };
   }
 
-  /** A refusal is an answer, too. */
-  read(request: RangeRequest): Promise<Read> {
-    const { store } = this.#learner;
-    return this.#node.read(request.serializable, READ_MS, function* (rows, head) {
-      const next = store.progress(STORE)?.next ?? 0;
-      try {
-        return { next, response: yield* range(rows, head, request) };
-      } catch (error) {
-        if (error instanceof Refusal) return { next, response: error };
-        throw error;
-      }
-    });
+  read(request: RangeRequest): Promise<Read<RangeResponse>> {
+    return this.#read('range', request);
+  }
+
+  readTxn(request: TxnRequest): Promise<Read<TxnResponse>> {
+    return this.#read('txn', request);
   }
 
   /** Tells `tell` what happens. Call the returned function to end it. */
-  async watch({ key, end, from, slowMs }: WatchRequest, tell: (heard: Heard) => void): Promise<() => void> {
-    const { watches } = this.#node;
-    await this.#node.ready();
-    let untaken = 0;
-    const held: string[] = [];
-    const watcher: Watcher = {
-      bounds: boundsOf(Buffer.from(key), Buffer.from(end)),
-      wants: () => true,
-      hasRoom: () => untaken < ROOM,
-      take: (events, revision, _rows, isPart) => {
-        held.push(...events.map(heardOf));
-        if (isPart) return;
-        if (slowMs > 0) {
-          untaken++;
-          this.#clock.after(slowMs, () => {
-            untaken--;
-            watches.resume(watcher);
-          });
-        }
-        tell({ kind: 'events', events: held.splice(0), revision });
-      },
-      compacted: (revision) => {
-        tell({ kind: 'compacted', revision });
-      },
-      stopped: (error) => {
-        // The caller hears nothing more, and asks another learner.
-        if (error !== undefined && !(error instanceof SynodError))
-          throw new Error(`a watch failed: ${messageOf(error)}`);
-      },
-    };
-    tell({ kind: 'created', revision: this.#node.head.revision });
-    watches.add(watcher, from);
-    const stop = everyMs(this.#clock, PROGRESS_MS, () => {
-      const revision = watches.syncedAt(watcher);
-      if (revision !== undefined) tell({ kind: 'progress', revision });
+  watch({ key, end, from, slowMs }: Watching, tell: (heard: Heard) => void): () => void {
+    const { clock, fail } = this.#ports;
+    const stream = new MemoryStream<WatchResponse | Buffer, WatchRequest>({
+      isReading: slowMs === 0,
+      onReceived: (answer) => tell(heardIn(Buffer.isBuffer(answer) ? WatchResponse.decode(answer) : answer)),
     });
-    return () => {
-      stop();
-      watches.delete(watcher);
-    };
+    const create = { key: Buffer.from(key), rangeEnd: Buffer.from(end), startRevision: BigInt(from) };
+    const value = WatchCreateRequest.fromPartial({ ...create, progressNotify: true });
+    stream.open(this.#handlers['watch'] as never).write({ requestUnion: { $case: 'createRequest', value } });
+    const timers = [
+      everyMs(clock, 3 * PROGRESS_MS, () => stream.write({ requestUnion: { $case: 'progressRequest', value: {} } })),
+      ...(slowMs === 0 ? [] : [everyMs(clock, slowMs, () => stream.read())]),
+    ];
+    stream.onCancelled(() => {
+      for (const stop of timers) stop();
+      // After a SynodError its client hears nothing more, and asks another learner.
+      if (stream.ending === 'failed' && !(stream.error instanceof SynodError)) fail(stream.error);
+    });
+    return () => stream.cancel();
   }
+
+  async #ask<T>(method: string, request: unknown, call: Call): Promise<T> {
+    return (this.#handlers[method] as (request: unknown, call: Call) => Promise<T>)(request, call);
+  }
+
+  /** A refusal is an answer, too. */
+  async #read<T>(method: string, request: unknown): Promise<Read<T>> {
+    const call = new MemoryCall({ timeoutMs: READ_MS });
+    const response = await this.#ask<T>(method, request, call).catch((error: unknown) => {
+      if (error instanceof Refusal) return error;
+      throw error;
+    });
+    return { next: this.#seen.get(call) ?? 0, response };
+  }
+
+  #renew(number: number, request: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> {
+    return new Promise((resolve, reject: (error: unknown) => void) => {
+      const stream = new MemoryStream<LeaseKeepAliveResponse, LeaseKeepAliveRequest>({ onReceived: resolve });
+      this.#numbers.set(stream, number);
+      stream.onCancelled(() => reject(stream.error));
+      stream.open(this.#handlers['leaseKeepAlive'] as BidiHandler<LeaseKeepAliveRequest, LeaseKeepAliveResponse>);
+      stream.write(request);
+      stream.close();
+    });
+  }
+}
+
+function heardIn({ header, created, compactRevision, events }: WatchResponse): Heard {
+  const revision = Number(header?.revision);
+  if (created) return { kind: 'created', revision };
+  if (compactRevision > 0n) return { kind: 'compacted', revision: Number(compactRevision) };
+  if (events.length === 0) return { kind: 'progress', revision };
+  const changes = events.map(({ kv }) => ({
+    revision: Number(kv!.modRevision),
+    key: text(kv!.key),
+    kv: kv!.version === 0n ? undefined : kv,
+  }));
+  return { kind: 'events', events: changes.map(eventOf), revision };
 }

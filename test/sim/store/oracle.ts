@@ -9,7 +9,7 @@ import { readHead } from '../../../shared/kv/head.ts';
 import { leasesOf } from '../../../shared/kv/leases.ts';
 import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
 import { isBefore, marksOf, placeAfter } from '../../../shared/kv/marks.ts';
-import { range } from '../../../shared/kv/range.ts';
+import { range, revisionHeader } from '../../../shared/kv/range.ts';
 import { eventAt, keyValue } from '../../../shared/kv/reading.ts';
 import { readEvent, rowKeys } from '../../../shared/kv/rows.ts';
 import type { Event } from '../../../shared/kv/rows.ts';
@@ -33,10 +33,13 @@ export interface Call {
 }
 
 /** What a read gave, and how much of the log it had seen. */
-export interface Read {
+export interface Read<Response = RangeResponse> {
   readonly next: number;
-  readonly response: RangeResponse | Refusal;
+  readonly response: Response | Refusal;
 }
+
+/** What the answer to a change said. That to a renewal names an earlier revision. */
+export type Told = Pick<Result, 'response'> & Partial<Pick<Result, 'revision'>>;
 
 interface Logged {
   readonly slot: number;
@@ -126,9 +129,9 @@ export class StoreOracle {
 
   #run(learner: string, slot: number, { requests }: Command, { results }: Outcome, rows: ReadableRows): void {
     for (const [at, request] of requests.entries()) {
-      const result = results[at];
+      const result = results[at] && withPrevious(results[at], rows);
       const expected = this.model.run(request);
-      if (result === undefined || !isSame(withPrevious(result, rows), expected))
+      if (result === undefined || !isSame(result, expected))
         this.#violation(
           `${learner} answers a ${String(request.request?.$case)} of the store in slot ${slot} with ${shown(result)}, not with ${shown(expected)}`,
         );
@@ -224,12 +227,18 @@ export class StoreOracle {
   }
 
   /** It was told the result of its request. */
-  changed(learner: string, { number, known }: Call, result: Result | Refusal): void {
+  changed(learner: string, { number, known }: Call, result: Told | Refusal): void {
     const logged = this.#logged.get(number);
+    // Some requests are refused by their form.
+    if (logged === undefined && result instanceof Refusal && result.code === 'INVALID_ARGUMENT')
+      return void this.#never.add(number);
     if (logged === undefined)
       return this.#violation(`${learner} answered a request that is in no command of the store`);
     const { slot, result: expected } = logged;
-    const isRight = result instanceof Refusal ? expected.error === result.text : isSame(result, expected);
+    const isRight =
+      result instanceof Refusal
+        ? expected.error === result.text
+        : isSame(headless({ ...expected, error: '', ...result }), headless(expected));
     if (!isRight)
       this.#violation(`${learner} told a client another result than that of its request in slot ${slot} of the store`);
     if (slot <= known)
@@ -255,7 +264,7 @@ export class StoreOracle {
     if (!request.serializable && next <= known)
       this.#violation(`R13: a read of the store misses slot ${known}, which a client knew before it began`);
     const expected = refusalOr(() => this.model.range(request, now));
-    if (!isSameRange(response, expected))
+    if (!isSameRange(withRevisionOnly(response), expected))
       this.#violation(
         `${learner} answers a read of the store after ${next} slots with ${shown(response)}, not with ${shown(expected)}`,
       );
@@ -290,7 +299,7 @@ export class StoreOracle {
 }
 
 /** An event as it is stored, in the words of `eventOf`. */
-export function heardOf({ revision, key, version, value, lease }: Event): string {
+function heardOf({ revision, key, version, value, lease }: Event): string {
   return version === 0 ? `${revision} ${text(key)}` : `${revision} ${text(key)}=${text(value)} ${version} ${lease}`;
 }
 
@@ -336,6 +345,20 @@ function refusalOr(range: () => RangeResponse): RangeResponse | Refusal {
     if (error instanceof Refusal) return error;
     throw error;
   }
+}
+
+/** Handlers put their own headers above what the state machine says. */
+function headless(result: Result): Result {
+  const { response } = result;
+  return {
+    ...result,
+    response: response && ({ ...response, value: { ...response.value, header: undefined } } as never),
+  };
+}
+
+function withRevisionOnly(response: RangeResponse | Refusal): RangeResponse | Refusal {
+  if (response instanceof Refusal) return response;
+  return { ...response, header: revisionHeader(Number(response.header?.revision)) };
 }
 
 function isSame(a: Result, b: Result): boolean {

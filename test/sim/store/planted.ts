@@ -4,7 +4,7 @@ import type { PlantedFault } from '../planted.ts';
 export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   {
     name: 'a watch hears of progress ahead of its events (etcd 15220)',
-    find: 'if (watch === undefined || !this.#synced.has(watch)) return undefined;',
+    find: "if (watch?.state !== 'synced') return undefined;",
     replace: 'if (watch === undefined) return undefined;',
   },
   {
@@ -19,8 +19,8 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a watch whose caller is slow loses events (etcd 17529)',
-    find: 'if (watch.isFull) return compared;',
-    replace: 'if (watch.isFull) watch.next = Math.max(next, upTo + 1);\n    if (watch.isFull) return compared;',
+    find: "this.#set(watch, 'full');",
+    replace: "watch.next = history.upTo + 1;\n      this.#set(watch, 'full');",
   },
   {
     name: 'a watch from now on has the last event once more (etcd 17247)',
@@ -29,8 +29,8 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   },
   {
     name: 'a learner that is cut off answers linearizable reads (etcd 20418)',
-    find: 'await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);',
-    replace: 'await this.ready();',
+    find: "if (consistency === 'linearizable') await this.node.barrier(call.timeoutMs);",
+    replace: "if (consistency === 'linearizable') await this.node.ready(call.timeoutMs);",
   },
   {
     name: 'a learner that was paused ends leases: two count the same time (etcd 15247)',

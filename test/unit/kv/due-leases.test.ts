@@ -42,9 +42,7 @@ async function commandsInOneTick(first: bigint, second?: bigint): Promise<number
   const { node } = await log.join(1);
   node.start();
   const value = PutRequest.fromPartial({ key: Uint8Array.of(1) });
-  await Promise.all(
-    Array.from({ length: 5_500 }, (_, i) => node.submit({ request: { $case: 'put', value } }, `${i % 2}`)),
-  );
+  await Promise.all(Array.from({ length: 5_500 }, () => node.submit({ request: { $case: 'put', value } })));
   const compact = (revision: bigint) =>
     node.submit({ request: { $case: 'compaction', value: { revision, physical: false } } });
   await compact(first);

@@ -1,24 +1,20 @@
 /**
  * Goal: a request has no effect once the token that it came with has ended. Method: a store on a log in memory, where one request is held
- * between its check and the log. Also: strangers, large users and long passwords cost little.
+ * between its check and the log. Also: unauthenticated clients and large users cost little.
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { authService } from '../../../services/learner/etcd/auth.ts';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
-import { ServedStore } from '../../../services/learner/etcd/served-store.ts';
-import { makeToken } from '../../../services/learner/etcd/tokens.ts';
 import { Permits, readRights, userOf } from '../../../shared/kv/rights.ts';
 import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { StoreLog } from '../../support/store-log.ts';
+import { servedStore, StoreLog } from '../../support/store-log.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 type Change = NonNullable<Request['request']>;
 
-const SETTINGS = { quotaBytes: 1e9, ttlMin: 1, progressMs: 1_000, answerBytesMax: 1e9 };
 const add = (name: string, hashedPassword: string): Change => ({
   $case: 'userAdd',
   value: { name, hashedPassword, password: '', options: undefined },
@@ -52,14 +48,15 @@ async function overtaken(request: Change, changes: readonly Change[], by = 'toke
     await asRoot(changes);
     return submit(checked);
   };
-  const token = node.view((rows) => makeToken(readRights(rows), 'ann', userOf(rows, 'ann')!));
+  const store = servedStore(node);
+  const token = node.view((rows) => store.ports.secrets.makeToken(readRights(rows), 'ann', userOf(rows, 'ann')!));
   const call = {
     timeoutMs: 1_000,
     source: 'ann',
     caller: { name: 'client ann' },
     metadata: () => (by === 'token' ? token : undefined),
   } as unknown as Call;
-  return new ServedStore(node, { member: 1n, cluster: 1n }, SETTINGS).change(call, request);
+  return store.change(call, request);
 }
 
 test.each<[string, Change[], string]>([
@@ -97,32 +94,20 @@ test('commands of version 2 keep their meaning: learners of that version do not 
 });
 
 test.each([
-  ['authenticate', { name: 'a', password: 'x'.repeat(2_049) }, 'request is too large'],
-  ['userGet', { name: 'x'.repeat(2_049) }, 'request is too large'],
-  ['roleGet', { role: 'x'.repeat(2_049) }, 'request is too large'],
-  // The control.
-  ['authenticate', { name: 'a', password: 'x'.repeat(2_048) }, 'it waits'],
-])('only a call with short texts waits for a quorum (R14): %s %#', async (method, request, outcome) => {
-  const wait = (): Promise<never> => Promise.reject(new Error('it waits'));
-  const { handlers } = authService({ look: wait, lookAsNobody: wait } as never);
-  const handler = handlers[method] as (request: object) => unknown;
-  await expect(Promise.resolve(request).then(handler)).rejects.toThrow(outcome);
-});
-
-test.each([
-  ['a stranger who asks for all leases is refused before they are read (R14)', undefined, 0],
+  ['an unauthenticated client that asks for all leases is refused before they are read (R14)', undefined, 0],
   ['a user has them read (control)', { name: 'client ann' }, 1],
 ])('%s', async (_, caller, reads) => {
   const { node } = await new StoreLog(new ManualClock()).join(1);
   stop = node.stop.bind(node);
   for (const request of BEGINNING) await node.submit({ request });
-  const store = new ServedStore(node, { member: 1n, cluster: 1n }, SETTINGS);
-  const answerable = jest.spyOn(store, 'answerable');
+  const store = servedStore(node);
+  const seen = jest.spyOn(Permits.prototype, 'seeLeases');
   const { leaseLeases } = leaseService(store).handlers as { leaseLeases: (...given: unknown[]) => Promise<unknown> };
   const [{ status }] = await Promise.allSettled([
     leaseLeases({}, { timeoutMs: 1_000, source: 'a', caller, metadata: () => undefined }),
   ]);
-  expect([status, answerable.mock.calls.length]).toEqual([reads === 0 ? 'rejected' : 'fulfilled', reads]);
+  expect([status, seen.mock.calls.length]).toEqual([reads === 0 ? 'rejected' : 'fulfilled', reads]);
+  seen.mockRestore();
 });
 
 test.each([

@@ -13,6 +13,7 @@ import { Permits, readRights } from '../../../shared/kv/rights.ts';
 import { KIND, PRESENT, rowKeys, writeKey, writeLease } from '../../../shared/kv/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { stepping } from '../../support/stepping.ts';
 import { Prng } from '../../support/prng.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
 
@@ -39,7 +40,7 @@ class Watched {
 
   constructor(markAbove: number) {
     this.store = new TestStore({ markAbove });
-    this.#watches = new Watches({ soon: (turn) => this.#turns.push(turn), view: (read) => read(this.store.rows) });
+    this.#watches = new Watches({ name: '', scheduler: stepping(this.#turns), view: (read) => read(this.store.rows) });
     this.heard = this.watch(ALL, 0);
   }
 

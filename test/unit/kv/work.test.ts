@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import type { WritableRows } from '../../../shared/machine/state-machine.ts';
-import { Proposals } from '../../../services/learner/etcd/proposals.ts';
+import { Batcher } from '../../../services/learner/etcd/batcher.ts';
 import { Timekeeper } from '../../../services/learner/etcd/timekeeper.ts';
 import type { Refusal } from '../../../shared/kv/errors.ts';
 import { store as machine, STORE_VERSION } from '../../../shared/kv/machine.ts';
@@ -38,11 +38,11 @@ class Learner {
   work = 0;
   readonly #due: (() => void)[] = [];
   readonly #log: (() => void)[] = [];
-  readonly #proposals: Proposals;
+  readonly #batcher: Batcher;
 
   constructor(store: TestStore, version = STORE_VERSION) {
     const rows = this.#counting(store.rows);
-    this.#proposals = new Proposals({
+    this.#batcher = new Batcher({
       clock: this.clock,
       soon: (callback) => this.#due.push(callback),
       execute: (command) =>
@@ -60,7 +60,7 @@ class Learner {
 
   /** Resolves with the reason of the refusal, empty if there is none. */
   submit(request: Request, caller: string): Promise<string> {
-    return this.#proposals.submit(request, caller).then(
+    return this.#batcher.submit(request, { source: caller, isCancelled: false }).then(
       () => '',
       (error: unknown) => (error as Refusal).text,
     );
@@ -214,25 +214,22 @@ describe('requests that were put off', () => {
     expect(errors).toEqual(['request is too large', '']);
   });
 
-  test('have one command ahead of a put, and take turns with those of other callers', async () => {
+  test('have one command ahead of a put', async () => {
     const learner = new Learner(withBig());
     const large = txn({ compare: times(40, () => unequal) });
     void times(100, () => learner.submit(large, 'greedy'));
     for (let step = 0; step < 6; step++) await learner.step();
     expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(50_000);
-    expect(await learner.workUntil(learner.submit(large, 'other'))).toBeLessThan(250_000);
   });
 
-  test('are refused without an effect once their callers may have left', async () => {
+  test('are all done, however long that takes', async () => {
     const store = withBig();
     const learner = new Learner(store);
-    const many = Promise.all(times(1_000, () => learner.submit(compares, 'greedy')));
+    const many = Promise.all(times(100, () => learner.submit(compares, 'greedy')));
     for (let step = 0; step < 10; step++) await learner.step();
-    learner.clock.advance(5_001);
-    expect(await learner.workUntil(many)).toBeLessThan(50_000);
-    const errors = await many;
-    expect(new Set(errors)).toEqual(new Set(['', 'too many requests']));
-    expect(errors.filter((error) => error === '')).toHaveLength(Number(store.range('done').kvs[0]?.version));
+    learner.clock.advance(60_000);
+    await learner.workUntil(many);
+    expect([new Set(await many), store.range('done').kvs[0]?.version]).toEqual([new Set(['']), 100n]);
   });
 });
 
@@ -276,20 +273,6 @@ test('a deletion does not go through all of a huge range, except in older comman
     ['request is too large', true],
     ['request is too large', false],
   ]);
-});
-
-test('the time that the first command of a request takes does not count as waiting for its turn', async () => {
-  const errorAfter = async (steps: number): Promise<string> => {
-    const learner = new Learner(withBig());
-    const answer = learner.submit(compares, 'a');
-    for (let step = 0; step < steps; step++) await learner.step();
-    learner.clock.advance(7_000);
-    await learner.workUntil(answer);
-    return answer;
-  };
-  expect(await errorAfter(0)).toBe('');
-  // The control: the same time after it was put off.
-  expect(await errorAfter(1)).toBe('too many requests');
 });
 
 describe('the renewal of a lease by a user', () => {

@@ -3,8 +3,6 @@
  * acceptors by hand.
  */
 import { describe, expect, jest, test } from '@jest/globals';
-import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
-import { listedStores } from '../../../services/learner/etcd/listed.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
@@ -103,83 +101,4 @@ test('it is over when no quorum is left without an acceptor that dropped it, and
   });
   late.at(-1)?.();
   await tooLate;
-});
-
-describe('a deleted store whose log has not ended yet', () => {
-  function writerAt(node: object): (store: number) => Promise<unknown> {
-    const { propose } = unlessDeleted(node as LearnerNode, () =>
-      Promise.resolve({ slot: 7, result: new Uint8Array(0) }),
-    );
-    return (store) => propose(storeLog(store), new Uint8Array(0), 1_000);
-  }
-
-  test('a learner that is behind acknowledges nothing for a store that another one has replaced', async () => {
-    let chosen = { next: 1, stores: [{ number: 2 }] };
-    let applied = chosen;
-    const write = writerAt({
-      barrier: { linearizable: () => new Promise(setImmediate).then(() => (applied = chosen)) },
-      store: { progress: () => applied, ask: () => encodeJson(applied) },
-    });
-    expect(await write(2)).toEqual({ slot: 7 });
-    chosen = { next: 3, stores: [{ number: 3 }] };
-    await expect(write(2)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-    expect(await write(3)).toEqual({ slot: 7 });
-  });
-
-  test('nor does it answer a linearizable read from that store', async () => {
-    let chosen = { next: 1, stores: [{ number: 2 }] };
-    let applied = chosen;
-    const linearizable = async (log: string): Promise<number> => {
-      await new Promise(setImmediate);
-      if (log === STORES_LOG) applied = chosen;
-      return 7;
-    };
-    const node = { barrier: { linearizable }, store: { progress: () => applied, ask: () => encodeJson(applied) } };
-    const { barrier } = unlessDeleted(node as unknown as LearnerNode, () =>
-      Promise.resolve({ slot: 0, result: new Uint8Array(0) }),
-    );
-    const read = (store: number): Promise<number> => barrier.linearizable(storeLog(store), Infinity, 1_000);
-    expect(await read(2)).toBe(7);
-    chosen = { next: 3, stores: [{ number: 3 }] };
-    await expect(read(2)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
-    expect(await read(3)).toBe(7);
-  });
-
-  test('all stores of a learner read the list once for each change (R14)', () => {
-    let next = 1;
-    const ask = jest.fn(() => encodeJson({ stores: [{ number: next }] }));
-    const store = { progress: () => ({ next }), ask };
-    for (next of [1, 1, 1, 2, 2]) expect([...listedStores(store as never).keys()]).toEqual([storeLog(next)]);
-    expect(ask).toHaveBeenCalledTimes(2);
-  });
-
-  test('a learner that cannot find out which stores there are acknowledges nothing', async () => {
-    const write = writerAt({
-      barrier: { linearizable: () => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'behind')) },
-      store: { progress: () => ({ next: 1 }), ask: () => encodeJson({ stores: [{ number: 2 }] }) },
-      stopped: { of: () => undefined },
-    });
-    await expect(write(2)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
-  });
-
-  test('a command that fails at once leaves no read behind, whose failure would end the learner', async () => {
-    const linearizable = jest.fn(() => new Promise(() => undefined));
-    const { propose } = unlessDeleted({ barrier: { linearizable } } as unknown as LearnerNode, () => {
-      throw new SynodError('UNAVAILABLE', 'no proposer is known');
-    });
-    await expect(propose(storeLog(2), new Uint8Array(0), 1_000)).rejects.toThrow('no proposer is known');
-    expect(linearizable).not.toHaveBeenCalled();
-  });
-
-  test('stores go on while the log that lists them is stopped', async () => {
-    const stopped = (): never => {
-      throw new SynodError('UNAVAILABLE', 'stopped');
-    };
-    const write = writerAt({
-      barrier: { linearizable: () => Promise.resolve().then(stopped) },
-      store: { progress: () => ({ next: 1 }), ask: stopped },
-      stopped: { of: () => ({}) },
-    });
-    expect(await write(2)).toEqual({ slot: 7 });
-  });
 });

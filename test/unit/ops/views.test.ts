@@ -7,13 +7,12 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { followLeases } from '../../../services/console/server/store/leases.ts';
 import { electionService } from '../../../services/learner/etcd/election.ts';
+import { nodeCryptography } from '../../../services/learner/etcd/grpc/cryptography.ts';
 import { lockService } from '../../../services/learner/etcd/lock.ts';
-import { streamRange } from '../../../services/learner/etcd/range-stream.ts';
 import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../../services/learner/grpc/subscriptions.ts';
 import { Batch } from '../../../shared/base/batch.ts';
-import { Shares } from '../../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
@@ -77,17 +76,6 @@ class Stream extends MemoryStream<unknown, unknown> {
   }
 }
 
-test('a streamed range does not keep the keys of a part that waits for its reader', async () => {
-  const stream = new Stream();
-  const read = (): Promise<unknown> =>
-    Promise.resolve({ kvs: [{ key: inLarge(utf8('a')), value: utf8('') }], more: true });
-  const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z') });
-  const ended = streamRange({ read } as never, request, stream as never, stream);
-  expect([await stillKept(), stream.written]).toEqual([0, 1]);
-  stream.cancel();
-  await ended;
-});
-
 test('the console keeps no keys of a lease while it waits for other leases', async () => {
   let answer: (lease: object) => void;
   const client = {
@@ -129,9 +117,8 @@ test('a snapshot reads only a few thousand keys at a time, however short they ar
   for (let i = 0; i < 4_200; i++) store.put(String(i), '');
   let reads = 0;
   const served = {
-    look: () => undefined,
     header: () => undefined,
-    snapshots: new Shares(1),
+    ports: { secrets: { cryptography: nodeCryptography } },
     node: { now: 0 },
     read: (_call: unknown, _serializable: boolean, work: (...values: unknown[]) => Steps<unknown>) => {
       reads++;
@@ -139,7 +126,7 @@ test('a snapshot reads only a few thousand keys at a time, however short they ar
     },
   };
   const stream = new MemoryStream();
-  await sendSnapshot(served as never, stream as never, stream);
+  await sendSnapshot(served as never, stream as never);
   // The beginning, and two parts.
   expect(reads).toBe(3);
 });
@@ -160,7 +147,7 @@ test('a count at an earlier revision keeps only the keys of the later events, an
   };
   let held = 0;
   const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), revision: 1n, countOnly: true });
-  const steps = range(rows, store.head, request, { ...rows, hold: () => held++ });
+  const steps = range({ ...rows, hold: () => held++ }, store.head, request);
   while (gets === 0) expect(steps.next().done).toBe(false);
   expect([await stillKept(), held, atOnce(steps).count]).toEqual([0, 60, 0n]);
 });

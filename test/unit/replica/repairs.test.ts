@@ -25,7 +25,7 @@ import { Saver } from '../../../shared/replica/saver.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { store as storeMachine, STORE_VERSION } from '../../../shared/kv/machine.ts';
 import { readHead } from '../../../shared/kv/head.ts';
-import { txn } from '../../../shared/kv/txn.ts';
+import { readOnlyTxn } from '../../../shared/kv/txn.ts';
 import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { Prng } from '../../support/prng.ts';
@@ -547,7 +547,12 @@ test.each([
   pausesOf(['deleteRange', range]);
   if (isSaved) await store.save();
   const request = TxnRequest.fromPartial({ compare: new Array<object>(20).fill(range) });
-  const read = (rows: ReadableRows): number => [...txn(rows, readHead(rows), request, undefined)].length;
+  const read = (rows: ReadableRows): number =>
+    [
+      ...readOnlyTxn(rows, readHead(rows), request, () => {
+        throw new Error('it has no range');
+      }),
+    ].length;
   expect([pausesOf(['txn', request]), store.view('s', read), read(store.snapshotOf('s').rows)]).toEqual([
     pauses,
     pauses,

@@ -2,19 +2,19 @@
  * HTTP/1 at the port of a store: every method of etcd's services as JSON, and a few pages. A call passes through the same handlers as one by
  * gRPC, so it has the same rights and limits.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { marksIn } from '../../../shared/base/json-marks.ts';
-import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
-import { peerOf } from '../../../shared/rpc/server/peer.ts';
-import { sourceOf } from '../../../shared/rpc/guard.ts';
-import type { Caller } from '../../../shared/wire/codec/header.ts';
-import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { CallHead } from '../../../shared/rpc/guard.ts';
-import { codeNumber } from '../../../shared/wire/status.ts';
-import { Refusal } from '../../../shared/kv/errors.ts';
-import type { Route } from '../../../shared/rpc/server/call.ts';
-import { HttpServer } from '../../../shared/rpc/http.ts';
-import type { Exchange, HttpHandler, HttpOptions, Page } from '../../../shared/rpc/http.ts';
+import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
+import { marksIn } from '../../../../shared/base/json-marks.ts';
+import type { Scheduler, Steps } from '../../../../shared/base/scheduler.ts';
+import { peerOf } from '../../../../shared/rpc/server/peer.ts';
+import { sourceOf } from '../../../../shared/rpc/guard.ts';
+import type { Caller } from '../../../../shared/wire/codec/header.ts';
+import { MaintenanceService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { CallHead } from '../../../../shared/rpc/guard.ts';
+import { codeNumber } from '../../../../shared/wire/status.ts';
+import { Refusal } from '../../../../shared/kv/errors.ts';
+import type { Route } from '../../../../shared/rpc/server/call.ts';
+import { HttpServer } from '../../../../shared/rpc/http.ts';
+import type { Exchange, HttpHandler, HttpOptions, Page } from '../../../../shared/rpc/http.ts';
 import { HttpCall, refusal } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';

@@ -2,36 +2,35 @@
  * The stores that this learner serves: the one that every cluster has, and those that people created (`shared/machine/stores.ts`), each at a
  * port of its own.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { retention } from '../../../shared/machine/retention.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
-import { hostPortText } from '../../../shared/process/config/values.ts';
-import type { HostPort } from '../../../shared/process/config/values.ts';
-import { storeLog, storeNumber } from '../../../shared/kv/log.ts';
-import { membersOf } from '../../../shared/kv/members.ts';
-import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { LearnerConfig } from '../config.ts';
-import type { Gauges } from '../metrics.ts';
-import { sparing } from '../grpc/sparing.ts';
+import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
+import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../../../shared/machine/machines.ts';
+import { retention } from '../../../../shared/machine/retention.ts';
+import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
+import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
+import { hostPortText } from '../../../../shared/process/config/values.ts';
+import type { HostPort } from '../../../../shared/process/config/values.ts';
+import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
+import { membersOf } from '../../../../shared/kv/members.ts';
+import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { LearnerConfig } from '../../config.ts';
+import type { Gauges } from '../../metrics.ts';
+import { sparing } from '../../grpc/sparing.ts';
 import { presentClaims } from './claims.ts';
 import type { Claim } from './claims.ts';
-import { unlessDeleted } from './deleted.ts';
-import { nameOf } from './own-member.ts';
+import { nodeCryptography } from './cryptography.ts';
+import { SNAPSHOTS_MAX } from '../reads.ts';
+import { Secrets } from '../secrets.ts';
+import { Semaphore } from '../semaphore.ts';
+import { nameOf } from '../own-member.ts';
 import { StoreServer } from './server.ts';
-import type { StorePorts } from './server.ts';
+import type { SharedPorts, StorePorts } from './server.ts';
 
-const LOOK_MS = 1_000;
-const END_MS = 5_000;
 const PORT_MAX = 65_535;
 
 export class Stores {
   readonly #config: LearnerConfig;
-  readonly #ports: StorePorts;
-  /** For stores that can be deleted. */
-  readonly #createdPorts: StorePorts;
+  readonly #ports: SharedPorts;
   readonly #default: StoreServer;
   /** By log. */
   readonly #servers = new Map<string, StoreServer>();
@@ -52,9 +51,16 @@ export class Stores {
 
   constructor(config: LearnerConfig, ports: StorePorts) {
     this.#config = config;
-    this.#ports = ports;
-    this.#createdPorts = { ...ports, ...unlessDeleted(ports.node, ports.propose) };
-    this.#default = new StoreServer(config, ports, DEFAULT_STORE);
+    const { state } = ports.host.memory;
+    this.#ports = {
+      ...ports,
+      snapshots: new Semaphore(SNAPSHOTS_MAX),
+      secrets: new Secrets(nodeCryptography),
+      watchMemory: state.share('watches', state.max / 2),
+      unixMs: Date.now,
+      renewing: ports.virtualTime?.renewing,
+    };
+    this.#default = new StoreServer(config, this.#ports, DEFAULT_STORE);
     this.#servers.set(this.#default.node.log, this.#default);
     ports.node.onCommand = (log) => this.#servers.get(log)?.node.applied();
   }
@@ -108,7 +114,7 @@ export class Stores {
       node.machine,
       host.clock,
     );
-    host.every(LOOK_MS, () => {
+    host.every(host.timing.tickMs, () => {
       // A log that no learner has shows only after the acceptors have named it. Its store may be deleted.
       if (lacking().some((log) => !this.#servers.has(log))) this.#seen = -1;
       void this.#update(listen);
@@ -118,7 +124,8 @@ export class Stores {
 
   /** Resolves once this learner has every store that a quorum knows of. Rejects if it reaches none. */
   async catchUp(): Promise<void> {
-    await this.#ports.node.barrier.linearizable(STORES_LOG, Infinity, END_MS);
+    const { node, host } = this.#ports;
+    await node.logs.of(STORES_LOG).barrier(host.timing.callMs);
   }
 
   /** Ages the leases of all stores by `ms` milliseconds of virtual time. */
@@ -140,7 +147,7 @@ export class Stores {
     this.#isUpdating = true;
     try {
       // While the log that says which stores there are is stopped here, the known ones go on: after a start, only the default one.
-      // Its sound rows are not used, because the port of one may belong to another store by now.
+      // Its healthy rows are not used, because the port of one may belong to another store by now.
       const isKnown = stopped.of(STORES_LOG) === undefined;
       const list: Omit<StoresList, 'changes'> = isKnown
         ? (decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList)
@@ -172,7 +179,7 @@ export class Stores {
   }
 
   #add(entry: StoreEntry): StoreServer {
-    const server = new StoreServer(this.#config, this.#createdPorts, entry);
+    const server = new StoreServer(this.#config, this.#ports, entry);
     this.#servers.set(server.node.log, server);
     server.start();
     return server;
@@ -235,9 +242,9 @@ export class Stores {
 
   /** The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store here. */
   #requireUnclaimed(url: string, { number }: StoreEntry, all: ReadonlyMap<string, StoreEntry>): void {
-    const { clock } = this.#ports.host;
+    const { clock, timing } = this.#ports.host;
     // The time is taken afterwards: if reading takes long, the next store must not read again.
-    if (this.#claims === undefined || clock.now() - this.#claims.at >= LOOK_MS)
+    if (this.#claims === undefined || clock.now() - this.#claims.at >= timing.tickMs)
       this.#claims = { all: presentClaims(this.#readClaims(all)), at: clock.now() };
     const other = this.#claims.all.find(({ entry, urls }) => entry.number !== number && urls.includes(url));
     if (other !== undefined)
@@ -271,13 +278,13 @@ export class Stores {
 
   /** Nobody waits for this: the log of limits may take no command for long, and stores must open and close meanwhile. */
   async #end(logs: readonly string[]): Promise<void> {
-    const { propose, versionOf } = this.#ports;
+    const { node, host, versionOf } = this.#ports;
     this.#isEnding = true;
     for (const log of logs)
       try {
         if (this.#isStopped) break;
         const command = retention.check(encodeJson({ end: log }), versionOf('retention'));
-        await propose(RETENTION_LOG, command, END_MS);
+        await node.logs.of(RETENTION_LOG).execute(command, { timeoutMs: host.timing.callMs });
       } catch (error) {
         const level = this.#unended.has(log) ? 'debug' : 'warn';
         this.#unended.add(log);

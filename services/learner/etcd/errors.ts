@@ -1,5 +1,5 @@
 /** Errors as etcd's clients know them: by exact texts. What ours said goes along in a trailer, for people. */
-import type { SynodError } from '../../../shared/base/errors.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { codeNumber, statusOf } from '../../../shared/wire/status.ts';
 import type { Status } from '../../../shared/wire/status.ts';
@@ -41,4 +41,21 @@ function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefine
     default:
       return undefined;
   }
+}
+
+export function cancelled(): SynodError {
+  return new SynodError('CANCELLED', 'the client has left');
+}
+
+export function logStopped(): SynodError {
+  return new SynodError('UNAVAILABLE', 'the log of the store is stopped at this learner');
+}
+
+export function unsupported(what: string): SynodError {
+  return new SynodError('UNIMPLEMENTED', what);
+}
+
+/** An error of a call that has changed something already: whatever became of the rest, the call had an effect (R15). */
+export function afterChange(error: unknown): unknown {
+  return error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
 }

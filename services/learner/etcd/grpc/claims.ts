@@ -1,7 +1,7 @@
 /** Where other learners serve stores, by their own word in the member lists. */
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../shared/machine/stores.ts';
-import { urlAbove } from '../../../shared/process/config/values.ts';
+import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
+import type { StoreEntry } from '../../../../shared/machine/stores.ts';
+import { urlAbove } from '../../../../shared/process/config/values.ts';
 
 export interface Claim {
   readonly entry: StoreEntry;

@@ -1,12 +1,12 @@
 /** A call that came as JSON by HTTP/1, as the handlers of gRPC see it. */
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { Exchange, Page } from '../../../shared/rpc/http.ts';
-import type { Route, ServedCall } from '../../../shared/rpc/server/call.ts';
-import { peerOf } from '../../../shared/rpc/server/peer.ts';
-import { Field, RequestHeaders } from '../../../shared/rpc/server/headers.ts';
-import { SERVER_LIMITS } from '../../../shared/rpc/server/limits.ts';
-import type { CallStatus } from '../../../shared/rpc/server/response-headers.ts';
-import { codeNumber } from '../../../shared/wire/status.ts';
+import { messageOf } from '../../../../shared/base/errors.ts';
+import type { Exchange, Page } from '../../../../shared/rpc/http.ts';
+import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
+import { peerOf } from '../../../../shared/rpc/server/peer.ts';
+import { Field, RequestHeaders } from '../../../../shared/rpc/server/headers.ts';
+import { SERVER_LIMITS } from '../../../../shared/rpc/server/limits.ts';
+import type { CallStatus } from '../../../../shared/rpc/server/response-headers.ts';
+import { codeNumber } from '../../../../shared/wire/status.ts';
 import type { JsonMethod } from './json-methods.ts';
 
 /** The statuses of HTTP for those of gRPC, as etcd's gateway has them; all others are 500. */

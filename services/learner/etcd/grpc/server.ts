@@ -1,38 +1,33 @@
 /** Serves one store to etcd's clients, at an address of its own. */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../shared/machine/stores.ts';
-import type { LearnerNode } from '../node.ts';
-import { Compactor } from './compactor.ts';
-import type { Seen } from './compactor.ts';
-import { StoreNode } from './node.ts';
-import type { StoreNodePorts } from './node.ts';
-import { heapLimit } from '../../../shared/process/heap.ts';
-import { urlAbove } from '../../../shared/process/config/values.ts';
-import type { HostPort } from '../../../shared/process/config/values.ts';
-import type { RunningServer } from '../../../shared/rpc/serve.ts';
-import type { Host } from '../../../shared/host/host.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
-import { STORE_MACHINE } from '../../../shared/kv/machine.ts';
-import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
-import type { LearnerConfig } from '../config.ts';
+import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
+import { STORES_LOG } from '../../../../shared/machine/machines.ts';
+import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
+import type { StoreEntry } from '../../../../shared/machine/stores.ts';
+import type { LearnerNode } from '../../node.ts';
+import { Compactor } from '../compactor.ts';
+import type { Seen } from '../compactor.ts';
+import { StoreNode } from '../node.ts';
+import { urlAbove } from '../../../../shared/process/config/values.ts';
+import type { HostPort } from '../../../../shared/process/config/values.ts';
+import type { RunningServer } from '../../../../shared/rpc/serve.ts';
+import type { Host } from '../../../../shared/host/host.ts';
+import { storeLog } from '../../../../shared/kv/log.ts';
+import { STORE_MACHINE } from '../../../../shared/kv/machine.ts';
+import { STORE_RIGHTS } from '../../../../shared/wire/store-rights.ts';
+import type { LearnerConfig } from '../../config.ts';
 import { gateway } from './gateway.ts';
-import { listedStores } from './listed.ts';
-import { OwnMember } from './own-member.ts';
+import { listedStores, unlessDeleted } from '../store-list.ts';
+import { OwnMember } from '../own-member.ts';
 import { pagesOf } from './pages.ts';
-import { numberOf, ServedStore, watchPlaces } from './served-store.ts';
-import type { Renewing, StoreSettings } from './served-store.ts';
-import type { Result } from '../replicated-log.ts';
+import { numberOf } from './cryptography.ts';
+import type { Semaphore } from '../semaphore.ts';
+import { ServedStore } from '../served-store.ts';
+import type { Renewing, ServedPorts, StoreSettings } from '../served-store.ts';
 import { storeServing } from './services.ts';
 
 export interface StorePorts {
   readonly host: Host;
   readonly node: LearnerNode;
-  /** Proposes as this learner. */
-  readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<Result>;
-  /** What reads wait at. Default: that of the node. */
-  readonly barrier?: StoreNodePorts['learner']['barrier'];
   /** Bytes of the learner's store on disk. */
   readonly storeBytes: () => number;
   /** The version of commands that a state machine understands at all learners. */
@@ -50,13 +45,12 @@ export interface VirtualTime {
   readonly renewing: Renewing;
 }
 
-/** The values of one answer may take this part of the memory that Node may use: it is copied several times before it is sent. */
-const MEMORY_PART = 8;
-/** The watches of all stores share a quarter of the heap. */
-const watches = watchPlaces(heapLimit() / 4);
-/** How long calls may take to end when a store is deleted. Milliseconds. */
-const END_MS = 1_000;
-const LIMITS_MS = 5_000;
+/** What all stores of a learner share. */
+export interface SharedPorts extends StorePorts, ServedPorts {
+  /** See `ReadPorts`. */
+  readonly snapshots: Semaphore;
+}
+
 const NO_SPACE = {
   quota: 'a store has reached its quota, so the alarm NOSPACE is raised. Delete keys and compact, then switch it off',
   disk: "this learner's disk is nearly full, so the alarm NOSPACE is raised. Make room, then switch it off",
@@ -64,7 +58,7 @@ const NO_SPACE = {
 
 export class StoreServer {
   readonly #config: LearnerConfig;
-  readonly #ports: StorePorts;
+  readonly #ports: SharedPorts;
   readonly #store: ServedStore;
   readonly #own: OwnMember;
   #entry: StoreEntry;
@@ -74,19 +68,23 @@ export class StoreServer {
   readonly #seen: Seen[] = [];
   #stopCompacting = (): void => undefined;
 
-  constructor(config: LearnerConfig, ports: StorePorts, entry: StoreEntry) {
-    const { host, node, propose, others, barrier = node.barrier } = ports;
-    const { store, stopped, waiting } = node;
+  constructor(config: LearnerConfig, ports: SharedPorts, entry: StoreEntry) {
+    const { host, node, others, snapshots } = ports;
+    const log = storeLog(entry.number);
     this.#config = config;
     this.#ports = ports;
     this.#entry = entry;
-    const storeNode = new StoreNode(storeLog(entry.number), config.id, {
-      learner: { store, barrier, stopped, waiting },
+    const storeNode = new StoreNode(log, config.id, {
+      learner: node,
+      replicated: entry.number === DEFAULT_STORE.number ? node.logs.of(log) : unlessDeleted(node, log),
       clock: host.clock,
+      timing: host.timing,
+      scheduler: host.scheduler,
+      answers: host.memory.answers,
+      snapshots,
       soon: (callback) => {
         setImmediate(callback);
       },
-      propose,
       others,
       hasVirtualTime: ports.virtualTime !== undefined,
       version: () => ports.versionOf(STORE_MACHINE),
@@ -96,7 +94,7 @@ export class StoreServer {
       storeNode,
       { member: usualId(config.id), cluster: numberOf(`${config.cluster} ${storeNode.log}`) },
       this.#settings(),
-      ports.virtualTime?.renewing,
+      ports,
     );
     this.#own = new OwnMember(this.#store, config.id, usualId, host.log);
   }
@@ -169,7 +167,8 @@ export class StoreServer {
 
   /** Ends the store at this learner while the learner goes on. */
   async end(): Promise<void> {
-    if (this.#server !== undefined) await this.#ports.host.endClients(this.#server, END_MS);
+    const { host } = this.#ports;
+    if (this.#server !== undefined) await host.endClients(this.#server, host.timing.tickMs);
     this.stop();
   }
 
@@ -234,9 +233,9 @@ export class StoreServer {
 
   /** This store in the list that a quorum has; undefined if it was deleted. */
   async #entryNow(): Promise<StoreEntry | undefined> {
-    const { barrier, store } = this.#ports.node;
-    await barrier.linearizable(STORES_LOG, Infinity, LIMITS_MS);
-    return listedStores(store).get(this.node.log);
+    const { node, host } = this.#ports;
+    await node.logs.of(STORES_LOG).barrier(host.timing.callMs);
+    return listedStores(node.store).get(this.node.log);
   }
 
   async #quotaNow(): Promise<number> {
@@ -263,9 +262,6 @@ export class StoreServer {
       },
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
-      readMsMax: this.#config['store.read.time'],
-      answerBytesMax: heapLimit() / MEMORY_PART,
-      watches,
     };
   }
 }

@@ -1,0 +1,206 @@
+/**
+ * Gathers the requests of clients into commands. A few commands are on their way at a time, and what comes meanwhile goes into the next
+ * one: so commands grow with the load, without a timer. If the outcome of a command is unknown, so is that of its requests (R12).
+ *
+ * Nobody knows beforehand what a request costs, so each command has a budget of work, and puts off the requests that need more
+ * (`shared/kv/work.ts`). They have changed nothing, and go into commands for costly requests, one at a time.
+ */
+import type { Clock } from '../../../shared/base/clock.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
+import { Refusal, refusalOf } from '../../../shared/kv/errors.ts';
+import type { Advance } from '../../../shared/kv/leases.ts';
+import { opsIn } from '../../../shared/kv/work.ts';
+import { ByteWriter, varintSize } from '../../../shared/machine/bytes.ts';
+import type { Call } from '../../../shared/wire/calls.ts';
+import { encoded } from '../../../shared/wire/encoded.ts';
+import { Command, Outcome, Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { Budget, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { cancelled } from './errors.ts';
+import type { Timekeeper } from './timekeeper.ts';
+
+export interface BatcherPorts {
+  readonly clock: Clock;
+  /** Runs the callback once, after what is being handled. */
+  readonly soon: (callback: () => void) => void;
+  /** See `ReplicatedLog`. */
+  readonly execute: (command: Uint8Array) => Promise<Uint8Array>;
+  readonly time: Timekeeper;
+  /** The version of commands that all learners understand. */
+  readonly version: () => number;
+  /** The greatest round of a ballot that is known of the log. */
+  readonly round: () => number;
+  /** See `Command`. */
+  readonly markAbove?: number | undefined;
+}
+
+export type Sender = Pick<Call, 'source' | 'isCancelled'>;
+
+const THIS_LEARNER: Sender = { source: '', isCancelled: false };
+const IN_FLIGHT_MAX = 8;
+/** Work that an ordinary command has to spare for all its clients, and that of a command of costly requests. */
+const SPARE = 10_000;
+const COSTLY_SPARE = 40_000;
+/**
+ * Of one request. As in etcd, but for what its command holds beside it: numbers that grow, and the name of a user. So whoever restores a
+ * backup can put again what somebody else once put.
+ */
+const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
+/** Each operation adds to the work of its command, so it takes the room of at least so many bytes there. */
+const OP_BYTES = 1024;
+/** The field `requests` of a command, with its length before the bytes. */
+const REQUESTS_TAG = 0x2a;
+
+interface Pending {
+  readonly sender: Sender;
+  readonly bytes: Uint8Array;
+  /** The room that it takes in a command. */
+  readonly weight: number;
+  readonly resolve: (result: Result) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Requests that share commands, in the order in which they came. */
+class Queue {
+  pending: Pending[] = [];
+  inFlight = 0;
+  /** Takes what the commands of this queue put off. A queue of costly requests takes them back itself. */
+  readonly costly: Queue;
+
+  constructor(costly?: Queue) {
+    this.costly = costly ?? this;
+  }
+
+  get isCostly(): boolean {
+    return this.costly === this;
+  }
+
+  get maySend(): boolean {
+    return this.pending.length > 0 && this.inFlight < (this.isCostly ? 1 : IN_FLIGHT_MAX);
+  }
+
+  /** As many as fit into one command; the first always does. Those whose clients have left are dropped. */
+  take(): Pending[] {
+    const batch: Pending[] = [];
+    let [taken, weight] = [0, 0];
+    for (const each of this.pending) {
+      if (batch.length > 0 && weight + each.weight > LIMITS.batchBytesMax) break;
+      taken++;
+      if (each.sender.isCancelled) each.reject(cancelled());
+      else {
+        batch.push(each);
+        weight += each.weight;
+      }
+    }
+    this.pending.splice(0, taken);
+    return batch;
+  }
+}
+
+export class Batcher {
+  readonly #ports: BatcherPorts;
+  /** Apart from the others, or leases could end while their renewals wait behind bulk writes. */
+  readonly #renewals = new Queue(new Queue());
+  readonly #others = new Queue(new Queue());
+  readonly #queues = [this.#renewals, this.#renewals.costly, this.#others, this.#others.costly];
+  #willFlush = false;
+
+  constructor(ports: BatcherPorts) {
+    this.#ports = ports;
+  }
+
+  /** Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
+  submit({ user = '', authRevision = 0n, login, request }: Partial<Request>, sender = THIS_LEARNER): Promise<Result> {
+    const whole = { user, authRevision, login, request } satisfies Record<keyof Request, unknown>;
+    const bytes = encoded(Request, whole);
+    if (bytes.length > REQUEST_BYTES_MAX && isTooLarge(whole))
+      return Promise.reject(new Refusal('request is too large'));
+    const weight = Math.max(bytes.length, Math.max(1, opsIn(whole)) * OP_BYTES);
+    const queue = request?.$case === 'leaseKeepAlive' ? this.#renewals : this.#others;
+    return new Promise((resolve, reject) => {
+      queue.pending.push({ sender, bytes, weight, resolve, reject });
+      this.#flushSoon();
+    });
+  }
+
+  /** Moves the clock of the store, without a request. `advance`: default, the time that this learner has measured. */
+  async tick(advance?: Advance): Promise<void> {
+    await this.#execute([], undefined, advance);
+  }
+
+  #flushSoon(): void {
+    if (this.#willFlush) return;
+    this.#willFlush = true;
+    this.#ports.soon(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    this.#willFlush = false;
+    for (const queue of this.#queues)
+      while (queue.maySend) {
+        const batch = queue.take();
+        if (batch.length > 0) void this.#send(queue, batch);
+      }
+  };
+
+  async #send(queue: Queue, batch: readonly Pending[]): Promise<void> {
+    const { isCostly, costly } = queue;
+    queue.inFlight++;
+    try {
+      const results = await this.#execute(batch, budgetOf(batch, isCostly));
+      const putOff: Pending[] = [];
+      for (const [at, each] of batch.entries()) {
+        const result = results[at] as Result;
+        if (result.error === '') each.resolve(result);
+        // The first request of a costly command has no budget, so each such command makes progress, and its refusal is final.
+        else if (result.error === 'too many requests' && (!isCostly || at > 0)) putOff.push(each);
+        else each.reject(refusalOf(result.error));
+      }
+      if (isCostly) costly.pending.unshift(...putOff);
+      else costly.pending.push(...putOff);
+    } catch (error) {
+      for (const { reject } of batch) reject(error);
+    }
+    queue.inFlight--;
+    if (queue.maySend || costly.maySend) this.#flushSoon();
+  }
+
+  async #execute(batch: readonly Pending[], budget: Budget | undefined, given?: Advance): Promise<readonly Result[]> {
+    const { clock, execute, time, round, version, markAbove } = this.#ports;
+    const { clock: from, elapsedMs, until } = { ...time.advance(clock.now()), ...given };
+    const head = encoded(Command, {
+      version: version(),
+      clock: BigInt(from),
+      elapsedMs: BigInt(elapsedMs),
+      round: BigInt(round()),
+      requests: [],
+      budget,
+      markAbove,
+    });
+    const { results, clock: now } = Outcome.decode(await execute(join(head, batch)));
+    if (now > 0n) time.moved(Number(now), until);
+    return results;
+  }
+}
+
+/** The step of an install has a limit of its own, with room for the revisions of the largest key. */
+function isTooLarge(request: Request): boolean {
+  if (request.request?.$case === 'install') return false;
+  return encoded(Request, { ...request, user: '', authRevision: 0n }).length > REQUEST_BYTES_MAX;
+}
+
+/** In an ordinary command each client has work of its own, so that cheap requests are not put off for the costly ones of others. */
+function budgetOf(batch: readonly Pending[], costly: boolean): Budget {
+  if (costly) return { spare: COSTLY_SPARE, callers: [], costly };
+  const numbers = new Map<string, number>();
+  for (const { sender } of batch) if (!numbers.has(sender.source)) numbers.set(sender.source, numbers.size);
+  const callers = numbers.size === 1 ? [] : batch.map(({ sender }) => numbers.get(sender.source) ?? 0);
+  return { spare: Math.floor(SPARE / numbers.size), callers, costly };
+}
+
+/** A message is the sum of its fields, so the requests need not be encoded again. */
+function join(head: Uint8Array, batch: readonly Pending[]): Uint8Array {
+  const size = batch.reduce((sum, { bytes }) => sum + 1 + varintSize(bytes.length) + bytes.length, head.length);
+  const to = new ByteWriter(size).raw(head);
+  for (const { bytes } of batch) to.varint(REQUESTS_TAG).varint(bytes.length).raw(bytes);
+  return to.done();
+}

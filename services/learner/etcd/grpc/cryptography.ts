@@ -1,0 +1,17 @@
+import { createHash, createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { promisify } from 'node:util';
+import type { Cryptography } from '../secrets.ts';
+
+export const nodeCryptography: Cryptography = {
+  randomBytes,
+  newHash: () => createHash('sha256'),
+  sign: (key, data) => createHmac('sha256', key).update(data).digest(),
+  scrypt: promisify(scrypt) as Cryptography['scrypt'],
+  isEqual: timingSafeEqual,
+};
+
+/** A number of 64 bits for a name, the same at all learners. */
+export function numberOf(name: string): bigint {
+  // Not 0, which stands for none.
+  return createHash('sha256').update(name).digest().readBigUInt64BE(0) | 1n;
+}

@@ -1,0 +1,74 @@
+/** Raises the alarm NOSPACE, which ends all growth, before a store outgrows its quota or the disk of this learner. */
+import { readHead } from '../../../shared/kv/head.ts';
+import { stateOf } from '../../../shared/kv/reading.ts';
+import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { StoreNode } from './node.ts';
+
+export interface QuotaSettings {
+  /** Bytes of keys and values; above it, nothing more is taken. */
+  readonly quotaBytes: number;
+  /** The quota as a quorum has it, where people can change it: this learner may be behind. */
+  readonly quotaNow?: () => Promise<number>;
+  /** Told before this learner raises the alarm. */
+  readonly onNoSpace?: (cause: 'quota' | 'disk') => void;
+}
+
+interface Store {
+  readonly node: StoreNode;
+  readonly settings: QuotaSettings;
+  readonly identity: { readonly member: bigint };
+}
+
+/** What etcd counts for a lease. */
+const LEASE_BYTES = 64;
+
+export class Quota {
+  readonly #store: Store;
+  #alarm: Promise<unknown> | undefined;
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** Whether the store would reach its quota with so many more bytes, or the disk has room for little more than deletions. */
+  needsAlarm(growth: number, quota = this.#store.settings.quotaBytes): boolean {
+    const { head, disk } = this.#store.node;
+    return head.full === 0 && (head.bytes + growth >= quota || disk === 'nearly full');
+  }
+
+  /** Raises the alarm, if it is still needed. */
+  async raiseAlarm(growth: number): Promise<void> {
+    const { node, settings, identity } = this.#store;
+    // The alarm counts at all learners, so it must not go by an earlier quota.
+    if (!this.needsAlarm(growth, await settings.quotaNow?.())) return;
+    // One command is enough for all who wait.
+    if (this.#alarm === undefined) settings.onNoSpace?.(node.disk === 'nearly full' ? 'disk' : 'quota');
+    this.#alarm ??= node.submit({ request: { $case: 'noSpace', value: identity.member } }).finally(() => {
+      this.#alarm = undefined;
+    });
+    await this.#alarm;
+  }
+}
+
+/** Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do inner transactions. */
+export function growthBy(rows: ReadableRows, request: Request['request'] | RequestOp['request']): number {
+  switch (request?.$case) {
+    case 'put':
+    case 'requestPut': {
+      const { key, value, ignoreValue } = request.value;
+      // The new revision has a copy of the value.
+      return key.length + (ignoreValue ? (stateOf(rows, readHead(rows), key)?.size ?? 0) : value.length);
+    }
+    case 'txn':
+    case 'requestTxn': {
+      const { success, failure } = request.value;
+      return Math.max(...[success, failure].map((ops) => ops.reduce((sum, op) => sum + growthBy(rows, op.request), 0)));
+    }
+    case 'leaseGrant':
+      return LEASE_BYTES;
+    default:
+      return 0;
+  }
+}

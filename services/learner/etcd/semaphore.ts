@@ -1,0 +1,26 @@
+import { FairQueue } from '../../../shared/base/fair-queue.ts';
+
+/** For what is limited in number and not in bytes, such as readers of LMDB and threads. Waiting clients are served round robin. */
+export class Semaphore {
+  readonly #waiting = new FairQueue<() => void>();
+  #free: number;
+
+  constructor(count: number) {
+    this.#free = count;
+  }
+
+  get waiting(): number {
+    return this.#waiting.length;
+  }
+
+  async acquire(client: string): Promise<void> {
+    if (this.#free > 0) this.#free--;
+    else await new Promise<void>((resolve) => this.#waiting.push(client, resolve));
+  }
+
+  release(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#free++;
+    else next();
+  }
+}
