@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { findEndpoints } from '../../shared/ops/endpoints.ts';
 import { listens } from '../../shared/rpc/listens.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { integer, text, yesNo } from '../../shared/process/config/values.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
@@ -47,8 +48,6 @@ const flags = z.object({
   json: yesNo({ describe: 'print the address and the targets as one JSON object, once it is ready', default: 'false' }),
 });
 
-/** How often new members are looked for. */
-const LOOK_MS = 5_000;
 const RULES = 'deploy/monitoring/prometheus/rules/*.yaml';
 
 export type MonitorOptions = z.output<typeof flags>;
@@ -129,7 +128,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   const timer = setInterval(() => {
     // One look that fails is followed by the next; what is scraped so far stays.
     look().catch(() => undefined);
-  }, LOOK_MS);
+  }, 5 * DEFAULT_TIMING.tickMs);
   return {
     prometheus,
     said: options.json

@@ -54,7 +54,7 @@ function authorityFor(dir: string, name: string): Pair {
     const cause = isMissing ? `there is no ${fileOf(dir, AUTHORITY, 'key')}` : messageOf(error);
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${name} cannot get a certificate: ${cause}. Mend that, or move ${dir} away while the cluster is stopped: the next start then makes a new authority, and all certificates`,
+      `${name} cannot get a certificate: ${cause}. Repair that, or move ${dir} away while the cluster is stopped: the next start then makes a new authority, and all certificates`,
     );
   }
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { FromConsole, FromSupervisor, Hurt, Order } from '../console/supervisor.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { CONSOLE_PORT, HOST } from '../../shared/client/local-ports.ts';
 import { realClock, within } from '../../shared/process/clock.ts';
@@ -33,8 +34,6 @@ interface Options {
 
 /** Compiled, this file is dist/services/local/console.js. */
 const MAIN = fileURLToPath(new URL('../console/main.js', import.meta.url));
-/** How long a cluster that is ready waits for its console, and how long the console may take to stop. Milliseconds. */
-const [START_MS, STOP_MS] = [3_000, 6_000];
 
 export class LocalConsole {
   readonly #options: Options;
@@ -61,7 +60,7 @@ export class LocalConsole {
 
   /** Its address, with the token. Undefined if it has failed, or is slow: its address is then said when it is there. */
   async address(): Promise<string | undefined> {
-    if (await within(realClock, START_MS, this.#url)) return this.#url;
+    if (await within(realClock, 3 * DEFAULT_TIMING.tickMs, this.#url)) return this.#url;
     this.sayAddress();
     return undefined;
   }
@@ -76,7 +75,8 @@ export class LocalConsole {
     this.#isStopping = true;
     await this.#members?.reviveAll('pause');
     this.#child?.kill('SIGTERM');
-    if (!(await within(realClock, STOP_MS, this.#ended))) this.#child?.kill('SIGKILL');
+    if (!(await within(realClock, DEFAULT_TIMING.callMs + DEFAULT_TIMING.tickMs, this.#ended)))
+      this.#child?.kill('SIGKILL');
   }
 
   async #run(cluster: Supervised, members: HurtMembers): Promise<string | undefined> {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -27,8 +28,6 @@ import { outliveErrors, stopRequest } from './signals.ts';
 
 /** A learner that has much to catch up with does not delay proposals. */
 const LAGGARDS_MS = 5_000;
-/** How long a learner may take to say what it lacks, and the pause until it is asked again. */
-const ASK_MS = 5_000;
 /** An eleventh would serve the default store at the port that the first has for another store. */
 const LEARNERS_MAX = 10;
 
@@ -154,7 +153,7 @@ export function readOptions(
 
 /**
  * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until they
- * are ready, because only then do they know all that they lack. While one that runs is silent, it says nothing, because that one may have the values.
+ * are ready, because only then do they know all that they lack. While one that runs is unreachable, it says nothing, because that one may have the values.
  */
 async function sayMissingValues(
   cluster: Cluster,
@@ -166,7 +165,11 @@ async function sayMissingValues(
     const places = cluster.members.flatMap(({ role, id, grpc }) =>
       role === 'learner' ? { role, id, address: grpc, listening: true } : [],
     );
-    const reach = { endpoints: new Endpoints(places, 'the local cluster'), timeoutMs: ASK_MS, tls: cluster.tls };
+    const reach = {
+      endpoints: new Endpoints(places, 'the local cluster'),
+      timeoutMs: DEFAULT_TIMING.callMs,
+      tls: cluster.tls,
+    };
     const learners = (await gather(reach, { all: false, logsMax: 0 })).filter(({ place }) => place.role === 'learner');
     const running = learners
       .filter(({ place }) => cluster.refusal('learner', place.id) === undefined)
@@ -175,7 +178,7 @@ async function sayMissingValues(
     const missing = isHeard ? missingValues(learners) : undefined;
     if (missing !== undefined) say(`\nVALUES ARE MISSING: ${lineOf({ reason: missing })} ${advice}.`);
     if (missing !== undefined || (isHeard && running.every((said) => isReady(said)))) return;
-    await sleep(ASK_MS, undefined, { ref: false });
+    await sleep(DEFAULT_TIMING.callMs, undefined, { ref: false });
   }
 }
 

@@ -1,11 +1,11 @@
 /** What ends a supervisor, and what does not. All its roles end with it, so it must outlive whatever they outlive. */
 import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { closeStrayDebugger } from '../../shared/process/lifecycle.ts';
 import { standardError } from '../../shared/process/telemetry/output.ts';
 
-/** How often the parent process is looked at, and how long after a SIGHUP its end is taken for the result of that. Milliseconds. */
-const LOOK_MS = 200;
+/** How long after a SIGHUP the end of the parent process is taken for the result of that. Milliseconds. */
 const HANG_UP_MS = 10_000;
 
 /** The part of `process` that reports signals and uncaught errors. */
@@ -42,8 +42,8 @@ export function stopRequest(
       if (process.ppid === parent) return;
       clearInterval(timer);
       // npm ends on SIGHUP even under nohup, and that is no request to stop. The signal may reach this process a moment later.
-      setTimeout(() => performance.now() - hungUpAt > HANG_UP_MS && stop(), LOOK_MS).unref();
-    }, LOOK_MS).unref();
+      setTimeout(() => performance.now() - hungUpAt > HANG_UP_MS && stop(), 2 * DEFAULT_TIMING.heartbeatMs).unref();
+    }, 2 * DEFAULT_TIMING.heartbeatMs).unref();
   });
 }
 

@@ -15,7 +15,7 @@ import type { Disk } from '../base/disk.ts';
 /** A roster of 65,535 acceptors is smaller than this. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /** Allocated for the next replacement: one block on most file systems, enough for the roster of a usual cluster. */
-const SPARE_BYTES = 4_096;
+const DRAFT_BYTES = 4_096;
 
 /** Reads the record; undefined if there is no such file. Rejects with DATA_LOSS if it is damaged. */
 export async function readSmallFile<T>(
@@ -46,7 +46,7 @@ export async function writeSmallFile(disk: Disk, name: string, record: Uint8Arra
   bytes.writeUInt32BE(crc32(record), 0);
   bytes.set(record, 4);
   await replaceFile(disk, temporary, name, bytes);
-  await makeSpare(disk, temporary);
+  await reserveDraft(disk, temporary);
 }
 
 /** Writes the bytes to a draft, and gives it the name, durably. */
@@ -60,9 +60,9 @@ export async function replaceFile(disk: Disk, draft: string, name: string, bytes
  * Creates the file for the next replacement, from the space that the last one freed. Without space, the next one may still find some. It is
  * not synced, like its name: a write is enough to take the space, and the caller waits.
  */
-async function makeSpare(disk: Disk, temporary: string): Promise<void> {
+async function reserveDraft(disk: Disk, temporary: string): Promise<void> {
   try {
-    await replaceBytes(disk, temporary, new Uint8Array(SPARE_BYTES), false);
+    await replaceBytes(disk, temporary, new Uint8Array(DRAFT_BYTES), false);
   } catch (error) {
     if (!isShortage(error)) throw error;
   }

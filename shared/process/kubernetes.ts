@@ -4,10 +4,10 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { z } from 'zod';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 
 /** Where a pod finds its token, its namespace and the authority of the API server. */
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
-const ANSWER_MS = 5_000;
 /** How many characters are quoted of an answer that is not JSON. */
 const QUOTED_MAX = 200;
 /** In a path, it stands for the namespace of this pod. */
@@ -62,7 +62,7 @@ export function apiOf(env: Readonly<Record<string, string | undefined>>): Api {
       ca,
       // As for Go's clients: the cluster's authority may be signed by a root that is not in the file.
       allowPartialTrustChain: true,
-      signal: AbortSignal.timeout(ANSWER_MS),
+      signal: AbortSignal.timeout(DEFAULT_TIMING.callMs),
     };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(options, resolve).on('error', reject).end(sent);

@@ -11,6 +11,7 @@ import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../base/disk.ts';
 import type { Log } from '../base/log.ts';
 import { Shortage } from '../base/shortage.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { realClock, within } from './clock.ts';
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 
@@ -40,8 +41,6 @@ const SAME_SIGNAL_MS = 500;
 
 /** Node's pool for small buffers, as in Node 20. One small buffer of a waiting call keeps a whole pool alive, and Node 24 makes it 64 KiB. */
 const POOL_BYTES = 8 * 1024;
-
-const SLOW_LOOKUP_MS = 1_000;
 
 interface Step {
   readonly name: string;
@@ -197,7 +196,7 @@ export function exitProcess(code: number): never {
  * where the exit code says more than a signal would.
  */
 function killIfHeldUp(code: number): void {
-  if (code !== EXIT.failed || !hasLookupOlderThan(SLOW_LOOKUP_MS)) return;
+  if (code !== EXIT.failed || !hasLookupOlderThan(DEFAULT_TIMING.tickMs)) return;
   // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
   if (process.pid === 1) process.abort();
   process.kill(process.pid, 'SIGKILL');

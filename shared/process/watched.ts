@@ -1,9 +1,8 @@
 /** A process that goes on with a file that was removed or replaced loses what it writes, and no call fails. So it looks, and ends. */
 import { join } from 'node:path';
 import type { Disk } from '../base/disk.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { inodeOf } from './files.ts';
-
-const LOOK_MS = 250;
 
 type OnGone = (reason: string) => void;
 type Inodes = readonly (readonly [path: string, inode: string | undefined])[];
@@ -59,7 +58,7 @@ function watch(inodes: () => Inodes, onGone: OnGone): () => void {
     if (file === undefined) return;
     clearInterval(timer);
     onGone(`${file} was removed or replaced while it was open`);
-  }, LOOK_MS);
+  }, DEFAULT_TIMING.roundMs / 2);
   timer.unref();
   return () => {
     clearInterval(timer);

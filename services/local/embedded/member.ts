@@ -1,5 +1,6 @@
 /** A member that runs in this process. It does for a role what `main.ts` does in a process, and outlives the role's starts. */
 import { SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import type { RolePorts } from '../../../shared/host/host.ts';
 import { createLogger } from '../../../shared/process/telemetry/logger.ts';
 import type { Log } from '../../../shared/base/log.ts';
@@ -19,9 +20,6 @@ import type { Launched, Standby } from '../ready.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryDisk as MemoryRows } from './memory-learner-store.ts';
 import { RunClock } from './run-clock.ts';
-
-/** How long a member may take to stop in order. Milliseconds. */
-const GRACE_MS = 1_000;
 
 export interface MemberOptions {
   /** As text, by the names of docs/operations.md. Each role takes those that it knows. */
@@ -144,7 +142,7 @@ export class Member implements Launched {
       return {
         host: proposer.host,
         proposer: proposer.node.machine,
-        end: (isKill) => (isKill ? proposer.abandon() : proposer.stop(GRACE_MS)),
+        end: (isKill) => (isKill ? proposer.abandon() : proposer.stop(DEFAULT_TIMING.tickMs)),
       };
     }
     const own = { ...ports, virtualTime, ...(isInMemory && { rows: this.#rows.rows() }) };
@@ -153,7 +151,7 @@ export class Member implements Launched {
       host: learner.host,
       stores: learner.stores,
       lost: learner.lost,
-      end: (isKill) => learner.stop(isKill ? 0 : GRACE_MS),
+      end: (isKill) => learner.stop(isKill ? 0 : DEFAULT_TIMING.tickMs),
     };
   }
 
@@ -167,7 +165,7 @@ export class Member implements Launched {
       const acceptor = await startAcceptor(config, disk, ports);
       return {
         host: acceptor.host,
-        end: (isKill) => (isKill ? acceptor.abandon() : acceptor.stop(GRACE_MS)).finally(release),
+        end: (isKill) => (isKill ? acceptor.abandon() : acceptor.stop(DEFAULT_TIMING.tickMs)).finally(release),
       };
     } catch (error) {
       await release();

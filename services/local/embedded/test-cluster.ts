@@ -50,7 +50,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
     const down = this.#members.all.filter(({ run }) => run === undefined);
     await Promise.all(
       (names.length === 0 ? down : this.#named('restart', names)).map(async (member) => {
-        // Both take their turn now, so a `close` that comes meanwhile ends the new start.
+        // Both are queued now, so a `close` that comes meanwhile ends the new start.
         await Promise.all([member.end(true), member.start()]);
         for (const { at, fault } of this.#faults) if (at === member) member.run?.host.faults.add(fault);
       }),

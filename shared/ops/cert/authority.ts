@@ -6,7 +6,7 @@ import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { UsageError } from '../usage.ts';
 import { domainOf, hostsOf, isMemberName } from './names.ts';
-import { clusterOf, dayText, factsOf } from './read.ts';
+import { clusterOf, DAY_MS, dayText, factsOf } from './read.ts';
 import { makePair } from './x509.ts';
 import type { Pair, Signer } from './x509.ts';
 
@@ -14,7 +14,6 @@ export type { Pair } from './x509.ts';
 
 const AUTHORITY_DAYS = 3_650;
 const DAYS = 365;
-const DAY_MS = 86_400_000;
 /** Certificates are valid from a little before they are made, because clocks differ. */
 const EARLIER_MS = 5 * 60_000;
 

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isSignedBy, SOON_DAYS } from '../../rpc/tls/chain.ts';
 import { isRevoked, shownOf } from '../../rpc/tls/revoked.ts';
 import { revokedBy } from './folder.ts';
-import { certificatesIn, dayText, factsOf, subjectText, textIn } from './read.ts';
+import { certificatesIn, DAY_MS, dayText, factsOf, subjectText, textIn } from './read.ts';
 import type { Facts } from './read.ts';
 
 export interface Report extends Facts {
@@ -22,8 +22,6 @@ export interface Report extends Facts {
   readonly warnings: readonly string[];
 }
 
-const DAY_MS = 86_400_000;
-
 /** Reports on each certificate of a file. Throws where there is none. */
 export function inspect(file: string, now = new Date()): Report[] {
   const all = certificatesIn(file);
@@ -34,7 +32,7 @@ export function inspect(file: string, now = new Date()): Report[] {
     const facts = factsOf(certificate);
     const key = at === 0 ? keyBeside(file, certificate) : undefined;
     const signer = [...all, ...authorities].find((each) => isSignedBy(certificate, each));
-    const isStranger = signer === undefined && authorities.length > 0;
+    const isForeign = signer === undefined && authorities.length > 0;
     return {
       file,
       ...facts,
@@ -45,7 +43,7 @@ export function inspect(file: string, now = new Date()): Report[] {
       warnings: [
         ...timeWarnings(facts, now),
         ...(key?.fault === undefined ? [] : [key.fault]),
-        ...(isStranger ? [`it is not signed by ${caFile}`] : []),
+        ...(isForeign ? [`it is not signed by ${caFile}`] : []),
         ...(isRevoked(revoked, shownOf(certificate)) ? [`it is revoked in ${caFile}`] : []),
       ],
     };

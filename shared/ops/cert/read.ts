@@ -14,6 +14,7 @@ export interface Facts {
   readonly until: Date;
 }
 
+export const DAY_MS = 86_400_000;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** The text of a file; undefined where there is none. Throws FAILED_PRECONDITION for one that cannot be read. */

@@ -12,7 +12,7 @@ import {
   Registry,
   collectDefaultMetrics,
 } from 'prom-client';
-import { oncePerTurn } from '../shared-work.ts';
+import { TIMER_MS_MAX } from '../clock.ts';
 import { linesDropped } from './output.ts';
 
 /** For each label the values it will ever have. */
@@ -45,12 +45,10 @@ export const BATCH_BUCKETS: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 
  * prom-client samples the delay of the event loop every 10 ms, which wakes an idle process 100 times per second. `EventLoop` measures
  * the same ten times less often, so these samples are switched off: the timer gets the longest interval that there is.
  */
-const NEVER_MS = 2 ** 31 - 1;
 const SAMPLED = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'].map((of) => `nodejs_eventloop_lag_${of}_seconds`);
 
 export class Metrics {
   readonly #registry = new Registry();
-  readonly #activities = new Map<ActivityNames, () => Promise<ActivityNow>>();
   /** The role whose metrics these are; their names begin with `synod_ROLE_`. */
   readonly role: string;
 
@@ -60,7 +58,7 @@ export class Metrics {
     this.#registry.setDefaultLabels({ role: process.role, id: String(process.id) });
     // What measures the process cannot be stopped again.
     if (process.isEmbedded !== true)
-      collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: NEVER_MS });
+      collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: TIMER_MS_MAX });
     for (const name of SAMPLED) this.#registry.removeSingleMetric(name);
     const lost = `synod_${this.role}_log_lines_dropped_total`;
     this.counterOf(lost, 'Log lines that could not be written', {}, () => [[{}, linesDropped()]]);
@@ -160,16 +158,10 @@ export class Metrics {
   }
 
   /** The text of a scrape. */
-  readonly scrape = oncePerTurn(() => this.#registry.metrics());
+  readonly scrape = (): Promise<string> => this.#registry.metrics();
 
   /** What the metrics that are named say now, for a status: sums over the series that have these label values. */
-  activity(of: ActivityNames): Promise<ActivityNow> {
-    const known = this.#activities.get(of) ?? oncePerTurn(() => this.#activity(of));
-    this.#activities.set(of, known);
-    return known();
-  }
-
-  async #activity(of: ActivityNames): Promise<ActivityNow> {
+  async activity(of: ActivityNames): Promise<ActivityNow> {
     const tallies = Object.entries(of.tallies).map(async ([name, [metric, labels]]) => {
       const values = await this.#values(metric, labels);
       return { name, count: values.reduce((sum, { value }) => sum + value, 0) };

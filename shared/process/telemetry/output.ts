@@ -7,7 +7,10 @@
  * under way.
  */
 import { fstat, fstatSync, write, writeSync } from 'node:fs';
+import { Backoff } from '../../base/backoff.ts';
 import { Fifo } from '../../base/fifo.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
+import { realRandom } from '../clock.ts';
 
 /** A write to a file waits for its disk in any mode, so it is done off the event loop. */
 export interface OutputFile {
@@ -31,9 +34,7 @@ export interface OutputOptions {
   readonly pause?: (ms: number) => void;
 }
 
-/** What cannot be written is tried again after this many milliseconds, each time after twice as long. */
-const AGAIN_MS_MIN = 10;
-const AGAIN_MS_MAX = 1_000;
+const { backoffMsMin, backoffMsMax } = DEFAULT_TIMING;
 
 export class Output {
   /** Told how many lines were dropped, once all others are written. */
@@ -50,7 +51,7 @@ export class Output {
   #underWay = 0;
   #dropped = 0;
   #untold = 0;
-  #againMs = AGAIN_MS_MIN;
+  readonly #backoff = new Backoff(backoffMsMin, backoffMsMax, realRandom);
   #timer: NodeJS.Timeout | undefined;
 
   constructor(options: OutputOptions) {
@@ -78,7 +79,7 @@ export class Output {
   }
 
   /**
-   * The process is about to exit. The next lines say why, so they get room although the queue is full. They wait for `finish`: the thread pool,
+   * The process is about to exit. The next lines say why, so they are taken although the queue is full. They wait for `finish`: the thread pool,
    * which a stalled journal may block, would lose them.
    */
   expectEnd(): void {
@@ -118,8 +119,7 @@ export class Output {
   #pourLater(): void {
     this.#timer = setTimeout(() => {
       this.#pour();
-    }, this.#againMs).unref();
-    this.#againMs = Math.min(2 * this.#againMs, AGAIN_MS_MAX);
+    }, this.#backoff.next()).unref();
   }
 
   /** One write at a time, of all that waits: it takes one thread of the pool at most, which the journal needs, too. */
@@ -135,7 +135,7 @@ export class Output {
   }
 
   #pourUntil(end: number): void {
-    while (!this.#pourSome() && this.#options.now() < end) this.#options.pause(AGAIN_MS_MIN);
+    while (!this.#pourSome() && this.#options.now() < end) this.#options.pause(backoffMsMin);
   }
 
   /** True when nothing is left. One call a line: what fits into a pipe at once is not mixed with the lines of others. */
@@ -160,7 +160,7 @@ export class Output {
     for (let left = bytes; left > 0;) {
       const line = this.#current ?? this.#waiting.shift();
       if (line === undefined) return;
-      this.#againMs = AGAIN_MS_MIN;
+      this.#backoff.reset();
       this.#isBegun = left < line.length;
       this.#current = this.#isBegun ? line.subarray(left) : undefined;
       this.#bytes -= Math.min(left, line.length);
@@ -187,7 +187,7 @@ export class Output {
   }
 }
 
-/** Waits without giving anything else its turn. */
+/** Blocks the thread. */
 function pause(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
@@ -233,7 +233,7 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   // What a library writes to a reader that is gone must not end the process.
   stream().on('error', () => undefined);
   const stat = fstatSync(fd, { bigint: true });
-  const handle = handleOf(stream()) ?? (stat.isSocket() ? handleOfDatagrams(fd) : undefined);
+  const handle = handleOf(stream());
   // Node leaves a terminal as a descriptor on which a write waits.
   const neverWait = (): unknown => handle?.setBlocking?.(false);
   neverWait();
@@ -292,16 +292,4 @@ interface Handle {
 /** A file has none. */
 function handleOf(stream: NodeJS.WriteStream): Handle | undefined {
   return (stream as { readonly _handle?: Handle })._handle;
-}
-
-/** Node has no public way to make a datagram socket non-blocking. The handle of a pipe takes any descriptor. */
-function handleOfDatagrams(fd: number): Handle | undefined {
-  type Binding = (name: string) => { Pipe: new (type: 0) => Handle & { open: (fd: number) => number } };
-  try {
-    const pipe = new ((process as unknown as { binding: Binding }).binding('pipe_wrap').Pipe)(0);
-    return pipe.open(fd) === 0 ? pipe : undefined;
-  } catch {
-    // A later Node may lack it. Only a socket that nobody reads holds up the process then.
-    return undefined;
-  }
 }

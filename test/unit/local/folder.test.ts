@@ -240,6 +240,6 @@ describe('the certificates of a local cluster', () => {
   });
 
   test('that cannot be issued say what to do', async () => {
-    await expect(isRenewedAfter(remove('ca.key', 'learner-1.key'))).rejects.toThrow(/ca\.key\. Mend that, or move /);
+    await expect(isRenewedAfter(remove('ca.key', 'learner-1.key'))).rejects.toThrow(/ca\.key\. Repair that, or move /);
   });
 });

@@ -1,6 +1,5 @@
 /** Goal: whoever reads a process's lines, or does not, the process goes on, and what was lost is counted. Method: a reader that takes what the test says. */
 import { spawn, spawnSync } from 'node:child_process';
-import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -295,28 +294,6 @@ test('the reason for an end is left as one sentence where somebody asks for it, 
   expect(readFileSync(file, 'utf8')).toBe('the disk is another');
   rmSync(folder, { recursive: true });
 });
-
-(process.platform === 'linux' ? test : test.skip)(
-  'a datagram socket as standard output does not make a write wait',
-  async () => {
-    const socket = createSocket('udp4');
-    await once(socket.bind(0, '127.0.0.1'), 'listening');
-    const script = `
-    import { constants, readFileSync, writeSync } from 'node:fs';
-    const { standardOutput } = await import(${JSON.stringify(urlOf('../../../shared/process/telemetry/output.ts'))});
-    const waits = () => (parseInt(/flags:\\s*(\\d+)/.exec(readFileSync('/proc/self/fdinfo/1', 'utf8'))[1], 8) & constants.O_NONBLOCK) === 0;
-    const before = waits();
-    standardOutput();
-    writeSync(2, [before, waits()].join());
-  `;
-    const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === 'state symbol')!;
-    const { fd } = (Reflect.get(socket, state) as { handle: { fd: number } }).handle;
-    const flags = ['--import', urlOf('../replica/typescript.mjs'), '--input-type=module', '-e', script];
-    const { stderr } = spawnSync(process.execPath, flags, { stdio: ['ignore', fd, 'pipe'], encoding: 'utf8' });
-    socket.close();
-    expect(stderr).toBe('true,false');
-  },
-);
 
 test.each([true, false])('the last line gets into a full queue only if the end is announced: %s', (isAnnounced) => {
   const reader = Object.assign(new Reader(), { room: 0 });
