@@ -6,12 +6,12 @@ import { exposeProcess } from '../../shared/rpc/admin.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { Faults } from '../../shared/rpc/faults/faults.ts';
 import { exposeExpiry } from '../../shared/rpc/membership-of.ts';
-import { exposeCallers } from '../../shared/rpc/callers.ts';
-import { exposeConfiguration } from '../../shared/host/host.ts';
+import { exposeConfiguration, exposeLoad } from '../../shared/host/host.ts';
 import { EventLoop } from '../../shared/process/telemetry/event-loop.ts';
 import { createLogger } from '../../shared/process/telemetry/logger.ts';
 import { Metrics } from '../../shared/process/telemetry/metrics.ts';
 import { Tracing } from '../../shared/host/tracing.ts';
+import { memoryOf } from '../../shared/base/budget.ts';
 
 export const ROLES = ['proposer', 'acceptor', 'learner'] as const;
 type Role = (typeof ROLES)[number];
@@ -47,7 +47,7 @@ async function scrapeOf(role: Role): Promise<string> {
   new Tracing({ self, log, metrics });
   new Faults({ on: false, self, log, metrics });
   new EventLoop(realClock, role, metrics).stop();
-  exposeCallers(metrics, () => []);
+  exposeLoad(metrics, memoryOf(1_024, log, realClock), () => 0, []);
   exposeConfiguration(metrics, () => 0);
   exposeExpiry(metrics, () => 0);
   exposeProcess(metrics, () => 0);

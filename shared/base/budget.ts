@@ -21,6 +21,13 @@ export class Permit {
     return this.#bytes;
   }
 
+  /** Counts so many more bytes, which are in memory already. Does nothing once the permit is released. */
+  grow(bytes: number): void {
+    if (this.#bytes === 0 || bytes === 0) return;
+    this.#bytes += bytes;
+    this.#giveBack(-bytes);
+  }
+
   /** A second call does nothing. */
   release(): void {
     const bytes = this.#bytes;

@@ -7,7 +7,7 @@
  * One set of readiness checks feeds `/readyz`, gRPC health and `Status`.
  */
 import { memoryOf } from '../base/budget.ts';
-import type { Memory } from '../base/budget.ts';
+import type { Budget, Memory } from '../base/budget.ts';
 import { Scheduler } from '../base/scheduler.ts';
 import { timingOf } from '../base/timing.ts';
 import type { Timing } from '../base/timing.ts';
@@ -30,20 +30,17 @@ import { realClock } from '../process/clock.ts';
 import { httpAddress } from './settings.ts';
 import { hostPortText } from '../process/config/values.ts';
 import type { HostPort } from '../process/config/values.ts';
-import { relieveHeap, Room } from '../rpc/server/relief.ts';
 import { Arrival } from './discovery/arrival.ts';
 import type { ArrivalOptions } from './discovery/arrival.ts';
 import { OwnAddress } from './discovery/own-address.ts';
 import { Referral } from './discovery/referral.ts';
 import { Faults } from '../rpc/faults/faults.ts';
 import type { CallHead } from '../rpc/guard.ts';
-import { exposeCallers } from '../rpc/callers.ts';
-import { connectionLimits } from '../rpc/descriptors.ts';
+import { connectionsMaxOf } from '../rpc/descriptors.ts';
 import { serve } from '../rpc/serve.ts';
 import type { LimitSettings, RunningServer, ServeOptions } from '../rpc/serve.ts';
 import { EventLoop } from '../process/telemetry/event-loop.ts';
-import { defaultMemoryBytes, heapLimit, watchHeap, youngSpaceAdvice } from '../process/heap.ts';
-import { watchMemory } from '../rpc/memory.ts';
+import { defaultMemoryBytes, youngSpaceAdvice } from '../process/heap.ts';
 import { Member } from './member.ts';
 import type { Door, Membership, MemberRole } from '../rpc/membership.ts';
 import { membershipOf, storeDoorOf } from '../rpc/membership-of.ts';
@@ -51,9 +48,9 @@ import type { MembershipConfig } from '../rpc/membership-of.ts';
 import { Metrics } from '../process/telemetry/metrics.ts';
 import { Tracing } from './tracing.ts';
 import { VERSION } from '../process/version.ts';
-
-/** A heap of this size is enough for the connections and calls of one full port of a store, and for the parts of the others. */
-const PORT_HEAP_BYTES = 320 * 1024 * 1024;
+import { Admission } from '../rpc/server/admission.ts';
+import { REFUSALS } from '../rpc/server/limits.ts';
+import type { Refusal } from '../rpc/server/limits.ts';
 
 /** What a role's process gives to the role. */
 export interface RolePorts {
@@ -82,8 +79,6 @@ export interface RunningRole {
 /** The settings that a host reads; all roles have them (`commonSettings`). */
 export interface HostConfig extends Partial<LimitSettings>, MembershipConfig {
   readonly faults: boolean;
-  readonly 'calls.max': number;
-  readonly 'streams.max': number;
   readonly 'call.deadline': number;
   readonly memory?: number | undefined;
   readonly 'heartbeat.interval'?: number;
@@ -153,8 +148,7 @@ export class Host {
   #pages: AdminServer | undefined;
   /** One for each port; the first is for clients. */
   readonly #servers: RunningServer[] = [];
-  /** Of all ports that serve other services: people may add any number of them. */
-  readonly #room = new Room(Math.max(1, heapLimit() / PORT_HEAP_BYTES));
+  readonly #admission: Admission;
   #isStopping = false;
 
   constructor(options: HostOptions) {
@@ -168,6 +162,7 @@ export class Host {
     this.clock = clock;
     this.timing = timingOf(config['heartbeat.interval'], config['round.timeout']);
     this.memory = memoryOf(config.memory ?? defaultMemoryBytes(), log, clock);
+    this.#admission = new Admission(this);
     this.#startedAt = clock.now();
     this.metrics = new Metrics({ role: header.role, id: header.id, isEmbedded: ports.isEmbedded === true });
     this.eventLoop = new EventLoop(clock, header.role, this.metrics);
@@ -177,7 +172,7 @@ export class Host {
     });
     this.storeDoor = storeDoorOf(config, this.membership);
     this.faults = new Faults({ on: config.faults, self: header, log, metrics: this.metrics, clock });
-    exposeCallers(this.metrics, () => this.#servers.map(({ counts }) => counts));
+    exposeLoad(this.metrics, this.memory, () => this.#admission.waitingBytes, this.#servers);
     exposeConfiguration(this.metrics, () => this.#later?.number ?? 1);
   }
 
@@ -241,18 +236,15 @@ export class Host {
     };
   }
 
-  /** How many calls and streams are open, for `Status`. */
+  /** The shares of the memory budget in bytes, for `Status`. */
   queues(): Queue[] {
-    const { config } = this.#options;
-    return [
-      { name: 'calls.max', length: sum(this.#servers, ({ calls }) => calls), limit: config['calls.max'], refused: 0 },
-      {
-        name: 'streams.max',
-        length: sum(this.#servers, ({ streams }) => streams),
-        limit: config['streams.max'],
-        refused: 0,
-      },
-    ];
+    const refused = refusedAt(this.#servers, 'memory');
+    return sharesOf(this.memory).map((share) => ({
+      name: `memory.${share.name}`,
+      length: share.used,
+      limit: share.max,
+      refused: share === this.memory.requests ? refused : 0,
+    }));
   }
 
   /** Serves the admin pages. Throws SynodError when it cannot listen. */
@@ -294,6 +286,7 @@ export class Host {
       services: [...services, this.faults.service, this.#tracing.service],
       log: this.log,
       limits: config,
+      admission: this.#admission,
       admit: (call) => this.#admit(call),
       onHandled: (call, caller, error) => {
         this.#audit(call, caller, error);
@@ -301,22 +294,11 @@ export class Host {
       deadlineMs: config['call.deadline'],
       ...(ports.reflectionFile === undefined ? {} : { reflectionFile: ports.reflectionFile }),
     };
-    const own = this.membership.ports(config.listen).map((port) => ({ ...common, ...port, room: new Room() }));
-    for (const port of own) this.#servers.push(await serve(port));
+    for (const port of this.membership.ports(config.listen)) this.#servers.push(await serve({ ...common, ...port }));
     // The memory of an embedded role is the application's.
     if (ports.isEmbedded === true) return;
     const advice = youngSpaceAdvice();
     if (advice !== undefined) this.log.warn({}, advice);
-    const rooms = [this.#room, ...own.map(({ room }) => room)];
-    this.#timers.push(
-      watchHeap((why) => {
-        relieveHeap(
-          rooms.flatMap((room) => [...room]),
-          why,
-        );
-      }),
-      watchMemory(() => rooms.flatMap((room) => [...room.loads()])),
-    );
   }
 
   /** Serves other services to clients, at another address. Throws SynodError when it cannot listen. */
@@ -329,10 +311,12 @@ export class Host {
     if (port === undefined) throw new Error('a member has no port for clients');
     const server = await serve({
       limits: config,
-      room: this.#room,
+      admission: this.#admission,
       ...port,
       ...options,
       facing: 'clients',
+      // Clients of etcd spread by themselves, and their watches go on.
+      connectionAgeMsMax: Infinity,
       log: this.log,
       admit: (call) => this.storeDoor.admit(call, rights),
     });
@@ -372,7 +356,7 @@ export class Host {
       this.#updateHealth();
     });
     const { configuration } = this.header;
-    const { connectionsMax } = connectionLimits(this.#options.config['connections.max']);
+    const connectionsMax = connectionsMaxOf(this.#options.config['connections.max']);
     this.log.info(
       { grpc: this.address, http: this.http, configuration, connectionsMax, ...facts },
       `the ${this.header.role} serves`,
@@ -462,6 +446,52 @@ export class Host {
 
 export function exposeConfiguration(metrics: Metrics, number: () => number): void {
   metrics.gauges({ configuration: 'Number of the newest configuration that it knows' }, { configuration: number });
+}
+
+export function exposeLoad(
+  metrics: Metrics,
+  memory: Memory,
+  waitingBytes: () => number,
+  servers: readonly RunningServer[],
+): void {
+  const prefix = `synod_${metrics.role}`;
+  const byShare = (of: 'used' | 'max') => () =>
+    Object.fromEntries(sharesOf(memory).map((share) => [share.name, () => share[of]]));
+  metrics.gaugesOf(
+    `${prefix}_memory_used_bytes`,
+    'Bytes in use of each share of the memory budget',
+    'share',
+    byShare('used'),
+  );
+  metrics.gaugesOf(
+    `${prefix}_memory_max_bytes`,
+    'The size of each share of the memory budget',
+    'share',
+    byShare('max'),
+  );
+  metrics.gaugeOf(`${prefix}_grpc_connections`, 'Open gRPC connections', () =>
+    sum(servers, ({ counts }) => counts.connections),
+  );
+  metrics.gaugeOf(
+    `${prefix}_grpc_unfinished_request_bytes`,
+    'Bytes of requests that wait to be admitted',
+    waitingBytes,
+  );
+  metrics.counterOf(
+    `${prefix}_grpc_refused_total`,
+    'Connections and calls refused, by limit; protocol: no correct HTTP/2; tls: no handshake or no right certificate',
+    { limit: REFUSALS },
+    () => REFUSALS.map((limit) => [{ limit }, refusedAt(servers, limit)] as const),
+  );
+}
+
+/** Without those that are divided up entirely. */
+function sharesOf(memory: Memory): Budget[] {
+  return memory.all.shares.filter(({ max }) => max > 0);
+}
+
+function refusedAt(servers: readonly RunningServer[], refusal: Refusal): number {
+  return sum(servers, ({ counts }) => counts.refusals.get(refusal) ?? 0);
 }
 
 function sum<T>(all: readonly T[], of: (each: T) => number): number {

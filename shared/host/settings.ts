@@ -3,7 +3,6 @@ import { messageOf } from '../base/errors.ts';
 import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../paxos/quorum/setting.ts';
 import { ID_MAX } from '../process/config/values.ts';
 import { isSecret } from '../rpc/membership-secret.ts';
-import { callerSettings } from './caller-settings.ts';
 import { tlsSettings } from './tls-settings.ts';
 import type { HostPort } from '../process/config/values.ts';
 import {
@@ -20,6 +19,7 @@ import {
   text,
   yesNo,
 } from '../process/config/values.ts';
+import { SERVER_LIMITS } from '../rpc/server/limits.ts';
 
 /** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
 export const commonSettings = {
@@ -66,21 +66,19 @@ export const commonSettings = {
       min: 32 * 1024 ** 2,
     }),
   ),
-  'calls.max': integer({
-    describe:
-      'the maximum number of concurrent unary calls; more are refused, and more than half of them from one caller',
-    default: '10000',
+  'connections.max': integer({
+    describe: 'the maximum number of connections of clients, at all ports together',
+    default: String(SERVER_LIMITS.connectionsMax),
     min: 1,
     max: 1_000_000,
   }),
-  'streams.max': integer({
-    describe: 'the maximum number of open streams; more are refused, and more than half of them from one caller',
-    default: '4000',
+  'connection.calls.max': integer({
+    describe: 'the maximum number of calls in progress on one connection',
+    default: String(SERVER_LIMITS.callsPerConnectionMax),
     min: 1,
-    max: 100_000,
+    max: 1_000_000,
   }),
   ...tlsSettings,
-  ...callerSettings,
   'call.deadline': duration({
     describe: 'the deadline of calls that have none',
     default: '5s',

@@ -1,44 +1,13 @@
-/**
- * The last defence of the heap (R14). Each limit for callers bounds one thing, and together they allow more than a small heap holds. So a
- * role whose heap is nearly full drops calls, and a learner puts long commands back, before Node ends it.
- */
+/** The size of the heap, and the guard with which a learner puts a long command back before Node ends it (R14). */
 import { totalmem } from 'node:os';
-import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 const MIB = 1024 * 1024;
 /** Node begins to give up on collections at 80%. */
 const FULL_PART = 0.75;
-/** After an alarm that did not help, the next one needs so much growth: what fills the heap may belong to no caller. */
+/** After an alarm that did not help, the next one needs so much growth: what fills the heap may belong to others. */
 const GROWTH_PART = 0.03;
-
-/** Returns a function that is given the bytes in use after each full collection, and says whether calls should be dropped. */
-export function heapAlarm(limit: number): (used: number) => boolean {
-  const full = limit * FULL_PART;
-  let threshold = full;
-  return (used) => {
-    if (used < full) threshold = full;
-    if (used < threshold) return false;
-    threshold = used + limit * GROWTH_PART;
-    return true;
-  };
-}
-
-/** Calls `onFull`, with words for people, when `heapAlarm` says so. Returns a function that stops watching. */
-export function watchHeap(onFull: (why: string) => void): () => void {
-  const limit = heapLimit();
-  const isAlarming = heapAlarm(limit);
-  const observer = new PerformanceObserver((list) => {
-    if (!list.getEntries().some(isFullCollection)) return;
-    const used = oldBytes('space_used_size');
-    if (isAlarming(used)) onFull(describe(used, limit));
-  });
-  observer.observe({ entryTypes: ['gc'] });
-  return () => {
-    observer.disconnect();
-  };
-}
 
 export interface Heap {
   readonly limit: number;
@@ -49,7 +18,7 @@ export interface Heap {
 }
 
 /**
- * For work that can fill the heap between two collections, where `watchHeap` would come too late. Call the returned function between its
+ * For work that can fill the heap between two collections. Call the returned function between its
  * steps. It calls `free`, with words for people, if the heap is nearly full even after a collection.
  */
 export function heapGuard(heap: Heap = realHeap()): (free: (why: string) => void) => void {
@@ -68,14 +37,14 @@ export function heapGuard(heap: Heap = realHeap()): (free: (why: string) => void
     collected = look();
     if (collected < above(ofOthers)) return;
     free(describe(collected, heap.limit));
-    // Otherwise `watchHeap` would blame callers for what is garbage by now.
+    // What was freed must not count as that of others.
     heap.collect();
     collected = ofOthers = heap.size();
   };
 }
 
 function realHeap(): Heap {
-  return { limit: heapLimit(), size: () => oldBytes('space_size'), collect: collectGarbage };
+  return { limit: heapLimit(), size: () => oldBytes(), collect: collectGarbage };
 }
 
 type Collect = (options?: { readonly type: 'minor' }) => void;
@@ -91,9 +60,9 @@ export function collectGarbage(): void {
   gc({ type: 'minor' });
 }
 
-function oldBytes(of: 'space_size' | 'space_used_size'): number {
+function oldBytes(): number {
   return getHeapSpaceStatistics().reduce(
-    (sum, space) => sum + (space.space_name.startsWith('new_') ? 0 : space[of]),
+    (sum, space) => sum + (space.space_name.startsWith('new_') ? 0 : space.space_size),
     0,
   );
 }
@@ -120,16 +89,12 @@ export function defaultMemoryBytes(): number {
 
 /**
  * What to tell operators if the space for young objects is too large for the heap; otherwise undefined. V8 makes only full collections
- * once two thirds of that space no longer fit beside the old objects. That must not begin before `watchHeap` acts.
+ * once two thirds of that space no longer fit beside the old objects. That must not begin before `heapGuard` acts.
  */
 export function youngSpaceAdvice(limit = heapLimit(), total = getHeapStatistics().heap_size_limit): string | undefined {
   const slowFrom = limit - ((total - limit) * 2) / 3;
   if (slowFrom >= limit * FULL_PART) return undefined;
   return `once ${describe(Math.max(0, slowFrom), limit)}, this Node makes only full collections and the role becomes slow: add --max-semi-space-size=16 to NODE_OPTIONS, or raise the heap`;
-}
-
-function isFullCollection(entry: object): boolean {
-  return (entry as { detail?: { kind?: number } }).detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
 
 /** Whether the standard error of a process that has aborted blames the memory. LMDB aborts with the same signal at a damaged page. */

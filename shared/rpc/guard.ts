@@ -16,9 +16,12 @@ import type { Status } from '../wire/status.ts';
 import type { Method } from './methods.ts';
 import type { CallListener, Route, ServedCall } from './server/call.ts';
 import type { CallStatus, Fields } from './server/response-headers.ts';
+import { decodedBytesOf } from '../wire/raw.ts';
 
 /** Unsent bytes at which a stream is full. */
 const WINDOW_BYTES = 64 * 1024;
+/** A stream may last for ever, so it gives the permit of such a request back at once. */
+const SMALL_REQUEST_BYTES = 4 * 1024;
 
 /** What is known of a call before its first message. */
 export interface CallHead extends Pick<Call, 'peer' | 'metadata'> {
@@ -33,7 +36,7 @@ export interface GuardOptions {
   /** Of a unary call whose client gave no deadline. */
   readonly deadlineMs: number;
   /** A stream ends after about so long, so that clients spread over the members anew. Default: never. */
-  readonly streamAgeMsMax?: number | undefined;
+  readonly streamAgeMsMax?: number;
   /** The id for `CLUSTER_HEADER`. Default: none is sent. */
   readonly cluster?: string;
   /** The process must end. */
@@ -135,7 +138,7 @@ export class Guard {
     try {
       if (served.deadline <= began)
         throw new SynodError('DEADLINE_EXCEEDED', 'the deadline was over before the call began');
-      result = handler(decoded(method, bytes), call);
+      result = handler(decoded(method, bytes, served), call);
     } catch (error) {
       return finish(error);
     }
@@ -150,16 +153,17 @@ export class Guard {
     served: ServedCall,
   ): void {
     const stream = this.#open(method, served);
-    stream?.attempt(() => handler(decoded(method, bytes), stream));
+    void stream?.attempt(() => handler(decoded(method, bytes, served), stream));
+    if (bytes.length <= SMALL_REQUEST_BYTES) served.permit?.release();
   }
 
   #bidi(method: AnyMethod, handler: BidiHandler<unknown, unknown>, served: ServedCall): CallListener {
     const stream = this.#open(method, served);
     let listener: ReturnType<typeof handler> | undefined;
-    stream?.attempt(() => void (listener = handler(stream)));
+    void stream?.attempt(() => void (listener = handler(stream)));
     return {
-      onMessage: (bytes) => stream?.attempt(() => listener?.onMessage(decoded(method, bytes))),
-      onEnd: () => stream?.attempt(() => listener?.onEnd()),
+      onMessage: (bytes) => stream?.attempt(() => listener?.onMessage(decoded(method, bytes, served))),
+      onEnd: () => void stream?.attempt(() => listener?.onEnd()),
     };
   }
 
@@ -180,8 +184,8 @@ export class Guard {
 
   /** Give or take a tenth, so that not all clients come back at once. */
   #age(stream: GuardedStream): NodeJS.Timeout | undefined {
-    const ageMs = this.#options.streamAgeMsMax;
-    if (ageMs === undefined) return undefined;
+    const { streamAgeMsMax: ageMs = Infinity } = this.#options;
+    if (ageMs === Infinity) return undefined;
     const why = `a stream ends after about ${Math.round(ageMs / 60_000)} minutes, so that callers spread anew: open it again and go on from where it ended`;
     return setTimeout(
       () => stream.fail(new SynodError('UNAVAILABLE', why)),
@@ -202,10 +206,7 @@ export class Guard {
   }
 
   #statusOf(error: unknown, method: string): CallStatus {
-    const { code, details, trailers } = this.#options.toStatus(
-      error instanceof SynodError ? error : this.#unforeseen(error, method),
-    );
-    return { code, message: details, fields: Object.entries(trailers) };
+    return callStatusOf(this.#options.toStatus(error instanceof SynodError ? error : this.#unforeseen(error, method)));
   }
 
   /** What nobody foresaw goes to the log with its stack, and to the client without it. */
@@ -266,6 +267,7 @@ class GuardedCall implements Call, CallHead {
   }
 
   onStopping(callback: () => void): void {
+    this.served.permit?.release();
     if (this.#isStopping) callback();
     else this.#onStopping = callback;
   }
@@ -322,7 +324,7 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
     this.unsentBytes -= bytes;
     if (!this.#isFull || this.unsentBytes > WINDOW_BYTES / 2) return;
     this.#isFull = false;
-    this.attempt(() => this.onDrain?.());
+    void this.attempt(() => this.onDrain?.());
   }
 
   end(): void {
@@ -345,11 +347,11 @@ class GuardedStream extends GuardedCall implements Stream<unknown> {
   }
 
   /** Runs code of the handler, unless the stream is over. What it throws, now or later, fails the stream. */
-  attempt(work: () => void | Promise<void>): void {
+  attempt(work: () => void | Promise<void>): void | Promise<void> {
     if (this.isCancelled) return;
     try {
       const result = work();
-      if (result instanceof Promise) result.catch(this.fail);
+      if (result instanceof Promise) return result.catch(this.fail);
     } catch (error) {
       this.fail(error);
     }
@@ -374,10 +376,15 @@ async function sendPieces({ length, pieces }: Pieces, call: GuardedCall): Promis
 }
 
 /** A request that cannot be decoded comes as the error that says why (`served` in wire/raw.ts). */
-function decoded(method: AnyMethod, bytes: Buffer): unknown {
+function decoded(method: AnyMethod, bytes: Buffer, served: ServedCall): unknown {
   const request = method.requestDeserialize(bytes);
   if (request instanceof SynodError) throw request;
+  served.permit?.grow(decodedBytesOf(request));
   return request;
+}
+
+export function callStatusOf({ code, details, trailers }: Status): CallStatus {
+  return { code, message: details, fields: Object.entries(trailers) };
 }
 
 function stopping(): SynodError {

@@ -21,7 +21,7 @@ import { hostPortText } from '../process/config/values.ts';
 import type { HostPort } from '../process/config/values.ts';
 import { bindError } from './bind-error.ts';
 import { boundHandshakes } from './server/handshakes.ts';
-import { peerOf } from './server/peer.ts';
+import { peerOf } from './server/socket.ts';
 
 export interface Page {
   /** Default 200. */

@@ -11,6 +11,7 @@ import type { HostPort } from '../process/config/values.ts';
 import type { CallHead } from './guard.ts';
 import { OPERATOR_HEADER, SECRET_HEADER } from './keyring.ts';
 import type { Membership, ServedPort } from './membership.ts';
+import type { RequestHeaders } from './server/headers.ts';
 
 export function isSecret(text: string): boolean {
   return /^[!-+--~]{16,256}$/.test(text);
@@ -47,18 +48,10 @@ export class MembershipSecret implements Membership {
     ).because('other-secret');
   }
 
-  isMember(call: CallHead, caller: Caller | undefined): boolean {
-    return caller === SECRET_HOLDER && call.metadata(OPERATOR_HEADER) === undefined;
-  }
-
   ports(listen: HostPort): readonly ServedPort[] {
-    // Members, who show the secret with their first call, always find a place.
-    const hasPlace: ServedPort['hasPlace'] = (by) => {
-      if (!('headers' in by) || by.headers.metadata.some(({ name }) => name === OPERATOR_HEADER)) return false;
-      const given = by.headers.metadata.find(({ name }) => name === SECRET_HEADER);
-      return given !== undefined && this.#isRight(given.value);
-    };
-    return [{ address: hostPortText(listen), hasPlace }];
+    const members = (headers: RequestHeaders): boolean =>
+      headers.get(OPERATOR_HEADER) === undefined && this.#isRight(headers.get(SECRET_HEADER) ?? '');
+    return [{ address: hostPortText(listen), members }];
   }
 
   readonly pages = undefined;

@@ -21,8 +21,6 @@ export interface Membership {
    * the roles' own services.
    */
   readonly admit: (call: CallHead, rights?: Rights) => Caller | undefined;
-  /** Whether the call proves that a member makes it. `caller`: who was admitted. */
-  readonly isMember: (call: CallHead, caller: Caller | undefined) => boolean;
   /** Where a role is served whose gRPC address is this one. */
   readonly ports: (listen: HostPort) => readonly ServedPort[];
   /** TLS of the admin pages; undefined: none. */
@@ -34,7 +32,7 @@ export interface Membership {
 /** What a port needs to be served, and to know its callers. */
 export type Door = Pick<Membership, 'ports' | 'admit' | 'pages'>;
 
-export type ServedPort = Pick<ServeOptions, 'secured' | 'hasPlace'> & {
+export type ServedPort = Pick<ServeOptions, 'secured' | 'members'> & {
   readonly address: string;
   /** Default: as the role says. */
   readonly facing?: 'roles';

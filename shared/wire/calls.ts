@@ -19,7 +19,10 @@ export interface Call {
   /** Calls back once when `isCancelled` becomes true, or at once if it is. */
   onCancelled(callback: () => void): void;
   offCancelled(callback: () => void): void;
-  /** Calls back once if the server is to stop before the call has its answer. For calls that wait for other clients. */
+  /**
+   * For calls that wait for other clients, as for a lock. Calls back once if the server is to stop before the call has its answer. The call
+   * gives its permit back, because those for which it waits may need it.
+   */
   onStopping(callback: () => void): void;
 }
 

@@ -182,7 +182,7 @@ test('an authority for clients makes no members, and the one for members then ma
   const callers: unknown[] = [];
   const [forClients, forMembers] = membership.ports({ host: '127.0.0.1', port: 0 });
   const clients = createServer(forClients!.secured!.tls(), (socket) => {
-    callers.push(forClients!.secured!.callerOf!(forClients!.secured!.identify(socket)));
+    callers.push((forClients!.secured!.identify(socket) as { caller?: { name: string } }).caller?.name);
     socket.end();
   });
   const members = await serve({ address: '', facing: 'roles', ...forMembers, services: [], log: silentLog });

@@ -4,11 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Clock } from '../../shared/base/clock.ts';
-import { LIMIT_NAMES, SERVER_LIMITS } from '../../shared/rpc/server/limits.ts';
+import { SERVER_LIMITS } from '../../shared/rpc/server/limits.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
-import type { LimitSettings } from '../../shared/rpc/serve.ts';
 import { errorOf } from '../../shared/wire/status.ts';
 import type { LearnerConfig } from '../../services/learner/config.ts';
 import { startLearner } from '../../services/learner/grpc/start.ts';
@@ -30,9 +29,10 @@ export const command = (session: number, sequence: number, text: string, acknowl
 export const noOp = (): Uint8Array => encodeEntry({ kind: 'no-op' });
 
 /** What callers may use, by default. */
-const CALLERS = Object.fromEntries(
-  Object.entries(LIMIT_NAMES).map(([limit, name]) => [name, SERVER_LIMITS[limit as keyof typeof LIMIT_NAMES]]),
-) as LimitSettings;
+const CALLERS = {
+  'connections.max': SERVER_LIMITS.connectionsMax,
+  'connection.calls.max': SERVER_LIMITS.callsPerConnectionMax,
+};
 
 export class TestCluster {
   readonly acceptors: FakeAcceptor[] = [];
@@ -108,8 +108,6 @@ export class TestCluster {
       quorum: 'majority',
       memory: undefined,
       'log.level': 'silent',
-      'calls.max': 1_000,
-      'streams.max': 100,
       ...CALLERS,
       'call.deadline': 5_000,
       'stop.grace': 1_000,

@@ -56,10 +56,10 @@ export function processRow(role: Role): Row {
       }),
       lines({
         title: 'Connections',
-        help: 'Open gRPC connections (connections.max), and the size of requests that have arrived in part (requests.size.max).',
+        help: 'Open gRPC connections (connections.max), and the size of requests that wait to be admitted (memory).',
         queries: [
           [`synod_${role}_grpc_connections{${MEMBER}}`, '{{id}}'],
-          [`synod_${role}_grpc_unfinished_request_bytes{${MEMBER}}`, '{{id}} bytes in part'],
+          [`synod_${role}_grpc_unfinished_request_bytes{${MEMBER}}`, '{{id}} bytes waiting'],
         ],
         unit: 'short',
       }),

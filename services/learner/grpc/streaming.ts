@@ -1,14 +1,13 @@
-import { PATIENCE_MS } from '../../../shared/rpc/server/backlog.ts';
-import { GaveWay } from '../../../shared/rpc/server/limits.ts';
-import type { Refusal } from '../../../shared/rpc/server/limits.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 
 /** A message of `writeTo` that its caller has not taken yet. */
 export interface Untaken {
   /** It has waited for so long that it must give way to others. */
   readonly isOverdue: () => boolean;
   /** Makes `writeTo` reject with UNAVAILABLE. `why`: what others need, and what its caller should do. */
-  readonly giveUp: (limit: Refusal, why: string) => void;
+  readonly giveUp: (limit: string, why: string) => void;
 }
 
 const untaken = new WeakMap<object, Untaken>();
@@ -29,11 +28,11 @@ export function writeTo<T>(stream: Stream<T>, message: T): Promise<boolean> {
   const sent = new Promise<boolean>((given, reject) => {
     resolve = given;
     untaken.set(stream, {
-      isOverdue: () => performance.now() - since > PATIENCE_MS,
-      giveUp: (limit, why) => {
+      isOverdue: () => performance.now() - since > DEFAULT_TIMING.stallMs / 2,
+      giveUp: (_limit, why) => {
         untaken.delete(stream);
         const ms = (performance.now() - since).toFixed(0);
-        reject(new GaveWay(limit, `a message of this stream was not taken for ${ms} ms, and ${why}`));
+        reject(new SynodError('UNAVAILABLE', `a message of this stream was not taken for ${ms} ms, and ${why}`));
       },
     });
   });

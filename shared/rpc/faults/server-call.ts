@@ -30,7 +30,7 @@ export function judgedRoute(path: string, route: Route, ports: CallPorts): Route
         },
         onEnd: () => undefined,
       };
-      judged.onMessage(request);
+      void judged.onMessage(request);
     },
   };
 }
@@ -80,8 +80,8 @@ class ServerCall implements ServedCall, CallListener {
     return this.#call.peer;
   }
 
-  get holder(): ServedCall['holder'] {
-    return this.#call.holder;
+  get permit(): ServedCall['permit'] {
+    return this.#call.permit;
   }
 
   get deadline(): number {
@@ -94,13 +94,16 @@ class ServerCall implements ServedCall, CallListener {
 
   // ── what comes ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  onMessage(message: Buffer): void {
+  /** A message that is held back gives up its permit: the lane has its own limit. */
+  onMessage(message: Buffer): void | Promise<void> {
+    let work: void | Promise<void> = undefined;
     this.#judged ??= this.#identify(message);
     const deliver = (): void => {
-      this.#tell(() => this.listener?.onMessage(message));
+      this.#tell(() => void (work = this.listener?.onMessage(message)));
     };
     this.#hear({ isMessage: true, bytes: message.length, deliver });
     if (!this.#judged.in.hasRoom) this.#call.pause();
+    return work;
   }
 
   onEnd(): void {

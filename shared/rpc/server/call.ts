@@ -1,14 +1,16 @@
 /** One call: what its caller sends, and what its handler answers. */
-import type { Holder } from './giving-way.ts';
+import type { Permit } from '../../base/budget.ts';
 import type { RequestHeaders } from './headers.ts';
 import type { MessageReader } from './message-reader.ts';
-import { framed, PREFIX_BYTES, prefixOf } from './output.ts';
+import { framed, prefixOf } from './output.ts';
 import { OK, STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
+import { PAYLOAD_BYTES_MAX } from './frames.ts';
 
 /** What happens to a call that takes or gives several messages. */
 export interface CallListener {
-  readonly onMessage: (message: Buffer) => void;
+  /** The message keeps its permit until the promise settles. */
+  readonly onMessage: (message: Buffer) => void | Promise<void>;
   /** The caller sends no more. */
   readonly onEnd: () => void;
 }
@@ -20,13 +22,13 @@ export interface ServedCall {
   readonly peer: string;
   /** What `identify` of the server returned for the connection. */
   readonly identity: unknown;
-  /** Whose share of the room its waiting messages take. */
-  readonly holder: Holder;
+  /** Of the request, until the handler ends the call; on a stream, of the message at hand. A member needs none. */
+  readonly permit?: Permit | undefined;
   /** When the call must have ended, in milliseconds of `performance.now()`. A handler may bring it forward. */
   deadline: number;
   /**
    * Called once, if nobody waits for the answer any more: the caller is gone or gave up, or the deadline is over. The handler still ends the
-   * call when its work has ended; until then the call keeps its place.
+   * call when its work has ended; until then the call keeps its permit.
    */
   onCancelled: (() => void) | undefined;
   /** Called once everything is sent, the status included. */
@@ -55,25 +57,21 @@ export type Route =
   | { readonly kind: 'stream'; readonly open: (call: ServedCall) => CallListener };
 
 /** The connection of a call. */
-export interface Carrier extends Holder {
+export interface Carrier {
   readonly peer: string;
   readonly identity: unknown;
-  /** Whose share of the room its answers take. */
-  readonly caller: string;
   /** Sends the headers of the answer. */
   readonly start: (call: Call, fields: Fields) => void;
-  /** Sends a whole answer at once, if nothing holds it up. */
-  readonly answer: (call: Call, message: Buffer) => boolean;
-  /** So many more bytes of whole answers wait to be sent, and are kept in memory; or fewer. */
-  readonly queued: (bytes: number, keptBytes: number) => void;
-  /** Why no more whole answers may wait; undefined if they may. */
-  readonly whyNoRoom: () => string | undefined;
+  /** Sends a small message at once, if nothing holds it up. */
+  readonly sendNow: (call: Call, message: Buffer) => boolean;
+  /** Counts bytes that wait to be sent. */
+  readonly hold: (bytes: number) => Permit;
+  /** Whether so much is unsent in this process that a large message cannot wait. */
+  readonly isOverdrawn: () => boolean;
   /** Sends what the call has, as far as the windows allow. */
   readonly send: (call: Call) => void;
   /** The call has ended with this status, and everything before it is sent. */
   readonly end: (call: Call, status: CallStatus) => void;
-  /** The handler of a call that was cancelled has ended. */
-  readonly release: () => void;
   /** Messages are taken again. */
   readonly resume: (call: Call) => void;
 }
@@ -82,8 +80,12 @@ interface Waiting {
   readonly bytes: Buffer;
   at: number;
   readonly onSent: (() => void) | undefined;
+  readonly permit: Permit;
   next: Waiting | undefined;
 }
+
+/** What a message that waits to be sent costs beyond its bytes. */
+const WAITING_BYTES = 256;
 
 export class Call implements ServedCall {
   readonly stream: number;
@@ -98,10 +100,16 @@ export class Call implements ServedCall {
   /** Bytes that the caller takes now, and that it may send. */
   sendWindow: number;
   receiveWindow: number;
-  /** Received, and not given back to the caller's window yet. */
-  owedBytes = 0;
-  /** Received, and counted among the requests that are not complete. */
-  heldBytes = 0;
+  permit: Permit | undefined;
+  /** Of the message that comes next. `throttled`: it waits until the handler is done with an earlier one. */
+  admission: 'none' | 'waiting' | 'throttled' | 'admitted' = 'none';
+  /** Leaves the line for permits. */
+  giveUp: (() => void) | undefined;
+  /** Messages that the handler is at work on. */
+  messagesInWork = 0;
+  isDelivering = false;
+  /** Since when its client has taken nothing of what waits, as far as anybody has looked. */
+  stalledSince: number | undefined;
   /** Whether the caller has sent everything, and whether all of it was handed on. */
   hasEnded = false;
   isComplete = false;
@@ -115,22 +123,14 @@ export class Call implements ServedCall {
   httpStatus: '405' | '415' | undefined;
   /** Whether the handler was called. */
   isHandled = false;
-  /** Whether it is counted as a call whose end waits to be sent. */
-  isLingering = false;
   readonly #carrier: Carrier;
   /** The messages that wait, as a linked list: taking the first of a long array moves all others. */
   #first: Waiting | undefined;
   #last: Waiting | undefined;
-  /**
-   * Bytes of a whole answer that waits. Messages of streams are counted apart (`Backlog`), because a caller may need other
-   * answers before it takes more of them.
-   */
-  #answerBytes = 0;
-  /** The whole of that answer: it keeps all its memory until its last byte has left. */
-  #keptBytes = 0;
-  #hasPieces = false;
+  /** How the answer is sent. The client of a stream may take its time. */
+  form: 'whole' | 'pieces' | 'stream' = 'whole';
   #status: CallStatus | undefined;
-  #state: 'open' | 'cancelled' | 'done' = 'open';
+  #state: 'open' | 'done' = 'open';
 
   constructor(
     carrier: Carrier,
@@ -154,10 +154,6 @@ export class Call implements ServedCall {
     return this.#carrier.peer;
   }
 
-  get holder(): Holder {
-    return this.#carrier;
-  }
-
   get identity(): unknown {
     return this.#carrier.identity;
   }
@@ -172,23 +168,13 @@ export class Call implements ServedCall {
   }
 
   respond(message: Buffer, status: CallStatus = OK): void {
-    if (this.#state === 'open' && this.#status === undefined) {
-      const isWhole = status === OK && !this.hasWaiting && !this.hasStarted;
-      if (isWhole && this.#carrier.answer(this, message)) {
-        this.#state = 'done';
-        return;
-      }
-      const full = this.#carrier.whyNoRoom();
-      if (full !== undefined) {
-        // What was asked for may have been done, so this is no refusal.
-        this.end({ code: STATUS.unavailable, message: full });
-        return;
-      }
-      this.#answerBytes += PREFIX_BYTES + message.length;
-      this.#keptBytes = this.#answerBytes;
-      this.#carrier.queued(this.#answerBytes, this.#keptBytes);
-      this.#enqueue(framed(message), undefined);
+    if (this.isOpen && status === OK && !this.hasWaiting && this.#carrier.sendNow(this, message)) {
+      this.#state = 'done';
+      this.permit?.release();
+      this.#carrier.end(this, OK);
+      return;
     }
+    if (this.isOpen) this.#enqueueMessage(message, undefined);
     this.end(status);
   }
 
@@ -199,47 +185,50 @@ export class Call implements ServedCall {
   }
 
   #enqueue(bytes: Buffer, onSent: (() => void) | undefined): void {
-    const waiting = { bytes, at: 0, onSent, next: undefined };
+    const waiting = { bytes, at: 0, onSent, permit: this.#carrier.hold(WAITING_BYTES + bytes.length), next: undefined };
     if (this.#last === undefined) this.#first = waiting;
     else this.#last.next = waiting;
     this.#last = waiting;
   }
 
-  #drop(): void {
-    this.#first = undefined;
-    this.#last = undefined;
-    this.#settle();
+  /** A small message is copied, because it may keep a whole pool of Node alive. A large one may be shared by many calls. */
+  #enqueueMessage(message: Buffer, onSent: (() => void) | undefined): void {
+    if (message.length <= PAYLOAD_BYTES_MAX) return this.#enqueue(framed(message), onSent);
+    // What was asked for may have been done, so this is no refusal.
+    if (this.#carrier.isOverdrawn())
+      return this.fail({
+        code: STATUS.unavailable,
+        message: 'too many answers wait here to be taken: try again later',
+      });
+    this.#enqueue(prefixOf(message.length), undefined);
+    this.#enqueue(message, onSent);
   }
 
-  /** The answer does not wait any more. */
-  #settle(): void {
-    if (this.#keptBytes === 0) return;
-    this.#carrier.queued(-this.#answerBytes, -this.#keptBytes);
-    this.#answerBytes = 0;
-    this.#keptBytes = 0;
+  #drop(): void {
+    const first = this.#first;
+    this.#first = this.#last = undefined;
+    for (let each = first; each !== undefined; each = each.next) each.permit.release();
   }
 
   write(message: Buffer, onSent?: () => void): void {
-    if (this.#state !== 'open' || this.#status !== undefined) return;
-    this.#enqueue(framed(message), onSent);
-    this.#carrier.send(this);
+    if (!this.isOpen) return;
+    this.form = 'stream';
+    if (!this.hasWaiting && this.#carrier.sendNow(this, message)) return onSent?.();
+    this.#enqueueMessage(message, onSent);
+    if (this.hasWaiting) this.#carrier.send(this);
   }
 
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
     if (!this.isOpen) return;
-    if (!this.#hasPieces) this.#enqueue(prefixOf(length), undefined);
-    this.#hasPieces = true;
+    if (this.form !== 'pieces') this.#enqueue(prefixOf(length), undefined);
+    this.form = 'pieces';
     this.#enqueue(Buffer.from(piece.buffer, piece.byteOffset, piece.length), onSent);
     this.#carrier.send(this);
   }
 
   end(status: CallStatus = OK): void {
-    if (this.#state === 'cancelled') {
-      this.#state = 'done';
-      this.#carrier.release();
-      return;
-    }
-    if (this.#state !== 'open' || this.#status !== undefined) return;
+    this.permit?.release();
+    if (!this.isOpen) return;
     this.#status = status;
     this.#carrier.send(this);
   }
@@ -276,14 +265,11 @@ export class Call implements ServedCall {
     const first = this.#first;
     if (first === undefined) return undefined;
     first.at += bytes;
-    if (this.#answerBytes > 0) {
-      this.#carrier.queued(-bytes, 0);
-      this.#answerBytes -= bytes;
-    }
+    this.stalledSince = undefined;
     if (first.at < first.bytes.length) return undefined;
     this.#first = first.next;
     if (first.next === undefined) this.#last = undefined;
-    if (!this.hasWaiting) this.#settle();
+    first.permit.release();
     return first.onSent;
   }
 
@@ -298,14 +284,14 @@ export class Call implements ServedCall {
     return this.#status;
   }
 
-  /** Nobody waits for an answer. Returns true if the handler is still at work. */
-  cancel(): boolean {
-    if (this.#state !== 'open') return false;
-    const isAtWork = this.#status === undefined && this.isHandled;
-    this.#state = isAtWork ? 'cancelled' : 'done';
+  /** Nobody waits for an answer. */
+  cancel(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'done';
     this.#drop();
+    // A request stays in memory until its handler ends the call.
+    if (!this.isHandled || this.route.kind === 'stream') this.permit?.release();
     // A handler that has ended the call still waits to hear that it is over.
     if (this.isHandled) this.onCancelled?.();
-    return isAtWork;
   }
 }

@@ -1,6 +1,5 @@
 /** One connection: its socket, the frames that belong to no call, what is sent for the calls, and its end. */
 import type { Socket } from 'node:net';
-import { namesThisHost } from './authority.ts';
 import type { Call, Carrier } from './call.ts';
 import { FrameReader } from './frame-reader.ts';
 import {
@@ -16,43 +15,33 @@ import {
   WINDOW_BYTES,
   WINDOW_BYTES_MAX,
 } from './frames.ts';
-import type { Load } from './giving-way.ts';
 import { Input } from './input.ts';
 import type { Refusal } from './limits.ts';
-import { linger } from './linger.ts';
 import { Output, PREFIX_BYTES } from './output.ts';
-import { endsOf, peerOf } from './peer.ts';
 import { Pulse } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RequestHub } from './requests.ts';
-import { OK, ResponseHeaders, STATUS } from './response-headers.ts';
+import { ResponseHeaders, STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import { Sending } from './sending.ts';
-import type { Work } from './turns.ts';
+import { linger, namesThisHost, peerOf } from './socket.ts';
+import type { Permit } from '../../base/budget.ts';
 
 /** What the connections of a server share. */
 export interface Hub extends RequestHub {
   /** Calls `flush` at the end of this turn. */
   readonly later: (connection: Connection) => void;
-  /** Has what came on a connection read, now or later. */
-  readonly inTurn: (connection: Connection, work: Work) => void;
   readonly onClosed: (connection: Connection) => void;
-  /** See `GrpcServerOptions`. */
-  readonly callerOf?: ((identity: unknown) => string | undefined) | undefined;
 }
 
 /** The byte of the ping that follows the first GOAWAY: its answer says that the caller has read that. */
 const WARNING = 1;
-/** How long a caller may have answers waiting when there is no room for those of others. */
-const PATIENCE_MS = 10_000;
 /** Time for the peer to read why the connection ends. */
 const LINGER_MS = 500;
 
 export class Connection implements Carrier {
   readonly peer: string;
   readonly identity: unknown;
-  readonly name: string | undefined;
-  readonly address: string;
   readonly #hub: Hub;
   readonly #socket: Socket;
   readonly #frames: FrameReader;
@@ -61,8 +50,6 @@ export class Connection implements Carrier {
   readonly #output: Output;
   readonly #sending: Sending;
   readonly #requests: Requests;
-  /** Frames since the last look that a correct caller sends rarely. */
-  #strikes = 0;
   #isReading = false;
   /** Whether `flush` will be called at the end of this turn. */
   #isDirty = false;
@@ -73,10 +60,6 @@ export class Connection implements Carrier {
   #seenStream = 0;
   /** `warned`: the caller knows that it is to begin no more calls. */
   #state: 'open' | 'warned' | 'retiring' | 'ended' | 'refused' | 'closed' = 'open';
-  /** What was sent by the time when the caller last took something of a whole answer. */
-  #taken: { readonly bytes: number; readonly at: number };
-  /** Since when whole answers have been waiting without a pause. */
-  #waitingSince = Infinity;
   /** Looks since the caller was warned. */
   #looks = 0;
 
@@ -86,12 +69,9 @@ export class Connection implements Carrier {
     this.identity = identity;
     this.#socket = socket;
     this.peer = peerOf(socket);
-    this.name = hub.callerOf?.(identity);
-    this.address = socket.remoteAddress ?? '';
     const { limits } = hub;
     const now = performance.now();
     [this.#began, this.#busyAt] = [now, now];
-    this.#taken = { bytes: 0, at: now };
     this.#pulse = new Pulse(socket, limits, now);
     this.#frames = new FrameReader({
       onFrame: this.#onFrame.bind(this),
@@ -101,7 +81,8 @@ export class Connection implements Carrier {
     });
     this.#output = new Output(socket, isPlain, {
       limits,
-      room: hub.room,
+      hold: (bytes) => this.hold(bytes),
+      isMemoryFull: () => this.#isMemoryFull,
       onEmpty: () => {
         this.#sending.pump();
         this.flush();
@@ -111,13 +92,13 @@ export class Connection implements Carrier {
       this.end(call, status);
     });
     this.#requests = new Requests({
-      ends: endsOf(socket),
       carrier: this,
       hub,
       output: this.#output,
       sending: this.#sending,
       answerHttp: this.#answerHttp.bind(this),
-      strike: this.#strike.bind(this),
+      // Not within the work that has given its permit back.
+      deliverLater: (call) => queueMicrotask(() => this.#schedule(() => this.resume(call))),
       onGone: () => {
         if (this.calls.size === 0 && (this.#state === 'retiring' || this.#input.hasEnded)) this.#finish();
       },
@@ -126,7 +107,7 @@ export class Connection implements Carrier {
     // At once: some clients begin no call before they have the settings.
     this.#output.settings([
       [SETTING.streams, limits.callsPerConnectionMax],
-      [SETTING.window, limits.streamWindowBytes],
+      [SETTING.window, limits.callWindowBytes],
       [SETTING.headerBytes, limits.headerBytesMax],
     ]);
     if (limits.connectionWindowBytes > WINDOW_BYTES)
@@ -144,7 +125,7 @@ export class Connection implements Carrier {
       this.#hub.onClosed(this);
     });
     return new Input(socket, {
-      inTurn: (work) => this.#hub.inTurn(this, work),
+      schedule: (step) => this.#schedule(step),
       read: this.#read.bind(this),
       // A caller that does not read its answers is not read either.
       isClogged: () => this.#isAlive && socket.writableLength > 0 && this.#output.isFull,
@@ -155,6 +136,10 @@ export class Connection implements Carrier {
         else this.#pulse.probe(this.#output);
       },
     });
+  }
+
+  #schedule(work: () => void): void {
+    this.#hub.admission.scheduler.do(this.#requests.isMember ? 'member' : 'client', this.peer, work);
   }
 
   #read(chunk: Buffer, until: number): boolean {
@@ -184,37 +169,8 @@ export class Connection implements Carrier {
     return this.#requests.calls;
   }
 
-  /** Bytes of requests that are not complete. */
-  get heldBytes(): number {
-    return this.#requests.heldBytes;
-  }
-
-  /** Its unfinished requests and unread answers. It ends without a word, because a socket keeps what it could not send. */
-  get load(): Load {
-    const unsentBytes = this.#socket.writableLength + this.#requests.keptBytes;
-    const bytes = this.#socket.destroyed ? 0 : this.heldBytes + unsentBytes;
-    return { name: this.name, address: this.address, bytes, end: (why) => this.#giveUp('memory', why) };
-  }
-
-  /** Whether its first call showed that the caller always has a place. */
-  get isTrusted(): boolean {
-    return this.#requests.isTrusted;
-  }
-
-  /** Trusted connections of one address count together, or one member could fill the room of all. */
-  get caller(): string {
-    return this.name ?? (this.isTrusted ? this.address : this.peer);
-  }
-
-  /** Bytes of whole answers that wait, if some have done so for long, whatever the caller took meanwhile. */
-  stuckBytes(now: number): number {
-    return now - this.#waitingSince > PATIENCE_MS ? this.#requests.queuedBytes : 0;
-  }
-
-  /** Refuses the largest of them. */
-  shed(): void {
-    this.#requests.shed();
-    this.#soon();
+  get #isMemoryFull(): boolean {
+    return !this.#requests.isMember && this.#hub.admission.areAnswersFull;
   }
 
   get #isAlive(): boolean {
@@ -225,38 +181,35 @@ export class Connection implements Carrier {
   flush(): void {
     this.#isDirty = false;
     if (!this.#isAlive) return;
-    this.#requests.serveWaiting();
-    this.#requests.relieve();
     this.#output.flush();
     this.#input.steer();
   }
 
   // ── for the calls ────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  answer(call: Call, message: Buffer): boolean {
+  sendNow(call: Call, message: Buffer): boolean {
     const bytes = PREFIX_BYTES + message.length;
     if (!this.#sending.takes(call, bytes)) return false;
     this.start(call);
     this.#sending.whole(call, message, bytes);
-    this.end(call, OK);
     this.#soon();
     return true;
   }
 
-  queued(bytes: number, keptBytes: number): void {
-    if (this.#requests.queuedBytes === 0) this.#waitingSince = performance.now();
-    this.#requests.queued(bytes, keptBytes);
-    if (this.#requests.queuedBytes === 0) this.#waitingSince = Infinity;
+  hold(bytes: number): Permit {
+    const { members, answers } = this.#hub.admission.memory;
+    return (this.#requests.isMember ? members : answers).force(bytes);
   }
 
-  whyNoRoom(): string | undefined {
-    return this.#requests.whyNoRoom();
+  isOverdrawn(): boolean {
+    if (this.#requests.isMember || !this.#hub.admission.areAnswersOverdrawn) return false;
+    this.#hub.refused('memory');
+    return true;
   }
 
   send(call: Call): void {
     if (call.hasWaiting) this.start(call);
     this.#sending.add(call);
-    if (!call.isOpen) this.#requests.linger(call);
     this.#soon();
   }
 
@@ -277,13 +230,9 @@ export class Connection implements Carrier {
     if (!call.hasEnded) this.#requests.reset(call.stream, CODE.none);
   }
 
-  release(): void {
-    this.#requests.release();
-  }
-
   resume(call: Call): void {
     this.#guarded(() => {
-      this.#requests.resume(call);
+      this.#requests.deliver(call);
     });
     this.#soon();
   }
@@ -336,13 +285,13 @@ export class Connection implements Carrier {
       case FRAME.priority:
         requireStream(stream !== 0);
         if (to - from !== 5) this.#requests.reset(stream, CODE.frameSize);
-        return this.#strike('priorities');
+        return;
       case FRAME.goAway:
         requireStream(stream === 0);
         return;
       default:
         // Frames of other kinds are to be ignored (section 5.5).
-        this.#strike('unknown frames');
+        return;
     }
   }
 
@@ -361,7 +310,6 @@ export class Connection implements Carrier {
   }
 
   #onReset(stream: number): void {
-    this.#strike('resets');
     const call = this.calls.get(stream);
     if (call !== undefined) this.#requests.cancel(call);
   }
@@ -369,7 +317,6 @@ export class Connection implements Carrier {
   #onSettings(flags: number, payload: Buffer): void {
     if ((flags & FLAG.ack) !== 0) return requireLength(payload.length === 0);
     requireLength(payload.length % 6 === 0);
-    this.#strike('settings');
     // Before anything that the new values let out.
     this.#output.frame(FRAME.settings, FLAG.ack, 0, []);
     const { tableBytes, window } = readSettings(payload);
@@ -380,57 +327,65 @@ export class Connection implements Carrier {
 
   #onPing(flags: number, payload: Buffer): void {
     if ((flags & FLAG.ack) === 0) {
-      this.#strike('pings');
       this.#output.frame(FRAME.ping, FLAG.ack, 0, payload);
     } else if (this.#state === 'warned' && payload[0] === WARNING) this.#retire();
   }
 
-  /** Counts frames that a correct caller sends rarely. */
-  #strike(what: string): void {
-    const { strikesPerSecondMax } = this.#hub.limits;
-    if (++this.#strikes > strikesPerSecondMax)
-      throw new ConnectionError(
-        CODE.calm,
-        `more than ${strikesPerSecondMax} frames without a call in a second, the last of them ${what}`,
-        'connection.frames.max',
-      );
-  }
-
   // ── time, and the end ────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Ends the calls whose deadline is over. */
-  expire(now: number): void {
+  /** Ends the calls whose time is over. Returns when that is the case for the next one. */
+  expire(now: number): number {
+    let next = Infinity;
     for (const call of this.calls.values()) {
-      const isLate = call.deadline <= now;
-      const isWhole = call.isHandled || call.isComplete;
-      if (!isLate && (isWhole || now - call.began <= this.#hub.limits.requestMsMax)) continue;
-      if (!isLate) this.#hub.refused('request.time');
-      const over =
-        call.headers.timeoutMs === Infinity
-          ? 'no answer within call.deadline; a deadline of the caller replaces this one'
-          : 'the deadline is over';
-      const message = isLate ? over : 'the request did not come to its end in time';
-      const fields = call.isHandled ? [] : this.#hub.refusalFields;
-      this.#sendEnd(call, { code: STATUS.deadlineExceeded, message, fields });
-      this.#requests.cancel(call);
+      if (call.deadline > now) next = Math.min(next, call.deadline, this.#requests.limitWait(call, now));
+      else if (call.headers.timeoutMs < Infinity) this.#endLate(call, 'the deadline is over');
+      else this.#endLate(call, 'no answer within call.deadline; a deadline of the caller replaces this one');
     }
     this.flush();
+    return next;
   }
 
-  /** Call it about once a second. */
+  #endLate(call: Call, message: string, code: number = STATUS.deadlineExceeded): void {
+    this.#sendEnd(call, { code, message, fields: call.isHandled ? [] : this.#hub.refusalFields });
+    this.#requests.cancel(call);
+  }
+
+  /** Evicts a call whose client has stalled, in sending its request or in taking its answer. */
+  #evictIfStalled(call: Call, now: number): void {
+    const { limits, admission } = this.#hub;
+    const isLong = !call.isHandled && !call.isComplete && now - call.began > limits.requestMsMax;
+    const isQuiet = now - this.#requests.now > admission.timing.callMs;
+    if (
+      isLong ||
+      (isQuiet && call.permit !== undefined && call.reader.missingBytes > 0 && admission.waitingBytes > 0)
+    ) {
+      this.#hub.refused('request.time');
+      return this.#endLate(call, 'the request did not come to its end in time');
+    }
+    // What waits behind a full socket is left to `Pulse`.
+    if (!call.hasWaiting || (call.sendWindow > 0 && this.#socket.writableLength > 0)) return;
+    const stalledMs = now - (call.stalledSince ??= now);
+    if (stalledMs <= this.#patienceMs(call.form === 'stream' ? Infinity : limits.stallMsMax)) return;
+    this.#hub.refused('stall.time');
+    this.#endLate(
+      call,
+      `nothing of the answer was taken for ${Math.round(stalledMs)} ms: read faster`,
+      STATUS.unavailable,
+    );
+  }
+
+  /** While others wait for the memory, a stall from one look to the next is too long. */
+  #patienceMs(usualMs: number): number {
+    return this.#isMemoryFull ? this.#hub.admission.timing.tickMs / 2 : usualMs;
+  }
+
+  /** Call it about every `tickMs`. */
   tick(now: number): void {
     const { limits } = this.#hub;
-    this.#strikes = 0;
     const isMute = this.#requests.lastStream === 0 && now - this.#began > limits.firstRequestMsMax;
     if (isMute && !this.#frames.hasPreface) return this.#giveUp('first.request.time', 'it never spoke HTTP/2');
-    // With a window of zero, nothing waits in the socket, and `Pulse` sees nothing wrong.
-    const { sentBytes } = this.#sending;
-    const { queuedBytes } = this.#requests;
-    const isStuck = queuedBytes > 0 && sentBytes === this.#taken.bytes && this.#socket.writableLength === 0;
-    if (!isStuck) this.#taken = { bytes: sentBytes, at: now };
-    else if (now - this.#taken.at > limits.stallMsMax)
-      return this.#giveUp('stall.time', 'it took nothing of its answers');
-    const pulse = this.#pulse.look(now);
+    for (const call of this.calls.values()) this.#evictIfStalled(call, now);
+    const pulse = this.#pulse.look(now, this.#patienceMs(limits.stallMsMax));
     if (pulse === 'stalled') return this.#giveUp('stall.time', 'it took nothing of what it was sent');
     if (pulse === 'gone') return this.#pulse.cutOff();
     if (pulse === 'ask' || this.#input.hasEnded) this.#output.ping(0);
@@ -457,8 +412,8 @@ export class Connection implements Carrier {
 
   /** Retires if a new connection may lead to another server. Others are spared: clients of grpc-js with keepalive give up their streams. */
   refer(): void {
-    const { authority, isTrusted } = this.#requests;
-    if (!isTrusted && authority !== '' && !namesThisHost(authority, this.#socket.localAddress)) this.retire();
+    const { authority, isMember } = this.#requests;
+    if (!isMember && authority !== '' && !namesThisHost(authority, this.#socket.localAddress)) this.retire();
   }
 
   #retire(): void {
@@ -474,7 +429,7 @@ export class Connection implements Carrier {
     if (!this.#isAlive) return;
     this.#output.flushAll();
     this.#state = 'ended';
-    // A caller that goes on sending does not keep its place.
+    // A caller that goes on sending does not keep its connection.
     this.#socket.end(() => {
       linger(this.#socket, this.#hub.limits.keepaliveAnswerMsMax);
     });

@@ -1,10 +1,10 @@
-/** When the socket of a connection is read: not while what came before waits for its turn, and not while the caller takes no answers. */
+/** When the socket of a connection is read: not while what came before waits for the scheduler, and not while the client takes no answers. */
 import type { Socket } from 'node:net';
-import type { Work } from './turns.ts';
 
 export interface InputPorts {
-  readonly inTurn: (work: Work) => void;
-  /** Handles what is left from before, and then `chunk`, as `Work` does. */
+  /** Calls back now, or in a later tick. */
+  readonly schedule: (step: () => void) => void;
+  /** Handles what is left from before, and then `chunk`, until this moment of `performance.now()`. Returns whether it is done. */
   readonly read: (chunk: Buffer, until: number) => boolean;
   /** Whether too much waits for the caller. */
   readonly isClogged: () => boolean;
@@ -12,13 +12,15 @@ export interface InputPorts {
   readonly onEnd: () => void;
 }
 
+/** A call may come in 14 bytes, and one read may bring thousands. Other work may go first after so long. */
+const STEP_MS = 1;
 const NOTHING = Buffer.alloc(0);
 
 export class Input {
   readonly #socket: Socket;
   readonly #ports: InputPorts;
   #chunk: Buffer = NOTHING;
-  /** `waiting`: something that came waits for its turn. */
+  /** `waiting`: something that came waits for the scheduler. */
   #state: 'idle' | 'reading' | 'waiting' = 'idle';
 
   constructor(socket: Socket, ports: InputPorts) {
@@ -27,7 +29,7 @@ export class Input {
     socket.on('data', (chunk: Buffer) => {
       this.#chunk = chunk;
       this.#state = 'waiting';
-      ports.inTurn(this.#work);
+      ports.schedule(this.#step);
       this.steer();
     });
     socket.on('end', () => {
@@ -42,19 +44,19 @@ export class Input {
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
 
-  readonly #work: Work = (until) => {
+  readonly #step = (): void => {
     const chunk = this.#chunk;
     this.#chunk = NOTHING;
     this.#state = 'reading';
-    const isDone = this.#ports.read(chunk, until);
+    const isDone = this.#ports.read(chunk, performance.now() + STEP_MS);
     this.#state = isDone ? 'idle' : 'waiting';
     // Node also tells of the end while the socket is paused.
     if (isDone && this.#socket.readableEnded) this.#ports.onEnd();
-    this.steer();
-    return isDone;
+    if (isDone) this.steer();
+    else this.#ports.schedule(this.#step);
   };
 
-  /** Whether the caller sends no more, and nothing that it sent waits for its turn. */
+  /** Whether the caller sends no more, and nothing that it sent waits for the scheduler. */
   get hasEnded(): boolean {
     return this.#state === 'idle' && this.#socket.readableEnded;
   }

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
 import type { ServerLimits } from './limits.ts';
+import type { Permit } from '../../base/budget.ts';
 
 const BUFFER_BYTES = 64 * 1024;
 const SPARE_BUFFERS_MAX = 256;
@@ -12,9 +13,10 @@ const spare: Buffer[] = [];
 export const PREFIX_BYTES = 5;
 
 export interface OutputPorts {
-  readonly limits: Pick<ServerLimits, 'queueBytesMax' | 'unfinishedBytesMax'>;
-  /** Counts the bytes that wait in all sockets. */
-  readonly room: { socketBytes: number };
+  readonly limits: Pick<ServerLimits, 'queueBytesMax'>;
+  /** Counts bytes that wait in the socket. */
+  readonly hold: (bytes: number) => Permit;
+  readonly isMemoryFull: () => boolean;
   /** Nothing waits in the socket any more. */
   readonly onEmpty: () => void;
 }
@@ -26,8 +28,8 @@ export class Output {
   readonly #ports: OutputPorts;
   #buffer: Buffer | undefined;
   #at = 0;
-  /** What the room knows of this socket. */
-  #countedBytes = 0;
+  /** For what waits in the socket. */
+  #permit: Permit | undefined;
 
   constructor(socket: Socket, isPlain: boolean, ports: OutputPorts) {
     this.#socket = socket;
@@ -38,12 +40,11 @@ export class Output {
     });
   }
 
-  /** Whether the peer must take something before it gets more. While too much waits in all sockets together, each holds only one write. */
+  /** Whether the peer must take something before it gets more. While memory is short, a socket holds only one write. */
   get isFull(): boolean {
-    const { limits, room } = this.#ports;
     const { writableLength } = this.#socket;
-    if (writableLength + this.#at > limits.queueBytesMax) return true;
-    return writableLength > 0 && room.socketBytes > limits.unfinishedBytesMax;
+    if (writableLength + this.#at > this.#ports.limits.queueBytesMax) return true;
+    return writableLength > 0 && this.#ports.isMemoryFull();
   }
 
   /** A frame with a few bytes of payload. */
@@ -126,8 +127,9 @@ export class Output {
 
   #count(): void {
     const bytes = this.#socket.destroyed ? 0 : this.#socket.writableLength;
-    this.#ports.room.socketBytes += bytes - this.#countedBytes;
-    this.#countedBytes = bytes;
+    const before = this.#permit;
+    this.#permit = bytes === 0 ? undefined : this.#ports.hold(bytes);
+    before?.release();
   }
 
   #begin(length: number, type: number, flags: number, stream: number): Buffer {

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import type { ServerLimits } from './limits.ts';
 import type { Output } from './output.ts';
-import { reset } from './reset.ts';
+import { reset } from './socket.ts';
 
 /** If no more was ever sent, what the system may keep of it does not matter. */
 const LITTLE_BYTES = 64 * 1024;
@@ -35,11 +35,11 @@ export class Pulse {
     this.#takenAt = now;
   }
 
-  /** Call it about once a second. `ask`: send it a ping. `stalled`: it takes nothing of what waits for it. */
-  look(now: number): 'ask' | 'gone' | 'stalled' | undefined {
+  /** Call it at each tick. `ask`: send it a ping. `stalled`: it takes nothing of what waits for it. */
+  look(now: number, stallMs: number): 'ask' | 'gone' | 'stalled' | undefined {
     const hasMoved = this.#hasMoved();
     if (hasMoved || this.#socket.writableLength === 0) this.#takenAt = now;
-    return now - this.#takenAt > this.#limits.stallMsMax ? 'stalled' : this.#hears(now, hasMoved);
+    return now - this.#takenAt > stallMs ? 'stalled' : this.#hears(now, hasMoved);
   }
 
   /**

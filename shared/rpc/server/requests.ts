@@ -1,8 +1,9 @@
 /** The calls of one connection, as far as its caller sends: from header blocks and data to whole requests, within the windows. */
 import { BusyMap } from '../../base/busy-map.ts';
-import type { Answers } from './answers.ts';
+import type { Permit } from '../../base/budget.ts';
+import type { Admission } from './admission.ts';
 import { Call } from './call.ts';
-import type { Carrier, Route } from './call.ts';
+import type { CallListener, Carrier, Route } from './call.ts';
 import { unpadded } from './frame-reader.ts';
 import { CODE, ConnectionError, FLAG, FRAME, WINDOW_BYTES } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
@@ -16,53 +17,43 @@ import { STATUS } from './response-headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import type { Sending } from './sending.ts';
 
-/** What callers hold of the memory. */
-export interface Held {
-  /** Bytes of requests that are not complete, and of calls whose end waits to be sent. */
-  unfinishedBytes: number;
-  /** Whole answers that wait to be taken. */
-  readonly answers: Answers;
-  /** Bytes that were written to sockets, and that the system has not taken. */
-  socketBytes: number;
-}
-
-/** What the requests of all connections share. */
+/** What the connections of a server share. */
 export interface RequestHub {
   readonly limits: ServerLimits;
   readonly routes: ReadonlyMap<string, Route>;
-  /** Perhaps shared with other servers. */
-  readonly room: Held;
+  readonly admission: Admission;
   /** What the status of a call says that no handler has seen. */
   readonly refusalFields: Fields;
+  /** The status of a request for which there is no memory. */
+  readonly overloaded: CallStatus;
   /** Something was refused. `peer` and `why`: its connection ends for that. */
   readonly refused: (refusal: Refusal, peer?: string, why?: string) => void;
-  /** Unfinished requests are beyond their limit. */
-  readonly relieve: () => void;
-  /**
-   * Whether the first call of a connection shows that its caller always has a place. If not, throws ConnectionError for a connection that was
-   * taken although all places were.
-   */
-  readonly admit: (ends: string, headers: RequestHeaders) => boolean;
+  /** Whether the first call of a connection shows that a member has made it. */
+  readonly isMember: (headers: RequestHeaders) => boolean;
+  /** Has `expire` called soon after this moment of `performance.now()`. */
+  readonly expireAt: (at: number) => void;
 }
 
 export interface RequestPorts {
-  /** See `endsOf`. */
-  readonly ends: string;
   readonly carrier: Carrier;
   readonly hub: RequestHub;
   readonly output: Output;
   readonly sending: Sending;
   /** Answers what is no gRPC. */
   readonly answerHttp: (call: Call, status: '405' | '415') => void;
-  /** A frame came that a correct caller sends rarely. */
-  readonly strike: (what: string) => void;
+  /** Calls `deliver` soon, from the scheduler. */
+  readonly deliverLater: (call: Call) => void;
   /** A call is over. */
   readonly onGone: () => void;
 }
 
-/** What a call counts while no handler has it, beside its headers; and how many calls with short headers a connection gets for free. */
-const CALL_BYTES = 8 * 1024;
-const FREE = { calls: 8, headerBytes: 1024 };
+/** What a request costs beyond its bytes, on its whole way through the process; and a message of a stream. */
+export const CALL_BYTES = 4 * 1024;
+const MESSAGE_BYTES = 256;
+/** Such messages of a stream, as the renewals of leases, never wait behind others. While memory is short, so many are in work at a time. */
+const SMALL_MESSAGES = { bytes: 32, inWork: 128 };
+/** A member's stream gets this part of the share for members as its window. */
+const MEMBER_WINDOW_PART = 1 / 16;
 /** Characters of a caller's text that a refusal repeats: a field from the table costs the caller one byte, however long it is. */
 const QUOTED_MAX = 128;
 
@@ -80,12 +71,10 @@ export class Requests {
   now = 0;
   /** False once no more calls are taken. */
   isTaking = true;
-  /** What `admit` said. */
-  isTrusted = false;
+  /** Known from the first call on. */
+  isMember = false;
   /** Of the first call, unless it is too long to be a host and a port. */
   authority = '';
-  /** Bytes of requests that are not complete. */
-  heldBytes = 0;
   readonly #ports: RequestPorts;
   readonly #hub: RequestHub;
   readonly #decoder: HeaderDecoder;
@@ -94,13 +83,6 @@ export class Requests {
   #owedBytes = 0;
   /** Calls that ended here before their callers had sent everything: their frames may still come. */
   readonly #early: RecentStreams;
-  /** Bytes of answers that wait, and the requests that wait for them to leave. */
-  queuedBytes = 0;
-  #waiting = new Set<Call>();
-  /** The whole of those answers: each keeps all its memory until its last byte has left. */
-  keptBytes = 0;
-  /** Handlers that are still at work although their callers gave up. */
-  #abandoned = 0;
 
   constructor(ports: RequestPorts) {
     this.#ports = ports;
@@ -124,9 +106,9 @@ export class Requests {
     }
     if (stream % 2 === 0) throw new ConnectionError(CODE.protocol, `a client has no stream ${stream}`);
     if (stream <= this.lastStream) return this.#afterEnd(stream, hasEnded);
-    if (this.lastStream === 0) this.#admit(stream, headers);
+    if (this.lastStream === 0) this.#identify(headers);
     this.lastStream = stream;
-    const isFull = this.calls.size + this.#abandoned >= this.#hub.limits.callsPerConnectionMax;
+    const isFull = this.calls.size >= this.#hub.limits.callsPerConnectionMax;
     if (isFull) this.#hub.refused('connection.calls.max');
     if (isFull || !this.isTaking) this.reset(stream, CODE.refused);
     else if (headers.fault === 'malformed' || headers.method === '' || headers.path === '' || headers.scheme === '')
@@ -134,15 +116,9 @@ export class Requests {
     else this.#open(stream, headers, hasEnded);
   }
 
-  /** The first call may show that there is a place for its connection. If there is none, the caller hears that the call was not begun. */
-  #admit(stream: number, headers: RequestHeaders): void {
+  #identify(headers: RequestHeaders): void {
     if (headers.authority.length <= AUTHORITY_MAX) this.authority = headers.authority;
-    try {
-      this.isTrusted = this.#hub.admit(this.#ports.ends, headers);
-    } catch (error) {
-      this.#ports.output.reset(stream, CODE.refused);
-      throw error;
-    }
+    this.isMember = this.#hub.isMember(headers);
   }
 
   #open(stream: number, headers: RequestHeaders, hasEnded: boolean): void {
@@ -156,7 +132,7 @@ export class Requests {
       deadline: this.now + headers.timeoutMs,
       reader: new MessageReader(limits.messageBytesMax),
       sendWindow: this.#ports.sending.callWindow,
-      receiveWindow: limits.streamWindowBytes,
+      receiveWindow: limits.callWindowBytes,
     });
     call.hasEnded = hasEnded;
     this.calls.add(stream, call);
@@ -168,9 +144,9 @@ export class Requests {
     if (call.route.kind === 'stream') {
       call.isHandled = true;
       call.listener = call.route.open(call);
-    } else this.#holdCall(call);
+    }
+    this.#hub.expireAt(call.deadline);
     if (hasEnded) this.#onEnd(call);
-    this.#relieve(call);
   }
 
   onData(flags: number, stream: number, bytes: Buffer, from: number, to: number): void {
@@ -181,21 +157,21 @@ export class Requests {
     if (this.#window < 0) throw new ConnectionError(CODE.flowControl, 'more data came than the window allows');
     const [start, end] = (flags & FLAG.padded) === 0 ? [from, to] : unpadded(flags, bytes, from, to);
     const hasEnded = (flags & FLAG.endStream) !== 0;
-    if (length === 0 && !hasEnded) this.#ports.strike('empty frames');
     const call = this.calls.get(stream);
     if (call === undefined) {
       if (stream === 0 || stream > this.lastStream) throw new ConnectionError(CODE.protocol, 'data came for no call');
       return this.#afterEnd(stream, hasEnded);
     }
     call.receiveWindow -= length;
-    call.owedBytes += length;
     if (call.hasEnded || call.receiveWindow < 0) {
       this.reset(stream, call.hasEnded ? CODE.streamClosed : CODE.flowControl);
       this.cancel(call);
       return;
     }
     if (hasEnded) call.hasEnded = true;
-    this.#take(call, bytes.subarray(start, end));
+    // What is no gRPC has no messages.
+    if (call.httpStatus === undefined && call.isOpen) call.reader.push(bytes.subarray(start, end));
+    this.deliver(call);
   }
 
   reset(stream: number, code: ErrorCode): void {
@@ -210,101 +186,129 @@ export class Requests {
     if (hasEnded) this.#early.delete(stream);
   }
 
-  #take(call: Call, data: Buffer): void {
-    // What is no gRPC has no messages.
-    if (call.httpStatus === undefined) {
-      call.reader.push(data);
-      this.#hold(call, data.length);
-    }
-    // What is whole is handed on, however much others left unfinished.
-    this.#deliver(call);
-    this.#relieve(call);
-  }
-
-  #relieve(call: Call): void {
-    if (call.heldBytes > 0 && this.#isOverLimit) this.#hub.relieve();
-  }
-
-  /** The same for calls that linger. Not within `linger`: the handler that ends one call does not expect others to end meanwhile. */
-  relieve(): void {
-    if (this.heldBytes > 0 && this.#isOverLimit) this.#hub.relieve();
-  }
-
-  get #isOverLimit(): boolean {
-    return this.#hub.room.unfinishedBytes > this.#hub.limits.unfinishedBytesMax;
-  }
-
-  /** The end of a call is decided. If it waits to be sent, the call counts again: the limits of its handler no longer cover it. */
-  linger(call: Call): void {
-    if (call.isLingering || !this.calls.has(call.stream)) return;
-    call.isLingering = true;
-    this.#holdCall(call);
-  }
-
-  #holdCall(call: Call): void {
-    if (this.calls.size > FREE.calls || call.headers.bytes > FREE.headerBytes)
-      this.#hold(call, CALL_BYTES + call.headers.memoryBytes);
-  }
-
-  /** Refuses the largest request that waits here, and frees its memory at once. */
-  shed(): void {
-    let largest: Call | undefined;
-    for (const call of this.calls.values()) if (call.heldBytes > (largest?.heldBytes ?? 0)) largest = call;
-    if (largest === undefined) return;
-    const { room, limits } = this.#hub;
-    this.#hub.refused('requests.size.max');
-    const message = `${room.unfinishedBytes} bytes of requests wait here; requests.size.max is ${limits.unfinishedBytesMax}`;
-    // What was asked for may have been done, and then this is no refusal.
-    const isServed = largest.isHandled && !largest.isOpen;
-    this.#refuse(largest, { code: isServed ? STATUS.unavailable : STATUS.resourceExhausted, message });
-    if (largest.heldBytes === 0) return;
-    // Its caller takes no answers, so the status waits. The request must not. Clients repeat a call that is `refused` without asking.
-    this.reset(largest.stream, largest.isHandled ? CODE.calm : CODE.refused);
-    this.cancel(largest);
-  }
-
   /** Ends a call for what its caller sent. If no handler has seen the call, its status also says that it had no effect. */
   #refuse(call: Call, status: CallStatus): void {
     const fields = [...(status.fields ?? []), ...(call.isHandled ? [] : this.#hub.refusalFields)];
     call.fail({ ...status, fields });
   }
 
-  /** Counts bytes of a call that are kept here until it is complete. */
-  #hold(call: Call, bytes: number): void {
-    call.heldBytes += bytes;
-    this.heldBytes += bytes;
-    this.#hub.room.unfinishedBytes += bytes;
-  }
-
-  /** Hands on the messages that are complete, and then the end. */
-  #deliver(call: Call): void {
-    while (call.isOpen && !call.isPaused) {
-      const message = call.reader.next();
-      if (message === undefined) break;
-      if (!Buffer.isBuffer(message)) return this.#refuse(call, message);
-      if (call.listener !== undefined) {
-        this.#hold(call, call.reader.bytes - call.heldBytes);
-        call.listener.onMessage(message);
-      } else if (call.request === undefined) call.request = message;
-      else
-        return this.#refuse(call, { code: STATUS.internal, message: 'this method takes one request, and more came' });
+  /** Hands on the messages that are admitted and complete, and then the end. */
+  deliver(call: Call): void {
+    // A handler may resume its stream within a message.
+    if (call.isDelivering) return;
+    call.isDelivering = true;
+    try {
+      while (call.isOpen && !call.isPaused && this.#deliverNext(call));
+    } finally {
+      call.isDelivering = false;
     }
-    if (!call.isOpen || call.isPaused) return;
+    if (!call.isOpen || call.isPaused || call.admission === 'waiting' || call.admission === 'throttled') return;
     if (call.hasEnded) this.#complete(call);
-    else this.#grant(call);
+    else this.#openWindow(call);
   }
 
-  /** Lets the caller send as much again as was taken. */
-  #grant(call: Call): void {
-    if (call.owedBytes <= this.#hub.limits.streamWindowBytes / 2) return;
-    this.#ports.output.numbers(FRAME.window, 0, call.stream, call.owedBytes);
-    call.receiveWindow += call.owedBytes;
-    call.owedBytes = 0;
+  /** False if there is no further message now. */
+  #deliverNext(call: Call): boolean {
+    const length = call.reader.nextLength();
+    if (length === undefined) return false;
+    if (typeof length !== 'number') this.#refuse(call, length);
+    else if (call.request !== undefined)
+      this.#refuse(call, { code: STATUS.internal, message: 'this method takes one request, and more came' });
+    else if (call.admission === 'none') this.#admit(call, length);
+    const message = call.isOpen && call.admission === 'admitted' ? call.reader.take() : undefined;
+    if (message === undefined) return false;
+    if (call.listener === undefined) call.request = message;
+    else this.#handOver(call, call.listener, message);
+    return true;
+  }
+
+  #admit(call: Call, length: number): void {
+    call.admission = 'admitted';
+    if (this.isMember) return;
+    const { admission } = this.#hub;
+    const isStream = call.route.kind === 'stream';
+    const overhead = isStream ? MESSAGE_BYTES : CALL_BYTES;
+    call.permit = admission.tryAdmit(overhead + length);
+    if (call.permit !== undefined) return;
+    if (isStream && length <= SMALL_MESSAGES.bytes) {
+      if (call.messagesInWork >= SMALL_MESSAGES.inWork) call.admission = 'throttled';
+      else call.permit = admission.memory.requests.force(overhead + length);
+      return;
+    }
+    // A stream is never refused for a message: earlier ones have had their effects, and its window holds it back.
+    if (!isStream && !admission.mayWait(call.peer)) return this.#refuseForMemory(call);
+    call.admission = 'waiting';
+    const heldBytes = overhead + Math.min(length, call.reader.bytes + call.receiveWindow);
+    call.giveUp = admission.wait(call.peer, overhead + length, heldBytes, (permit) => this.#onAdmitted(call, permit));
+    this.#hub.expireAt(this.#waitsUntil(call));
+  }
+
+  #onAdmitted(call: Call, permit: Permit): void {
+    if (!call.isOpen) return permit.release();
+    call.permit = permit;
+    call.admission = 'admitted';
+    this.#ports.deliverLater(call);
+  }
+
+  /** Well before the deadline, so that the client learns that its request had no effect. */
+  #waitsUntil(call: Call): number {
+    if (call.admission !== 'waiting' || call.route.kind === 'stream') return Infinity;
+    return call.began + Math.min(this.#hub.admission.timing.callMs, call.headers.timeoutMs / 2);
+  }
+
+  /** Refuses a request that has waited for a permit long enough. Otherwise returns when that will be. */
+  limitWait(call: Call, now: number): number {
+    const until = this.#waitsUntil(call);
+    if (until > now) return until;
+    this.#refuseForMemory(call);
+    return Infinity;
+  }
+
+  #refuseForMemory(call: Call): void {
+    call.giveUp?.();
+    call.admission = 'none';
+    this.#hub.refused('memory');
+    call.fail(this.#hub.overloaded);
+  }
+
+  #handOver(call: Call, listener: CallListener, message: Buffer): void {
+    const { permit } = call;
+    call.admission = 'none';
+    const work = listener.onMessage(message);
+    call.permit = undefined;
+    if (permit === undefined || !(work instanceof Promise)) return permit?.release();
+    call.messagesInWork++;
+    const done = (): void => {
+      permit.release();
+      call.messagesInWork--;
+      if (call.admission !== 'throttled') return;
+      call.admission = 'none';
+      this.#ports.deliverLater(call);
+    };
+    work.then(done, done);
+  }
+
+  /** Lets the other side send the rest of the message that is admitted, and one window beyond it. */
+  #openWindow(call: Call): void {
+    const { missingBytes, bytes } = call.reader;
+    const window = this.#windowOf(call);
+    const more = missingBytes + window - bytes - call.receiveWindow;
+    if (more <= window / 2 && call.receiveWindow >= missingBytes) return;
+    this.#ports.output.numbers(FRAME.window, 0, call.stream, more);
+    call.receiveWindow += more;
+  }
+
+  #windowOf({ route }: Call): number {
+    const { limits, admission } = this.#hub;
+    if (route.kind === 'single') return limits.callWindowBytes;
+    if (!this.isMember) return limits.streamWindowBytes;
+    const bytes = Math.floor(MEMBER_WINDOW_PART * admission.memory.members.max);
+    return Math.min(limits.connectionWindowBytes, Math.max(limits.streamWindowBytes, bytes));
   }
 
   #onEnd(call: Call): void {
     call.hasEnded = true;
-    this.#deliver(call);
+    this.deliver(call);
   }
 
   #complete(call: Call): void {
@@ -312,70 +316,29 @@ export class Requests {
     call.isComplete = true;
     if (call.httpStatus !== undefined) return this.#ports.answerHttp(call, call.httpStatus);
     const { route, request, listener } = call;
-    if (call.reader.bytes > 0)
+    if (!call.reader.isEmpty)
       return this.#refuse(call, { code: STATUS.internal, message: 'the call ended within a message' });
     if (route.kind === 'stream') return listener?.onEnd();
     if (request === undefined)
       return this.#refuse(call, { code: STATUS.internal, message: 'the call ended without a request' });
-    // A caller that does not take its answers gets no more of them.
-    if (this.queuedBytes > this.#hub.limits.queueBytesMax) this.#waiting.add(call);
-    else this.#serve(call);
-  }
-
-  #serve(call: Call): void {
-    const { route, request } = call;
-    if (route.kind !== 'single' || request === undefined) return;
-    this.#hold(call, -call.heldBytes);
     call.request = undefined;
     call.isHandled = true;
     route.handle(request, call);
-  }
-
-  serveWaiting(): void {
-    if (this.#waiting.size === 0 || this.queuedBytes > this.#hub.limits.queueBytesMax) return;
-    for (const call of this.#waiting) {
-      if (this.queuedBytes > this.#hub.limits.queueBytesMax) return;
-      this.#waiting.delete(call);
-      this.#serve(call);
-    }
-  }
-
-  /** Messages of a call are taken again. */
-  resume(call: Call): void {
-    this.#deliver(call);
-  }
-
-  /** So many more bytes of answers wait to be sent, and are kept in memory; or fewer. */
-  queued(bytes: number, keptBytes: number): void {
-    this.queuedBytes += bytes;
-    this.keptBytes += keptBytes;
-    this.#hub.room.answers.add(this.#ports.carrier.caller, keptBytes, this.#hub.limits.unfinishedBytesMax);
-  }
-
-  whyNoRoom(): string | undefined {
-    const { room, limits } = this.#hub;
-    const why = room.answers.refusal(this.#ports.carrier.caller, limits.unfinishedBytesMax, this.isTrusted);
-    if (why !== undefined) this.#hub.refused('requests.size.max');
-    return why;
-  }
-
-  /** The handler of a call that was cancelled has ended. */
-  release(): void {
-    this.#abandoned--;
+    // The handler may have set one.
+    this.#hub.expireAt(call.deadline);
   }
 
   forget(call: Call): void {
     this.calls.delete(call.stream);
-    if (this.#waiting.size > 0) this.#waiting.delete(call);
+    if (call.admission === 'waiting') call.giveUp?.();
     this.#ports.sending.delete(call);
-    this.#hold(call, -call.heldBytes);
     // Its handler may keep the call for a while.
     call.reader.clear();
     this.#ports.onGone();
   }
 
   cancel(call: Call): void {
-    if (call.cancel()) this.#abandoned++;
+    call.cancel();
     this.forget(call);
   }
 

@@ -1,4 +1,4 @@
-/** What waits to be sent on one connection, within the windows that the peer grants (RFC 9113, section 5.2). Calls take turns. */
+/** What waits to be sent on one connection, within the windows that the peer grants (RFC 9113, section 5.2). Calls are served round robin. */
 import type { Call } from './call.ts';
 import { CODE, ConnectionError, PAYLOAD_BYTES_MAX, WINDOW_BYTES, WINDOW_BYTES_MAX } from './frames.ts';
 import type { Output } from './output.ts';
@@ -10,8 +10,6 @@ export class Sending {
   /** Bytes that the peer takes on this connection, and on a new call. */
   #window = WINDOW_BYTES;
   #callWindow = WINDOW_BYTES;
-  /** Bytes of messages that were sent so far. */
-  sentBytes = 0;
   /** Calls that have something to send. Those that only their own window holds up are in neither set. */
   readonly #ready = new Set<Call>();
   /** Calls that the window of the connection holds up. */
@@ -36,7 +34,6 @@ export class Sending {
   /** Sends a message that `takes` allows. */
   whole(call: Call, message: Buffer, bytes: number): void {
     this.#output.message(call.stream, message);
-    this.sentBytes += bytes;
     this.#window -= bytes;
     call.sendWindow -= bytes;
   }
@@ -81,7 +78,6 @@ export class Sending {
     if (part === undefined) return;
     const { bytes, from, to } = part;
     this.#output.part(call.stream, bytes, from, to);
-    this.sentBytes += to - from;
     this.#window -= to - from;
     call.sendWindow -= to - from;
     // It goes to the end of the line.

@@ -1,6 +1,6 @@
 /**
- * A gRPC server on plain sockets: HTTP/2 (RFC 9113) without what gRPC does not use. Everything that one read brings is handled in one turn,
- * and what it causes leaves in one write. See README.md.
+ * A gRPC server on plain sockets: HTTP/2 (RFC 9113) without what gRPC does not use. Everything that one read brings is handled at once,
+ * as far as the scheduler allows, and what it causes leaves in one write. See README.md.
  */
 import { createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
@@ -8,18 +8,20 @@ import { createServer as createTlsServer } from 'node:tls';
 import type { Server as TlsServer, TLSSocket, TlsOptions } from 'node:tls';
 import type { Route } from './call.ts';
 import { Connection } from './connection.ts';
-import { endsOf, peerOf } from './peer.ts';
-import { Places } from './places.ts';
-import type { Place, Reason } from './places.ts';
-import { relieve, relieveAnswers, Room } from './relief.ts';
+import { peerOf } from './socket.ts';
 import { boundWrites } from './tls-writes.ts';
 import type { Hub } from './connection.ts';
-import { CODE, ConnectionError, PREFACE } from './frames.ts';
+import { PREFACE } from './frames.ts';
 import { boundHandshakes } from './handshakes.ts';
 import type { RequestHeaders } from './headers.ts';
-import type { Fields } from './response-headers.ts';
-import { SERVER_LIMITS } from './limits.ts';
+import type { CallStatus, Fields } from './response-headers.ts';
+import { serverLimitsOf } from './limits.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
+import { Admission } from './admission.ts';
+import { STATUS } from './response-headers.ts';
+import type { Log } from '../../base/log.ts';
+import { Shortage } from '../../base/shortage.ts';
+import { realClock, TIMER_MS_MAX } from '../../process/clock.ts';
 
 export interface GrpcServerOptions {
   readonly limits?: Partial<ServerLimits>;
@@ -29,30 +31,27 @@ export interface GrpcServerOptions {
   readonly tls?: TlsOptions;
   /** With TLS: what calls say of their caller (`ServedCall.identity`). If it throws, the connection is refused. */
   readonly identify?: (socket: TLSSocket) => unknown;
-  /**
-   * The name in an identity. Connections with the same one are one caller. Default, and without a name: each is a caller of its own. With
-   * this, a connection that finds all places taken gets one of the caller that gives way (`whoGivesWay`).
-   */
-  readonly callerOf?: Hub['callerOf'];
-  /**
-   * Whether a caller gets a place although all are taken: by its identity with TLS, else by the headers of its first call. Until then such
-   * callers are guests (`Places`). A caller that has one by its first call is trusted:
-   * what it sends is read in turns of its own, and its requests are the last to give way. Default: none gets one.
-   */
-  readonly hasPlace?: (by: { readonly identity: unknown } | { readonly headers: RequestHeaders }) => boolean;
+  /** Whether all connections are of members, or those whose first calls have such headers. Members need no permits. Default: none is. */
+  readonly members?: 'only' | ((headers: RequestHeaders) => boolean);
   /** Takes connections whose callers speak HTTP/1, with what `identify` returned. Default: they are refused. */
   readonly onHttp1?: (socket: Socket, identity: unknown) => void;
-  /** Shared with other servers of the process. Default: this one has all room to itself. */
-  readonly room?: Room;
+  /** Shared with the other servers of the process. Default: this one has the whole budget. */
+  readonly admission?: Admission;
+  /** The status of a request for which there is no memory. */
+  readonly overloaded?: CallStatus;
+  /** Default: nothing is logged. */
+  readonly log?: Log;
   /** What the status of a call says that was refused before a handler saw it. Default: nothing more. */
   readonly refusalFields?: Fields;
   /** A connection was refused or ended, because it went beyond a limit or broke the protocol. */
   readonly onRefused?: (peer: string, why: string, refusal: Refusal) => void;
 }
 
-/** How often deadlines are looked at. Milliseconds. */
+const ignore = (): void => undefined;
+const NO_LOG: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore, fatal: ignore };
+
+/** One timer serves all deadlines, at most so often. Milliseconds. */
 const SWEEP_MS = 20;
-const TICK_MS = 1_000;
 /** How often a server that closes looks for connections whose calls have ended. Milliseconds. */
 const RETIRE_MS = 10;
 
@@ -67,10 +66,14 @@ export class GrpcServer {
   readonly #tlsServer: TlsServer | undefined;
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Connection>();
-  readonly #room: Room;
-  readonly #places: Places;
+  /** Also those within their handshake, and those that speak HTTP/1. */
+  readonly #sockets = new Set<Socket>();
   /** With TLS: those whose handshake has not ended, by their ends. */
-  readonly #greeting = new Map<string, Place>();
+  readonly #greeting = new Map<string, Socket>();
+  /** What `connectionsMax` limits. A port for members has its own. */
+  readonly #open: { count: number };
+  readonly #shortage: Shortage;
+  #sweep: { readonly at: number; readonly timer: NodeJS.Timeout } | undefined;
   /** How many connections and calls were refused, and why. */
   readonly refusals = new Map<Refusal, number>();
   /** Connections that have something to send. */
@@ -78,37 +81,38 @@ export class GrpcServer {
   readonly #timers: NodeJS.Timeout[] = [];
 
   constructor(options: GrpcServerOptions) {
-    const { limits, routes, tls, refusalFields = [], onRefused = () => undefined, room = new Room() } = options;
-    this.#room = room;
+    const {
+      routes,
+      tls,
+      members,
+      refusalFields = [],
+      onRefused,
+      log = NO_LOG,
+      admission = Admission.standalone(log),
+    } = options;
     this.#options = options;
-    this.#limits = { ...SERVER_LIMITS, ...limits };
-    this.#places = new Places(this.#limits, room, this.#refuse.bind(this));
+    this.#limits = { ...serverLimitsOf(admission.timing), ...options.limits };
+    this.#open = members === 'only' ? { count: 0 } : admission.connections;
+    this.#shortage = new Shortage('connections', log, realClock);
     this.#hub = {
       limits: this.#limits,
       routes,
-      room,
+      admission,
       refusalFields,
-      callerOf: options.callerOf,
+      overloaded: options.overloaded ?? {
+        code: STATUS.resourceExhausted,
+        message: 'out of memory',
+        fields: refusalFields,
+      },
+      isMember: (headers) => members === 'only' || members?.(headers) === true,
+      expireAt: (at) => this.#expireAt(at),
       later: (connection) => {
         if (this.#dirty.push(connection) === 1) queueMicrotask(this.#flush);
       },
-      inTurn: (connection, work) => {
-        (connection.isTrusted ? room.trustedTurns : room.turns).do(connection.caller, work);
-      },
-      onClosed: (connection) => {
-        this.#connections.delete(connection);
-      },
+      onClosed: (connection) => this.#connections.delete(connection),
       refused: (refusal, peer, why) => {
         this.refusals.set(refusal, (this.refusals.get(refusal) ?? 0) + 1);
-        if (peer !== undefined && why !== undefined) onRefused(peer, why, refusal);
-      },
-      relieve: () => {
-        relieve(room, this.#hub);
-      },
-      admit: (ends, headers) => {
-        const reason = this.#whyNoPlace(ends, { headers });
-        if (reason !== undefined) throw new ConnectionError(CODE.calm, reason.why, reason.refusal);
-        return options.hasPlace?.({ headers }) === true;
+        if (peer !== undefined && why !== undefined) onRefused?.(peer, why, refusal);
       },
     };
     // Without `allowHalfOpen`, a caller that closes its side would lose answers that are still in work.
@@ -125,11 +129,6 @@ export class GrpcServer {
     });
   }
 
-  /** Counts among `refusals` what was refused above this server. `peer` and `why`: a connection ends for that. */
-  countRefusal(refusal: Refusal, peer?: string, why?: string): void {
-    this.#hub.refused(refusal, peer, why);
-  }
-
   /** New connections use these keys and certificates. Those that are open stay. */
   renew(tls: TlsOptions): void {
     this.#tlsServer?.setSecureContext(tls);
@@ -144,26 +143,17 @@ export class GrpcServer {
     boundHandshakes(server);
     server.on('secureConnection', (socket: TLSSocket) => {
       socket.allowHalfOpen = true;
-      const place = this.#greeting.get(endsOf(socket));
       this.#greeting.delete(endsOf(socket));
-      // It has lost its place meanwhile.
-      if (place === undefined || place.socket.destroyed) {
-        socket.destroy();
-        return;
-      }
       let identity: unknown;
       try {
         identity = this.#options.identify?.(socket);
       } catch (error) {
-        this.#refuse(socket, { refusal: 'tls', why: error instanceof Error ? error.message : String(error) });
+        this.#refuse(socket, 'tls', error instanceof Error ? error.message : String(error));
         return;
       }
-      place.name = this.#options.callerOf?.(identity);
-      boundWrites(socket, { name: place.name, isMember: this.#options.hasPlace?.({ identity }) });
-      const reason = this.#whyNoPlace(place.ends, { identity });
-      if (reason !== undefined) this.#refuse(socket, reason);
-      else if (socket.alpnProtocol === 'http/1.1') this.#serveHttp1(socket, place, identity);
-      else this.#serve(socket, place, socket.alpnProtocol === 'h2', identity);
+      boundWrites(socket, this.#options.members === 'only');
+      if (socket.alpnProtocol === 'http/1.1') this.#options.onHttp1?.(socket, identity);
+      else this.#serve(socket, socket.alpnProtocol === 'h2', identity);
     });
     // Node leaves connections open that never come to speak TLS.
     server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: Socket) => {
@@ -172,17 +162,12 @@ export class GrpcServer {
         socket.destroy();
         return;
       }
-      this.#refuse(socket, { refusal: 'tls', why: whyNoHandshake(error) });
+      this.#refuse(socket, 'tls', whyNoHandshake(error));
     });
   }
 
   get connections(): number {
     return this.#connections.size;
-  }
-
-  /** Bytes of requests that are not complete. */
-  get unfinishedBytes(): number {
-    return [...this.#connections].reduce((sum, { heldBytes }) => sum + heldBytes, 0);
   }
 
   /** Resolves with the port. Rejects with the error of the system where the address cannot be used. */
@@ -191,24 +176,9 @@ export class GrpcServer {
       this.#server.once('error', reject);
       this.#server.listen(port, host, () => {
         this.#server.off('error', reject);
-        this.#room.servers.add(this.#connections);
         // Such as a lack of descriptors: the next connection may succeed.
-        this.#server.on('error', (error) => {
-          this.#hub.refused('connections.max', '', error.message);
-        });
-        this.#timers.push(
-          setInterval(() => {
-            this.#every((connection, now) => {
-              if (connection.calls.size > 0) connection.expire(now);
-            });
-          }, SWEEP_MS).unref(),
-          setInterval(() => {
-            this.#every((connection, now) => {
-              connection.tick(now);
-            });
-            relieveAnswers(this.#room, this.#hub, performance.now());
-          }, TICK_MS).unref(),
-        );
+        this.#server.on('error', (error) => this.#shortage.begin({ port, error: error.message }));
+        this.#timers.push(setInterval(this.#tick, this.#hub.admission.timing.tickMs).unref());
         resolve((this.#server.address() as AddressInfo).port);
       });
     });
@@ -223,15 +193,15 @@ export class GrpcServer {
     retire();
     this.#timers.push(setInterval(retire, RETIRE_MS));
     // They have no calls.
-    for (const { socket } of this.#greeting.values()) socket.destroy();
+    for (const socket of this.#greeting.values()) socket.destroy();
     const late = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy();
-      for (const socket of this.#places.sockets) socket.destroy();
+      for (const socket of this.#sockets) socket.destroy();
     }, graceMs);
     await closed;
     clearTimeout(late);
     for (const timer of this.#timers) clearInterval(timer);
-    this.#room.servers.delete(this.#connections);
+    clearTimeout(this.#sweep?.timer);
   }
 
   readonly #flush = (): void => {
@@ -240,45 +210,62 @@ export class GrpcServer {
     for (const connection of dirty) connection.flush();
   };
 
-  #every(look: (connection: Connection, now: number) => void): void {
+  readonly #tick = (): void => {
     const now = performance.now();
-    for (const connection of this.#connections) look(connection, now);
+    for (const connection of this.#connections) connection.tick(now);
+  };
+
+  #expireAt(at: number): void {
+    if (at + SWEEP_MS >= (this.#sweep?.at ?? Infinity)) return;
+    clearTimeout(this.#sweep?.timer);
+    const now = performance.now();
+    const ms = Math.min(TIMER_MS_MAX, Math.max(SWEEP_MS, at - now));
+    this.#sweep = { at: now + ms, timer: setTimeout(this.#expire, ms).unref() };
   }
 
-  /** Gives a place to a socket, before any handshake. */
+  readonly #expire = (): void => {
+    this.#sweep = undefined;
+    const now = performance.now();
+    let next = Infinity;
+    for (const connection of this.#connections) next = Math.min(next, connection.expire(now));
+    this.#expireAt(next);
+  };
+
+  /** Before any handshake. */
   #accept(socket: Socket, isPlain: boolean): void {
-    const { hasPlace, callerOf } = this.#options;
-    const place = this.#places.accept(socket, hasPlace !== undefined || (!isPlain && callerOf !== undefined));
-    if (place === undefined) return;
-    if (isPlain) return this.#serve(socket, place, false);
-    this.#greeting.set(place.ends, place);
+    const { connectionsMax } = this.#limits;
+    if (this.#open.count >= connectionsMax) {
+      this.#shortage.begin({ peer: peerOf(socket), max: connectionsMax, setting: 'connections.max' });
+      this.#hub.refused('connections.max');
+      return void socket.destroy();
+    }
+    this.#shortage.end();
+    this.#open.count++;
+    this.#sockets.add(socket);
+    const ends = endsOf(socket);
     socket.once('close', () => {
-      if (this.#greeting.get(place.ends) === place) this.#greeting.delete(place.ends);
+      this.#open.count--;
+      this.#sockets.delete(socket);
+      if (this.#greeting.get(ends) === socket) this.#greeting.delete(ends);
     });
+    if (isPlain) this.#serve(socket, false);
+    else this.#greeting.set(ends, socket);
   }
 
   /** `isHttp2`: the handshake of TLS said so. Some probes say nothing in theirs, and speak HTTP/1. */
-  #serve(socket: Socket, place: Place, isHttp2: boolean, identity?: unknown): void {
-    if (isHttp2 || this.#options.onHttp1 === undefined) this.#connect(socket, place, identity);
-    else this.#listenFirst(socket, place, identity);
+  #serve(socket: Socket, isHttp2: boolean, identity?: unknown): void {
+    if (isHttp2 || this.#options.onHttp1 === undefined) this.#connect(socket, identity);
+    else this.#listenFirst(socket, identity);
   }
 
-  #connect(socket: Socket, place: Place, identity: unknown): void {
-    const connection = new Connection(socket, this.#tlsServer === undefined, this.#hub, identity);
-    place.isIdle = () => connection.calls.size === 0;
-    this.#connections.add(connection);
-  }
-
-  #serveHttp1(socket: Socket, place: Place, identity: unknown): void {
-    // Its requests are not seen here, and it ends soon after the last one.
-    place.isIdle = () => false;
-    this.#options.onHttp1?.(socket, identity);
+  #connect(socket: Socket, identity: unknown): void {
+    this.#connections.add(new Connection(socket, this.#tlsServer === undefined, this.#hub, identity));
   }
 
   /** HTTP/2 begins with a preface that is no request of HTTP/1. */
-  #listenFirst(socket: Socket, place: Place, identity: unknown): void {
+  #listenFirst(socket: Socket, identity: unknown): void {
     const late = setTimeout(() => {
-      this.#refuse(socket, { refusal: 'first.request.time', why: 'it sent nothing' });
+      this.#refuse(socket, 'first.request.time', 'it sent nothing');
     }, this.#limits.firstRequestMsMax).unref();
     // It is followed by `close`.
     const onError = (): void => undefined;
@@ -296,26 +283,22 @@ export class GrpcServer {
       clearTimeout(late);
       socket.off('data', onData).off('error', onError).off('end', onEnd).pause();
       socket.unshift(head);
-      if (isPreface) this.#connect(socket, place, identity);
-      else this.#serveHttp1(socket, place, identity);
+      if (isPreface) this.#connect(socket, identity);
+      else this.#options.onHttp1?.(socket, identity);
       socket.resume();
     };
     socket.on('data', onData);
   }
 
-  /** Why a caller has no place. A guest that has one is no longer a guest. */
-  #whyNoPlace(ends: string, by: Parameters<NonNullable<GrpcServerOptions['hasPlace']>>[0]): Reason | undefined {
-    const [guest, reason] = this.#places.guest(ends) ?? [];
-    if (guest === undefined) return undefined;
-    const { hasPlace, callerOf } = this.#options;
-    if (hasPlace?.(by) !== true) return 'identity' in by && callerOf !== undefined ? this.#places.claim(guest) : reason;
-    return this.#places.claimReserve(guest);
-  }
-
-  #refuse(socket: Socket, { refusal, why }: Reason): void {
+  #refuse(socket: Socket, refusal: Refusal, why: string): void {
     this.#hub.refused(refusal, peerOf(socket), why);
     socket.destroy();
   }
+}
+
+/** No two open connections of a port share both ends. */
+function endsOf(socket: Socket): string {
+  return `${peerOf(socket)} to ${socket.localAddress ?? ''}`;
 }
 
 /** Such calls must end first: after GOAWAY, the client's next ping would end them (grpc-node issue 3068). A watch of health never ends. */

@@ -3,30 +3,19 @@
  * that buffer until the connection closes. No limit sees it, so a large write is made in pieces, one after the other.
  */
 import type { Writable } from 'node:stream';
-import { Shares } from '../../base/shares.ts';
 
 const PIECE_BYTES = 64 * 1024;
-/** Each piece takes a turn of the event loop, so small ones are slow in a busy process. */
+/** Each piece takes a tick of the event loop, so small ones are slow in a busy process. */
 const LARGE_PIECE_BYTES = 1024 * 1024;
-/**
- * So many connections of the process may have large pieces, besides those of members. The first that need them get them: up to half for
- * one certificate, and up to half for all callers without one.
- */
+/** So many connections of the process may have large pieces, besides those of members. The first that need them get them. */
 export const LARGE_WRITERS_MAX = 32;
 
-const largeWriters = new Shares(LARGE_WRITERS_MAX);
+let largeWriters = 0;
 
 type Chunks = { chunk: Buffer | string; encoding: BufferEncoding }[];
 type Done = (error?: Error | null) => void;
 
-interface Reader {
-  /** What its certificate says; undefined without a valid one. */
-  readonly name: string | undefined;
-  /** A member always has large pieces, so that clients cannot slow it. */
-  readonly isMember?: boolean | undefined;
-}
-
-export function boundWrites(socket: Writable, { name = '', isMember = false }: Reader): void {
+export function boundWrites(socket: Writable, isMember: boolean): void {
   let isLarge = isMember;
   const write = socket._write.bind(socket);
   const writev = socket._writev?.bind(socket) as (chunks: Chunks, done: Done) => void;
@@ -39,7 +28,7 @@ export function boundWrites(socket: Writable, { name = '', isMember = false }: R
         done(error);
         return;
       }
-      isLarge ||= takePlace(socket, name);
+      isLarge ||= mayWriteLarge(socket);
       writev(takePiece(rest, isLarge ? LARGE_PIECE_BYTES : PIECE_BYTES), next);
     };
     next();
@@ -54,12 +43,11 @@ export function boundWrites(socket: Writable, { name = '', isMember = false }: R
   };
 }
 
-/** The connection keeps its place until it closes, as Node keeps the buffer. */
-function takePlace(socket: Writable, name: string): boolean {
-  if (socket.destroyed || !largeWriters.take(name)) return false;
-  socket.once('close', () => {
-    largeWriters.giveBack(name);
-  });
+/** A connection counts until it closes, as Node keeps the buffer. */
+function mayWriteLarge(socket: Writable): boolean {
+  if (socket.destroyed || largeWriters >= LARGE_WRITERS_MAX) return false;
+  largeWriters++;
+  socket.once('close', () => largeWriters--);
   return true;
 }
 

@@ -6,7 +6,7 @@ import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { FULL_HANDSHAKES } from '../server/handshakes.ts';
-import { peerOf } from '../server/peer.ts';
+import { peerOf } from '../server/socket.ts';
 import type { Log } from '../../base/log.ts';
 import { ANONYMOUS } from '../../wire/codec/header.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
@@ -113,14 +113,13 @@ export class TlsMembership implements Membership {
     return [
       {
         address: hostPortText(listen),
-        secured: { tls: () => this.#server('clients'), identify: (socket) => this.#client(socket), callerOf },
+        secured: { tls: () => this.#server('clients'), identify: (socket) => this.#client(socket) },
       },
       {
         address: hostPortText({ host, port: port === 0 ? 0 : port + MEMBERS_PORT }),
         facing: 'roles',
         secured: { tls: () => this.#server('members'), identify: (socket) => this.#member(socket) },
-        // Nobody else gets a connection here.
-        hasPlace: () => true,
+        members: 'only',
       },
     ];
   }
@@ -194,10 +193,6 @@ export class TlsMembership implements Membership {
     throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
   }
 
-  isMember(_call: CallHead, caller: Caller | undefined): boolean {
-    return caller !== undefined && isMember(caller.role);
-  }
-
   close(): void {
     this.#stopWarning();
     this.certificates.close();
@@ -237,11 +232,6 @@ export function knownAt(socket: TLSSocket, identities: Identities): Known {
   if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
   const caller = identities.read(certificate.subjectaltname);
   return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
-}
-
-function callerOf(identity: unknown): string | undefined {
-  const known = identity as Known;
-  return 'unknown' in known || known.caller === ANONYMOUS ? undefined : known.caller.name;
 }
 
 /**

@@ -19,7 +19,6 @@ import { PersistentStream } from '../../../shared/rpc/persistent-stream.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 import type { RunningServer, ServeOptions } from '../../../shared/rpc/serve.ts';
 import { errorOf } from '../../../shared/wire/status.ts';
-import type { ReceivedStatus } from '../../../shared/wire/status.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { grpcClient } from '../../support/grpc-client.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -58,8 +57,6 @@ function raise(error: Error): never {
   throw error;
 }
 
-const fromStatus = (received: ReceivedStatus): SynodError => errorOf(received).error;
-
 const echo: Handlers<typeof Echo> = {
   say: (request) => request,
   count: (request, stream) => {
@@ -90,7 +87,7 @@ async function start(
 }
 
 function to(server: { address: string }): Connection {
-  const connection = connect(server.address, { fromStatus });
+  const connection = connect(server.address);
   cleanups.push(() => {
     connection.close();
   });
@@ -412,18 +409,6 @@ describe('streams', () => {
     stream.cancel();
     await until(() => server.streams === 0);
   });
-});
-
-test.each([
-  ['roles', 16 * 1024 * 1024, 16 * 1024 * 1024],
-  ['clients', 1024 * 1024, 4 * 1024 * 1024],
-] as const)('a server facing %s takes more than 64 KiB in each round trip', async (facing, stream, connection) => {
-  const session = connectHttp(`http://${(await start({}, { facing })).address}`);
-  cleanups.push(() => {
-    session.destroy();
-  });
-  await until(() => (session.state.remoteWindowSize ?? 0) === connection);
-  expect(session.remoteSettings.initialWindowSize).toBe(stream);
 });
 
 describe('a persistent stream', () => {

@@ -7,7 +7,7 @@ import { connect as connectTls, createServer as createTlsServer } from 'node:tls
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { Connection } from '../../../shared/rpc/server/connection.ts';
 import { PREFACE } from '../../../shared/rpc/server/frames.ts';
-import { reset } from '../../../shared/rpc/server/reset.ts';
+import { reset } from '../../../shared/rpc/server/socket.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from '../../unit/rpc/server/certificate.ts';
 import { makeHub } from '../../unit/rpc/server/fake-caller.ts';

@@ -4,10 +4,9 @@
  */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Peers } from '../../../services/acceptor/grpc/peers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { FRAME } from '../../../shared/rpc/server/frames.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import { Faults } from '../../../shared/rpc/faults/faults.ts';
 import { connect } from '../../../shared/rpc/connection.ts';
@@ -27,7 +26,6 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { getPage } from '../../support/page.ts';
-import { call, frame, RawClient, uint32 } from '../rpc/server/raw-client.ts';
 import { SECRET } from '../../support/secret.ts';
 
 const HEADER: Header = {
@@ -62,8 +60,6 @@ beforeEach(async () => {
       http: ANY_PORT,
       faults: true,
       secret: SECRET,
-      'calls.max': 10,
-      'streams.max': 10,
       'call.deadline': 1_000,
     },
     ports: {
@@ -103,25 +99,6 @@ async function readyz(): Promise<string> {
   return (await getPage(`http://${host.http}/readyz`)).text();
 }
 
-describe('the host of a role whose container is full', () => {
-  beforeAll(() => void jest.spyOn(process, 'constrainedMemory').mockReturnValue(8_000));
-  afterAll(() => void jest.restoreAllMocks());
-
-  test('ends and counts the connection with a large unfinished request, and not the one with a small one', async () => {
-    const [small, large] = [100, 2_000].map((bytes) => {
-      const client = new RawClient(Number(host.address.split(':')[1]));
-      const begun = Buffer.concat([Buffer.from([0]), uint32(3_000), Buffer.alloc(bytes)]);
-      client.send(call(1, '/grpc.health.v1.Health/Check'), frame(FRAME.data, 0, 1, begun));
-      return client;
-    });
-    await until(() => large?.isClosed === true);
-    const metrics = await (await getPage(`http://${host.http}/metrics`)).text();
-    expect(metrics).toMatch(/_grpc_refused_total\{.*limit="memory".*\} 1\n/);
-    expect(small?.isClosed).toBe(false);
-    small?.socket.destroy();
-  });
-});
-
 describe('the host of a role', () => {
   test('reports one reason why the role is not ready to `/readyz`, gRPC health and `Status`', async () => {
     clock.advance(1_000);
@@ -133,6 +110,18 @@ describe('the host of a role', () => {
     expect(await readyz()).toBe('ok\n');
     expect(await health()).toBe(SERVING);
     expect(host.process().notReady).toEqual([]);
+  });
+
+  test('shows each share of its memory budget in `Status` and in its metrics', async () => {
+    host.memory.answers.force(7);
+    expect(host.queues()).toContainEqual({
+      name: 'memory.answers',
+      length: 7,
+      limit: host.memory.answers.max,
+      refused: 0,
+    });
+    const metrics = await (await getPage(`http://${host.http}/metrics`)).text();
+    expect(metrics).toMatch(/synod_learner_memory_used_bytes\{.*share="answers".*\} 7\n/);
   });
 
   test('cuts a long reason why the role is not ready', () => {

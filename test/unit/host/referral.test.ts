@@ -3,7 +3,7 @@
  * clock in the test's hand, and callers without a network. `host.test.ts` has the whole way.
  */
 import { expect, test } from '@jest/globals';
-import { namesThisHost } from '../../../shared/rpc/server/authority.ts';
+import { namesThisHost } from '../../../shared/rpc/server/socket.ts';
 import { FLAG, FRAME } from '../../../shared/rpc/server/frames.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import { Referral } from '../../../shared/host/discovery/referral.ts';
@@ -96,7 +96,7 @@ test.each([
   ['a client of this very member is not', 'localhost:7301', false, 0],
   ['a member is not', 'an-alias.example.com:7301', true, 0],
 ])('%s told to connect again', (_, authority, isMember, goAways) => {
-  const caller = FakeCaller.greeted({ ...makeHub(new Map([['/t/Echo', ECHO]])), admit: () => isMember });
+  const caller = FakeCaller.greeted({ ...makeHub(new Map([['/t/Echo', ECHO]])), isMember: () => isMember });
   caller.send(
     frame(FRAME.headers, FLAG.endHeaders, 1, Buffer.concat([field(':authority', authority), headers('/t/Echo')])),
   );

@@ -128,7 +128,7 @@ describe('a call that this process answers', () => {
     const call = { pause: () => (isPaused = true), resume: () => (isPaused = false) };
     const handler: Route = {
       kind: 'stream',
-      open: () => ({ onMessage: ({ length }) => heard.push(length), onEnd: () => undefined }),
+      open: () => ({ onMessage: ({ length }) => void heard.push(length), onEnd: () => undefined }),
     };
     const ports = { table, clock, count: () => undefined };
     const route = judgedRoute(PeerServiceService.heartbeats.path, handler, ports);

@@ -5,7 +5,7 @@
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { marksIn } from '../../../../shared/base/json-marks.ts';
 import type { Scheduler, Steps } from '../../../../shared/base/scheduler.ts';
-import { peerOf } from '../../../../shared/rpc/server/peer.ts';
+import { peerOf } from '../../../../shared/rpc/server/socket.ts';
 import { sourceOf } from '../../../../shared/rpc/guard.ts';
 import type { Caller } from '../../../../shared/wire/codec/header.ts';
 import { MaintenanceService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';

@@ -2,7 +2,7 @@
 import { messageOf } from '../../../../shared/base/errors.ts';
 import type { Exchange, Page } from '../../../../shared/rpc/http.ts';
 import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { peerOf } from '../../../../shared/rpc/server/peer.ts';
+import { peerOf } from '../../../../shared/rpc/server/socket.ts';
 import { Field, RequestHeaders } from '../../../../shared/rpc/server/headers.ts';
 import { SERVER_LIMITS } from '../../../../shared/rpc/server/limits.ts';
 import type { CallStatus } from '../../../../shared/rpc/server/response-headers.ts';
@@ -25,7 +25,6 @@ export class HttpCall implements ServedCall {
   readonly headers = new RequestHeaders({ fieldsMax: headersMax, bytesMax: headerBytesMax });
   readonly peer: string;
   readonly identity: unknown;
-  readonly holder: ServedCall['holder'];
   deadline = Infinity;
   onCancelled: (() => void) | undefined;
   onEnded: (() => void) | undefined;
@@ -41,7 +40,6 @@ export class HttpCall implements ServedCall {
     const { request, response, identity } = exchange;
     this.peer = peerOf(request.socket);
     this.identity = identity;
-    this.holder = { name: undefined, address: request.socket.remoteAddress ?? '' };
     this.#exchange = exchange;
     this.#method = method;
     this.#isStream = isStream;
@@ -59,7 +57,7 @@ export class HttpCall implements ServedCall {
   begin(route: Route, messages: readonly Buffer[]): void {
     if (route.kind === 'single') return route.handle(messages[0] ?? Buffer.alloc(0), this);
     const listener = route.open(this);
-    this.#waiting = [...messages.map((message) => () => listener.onMessage(message)), () => listener.onEnd()];
+    this.#waiting = [...messages.map((message) => () => void listener.onMessage(message)), () => listener.onEnd()];
     this.#hand();
   }
 

@@ -21,7 +21,7 @@ export function storeServing(
   store: ServedStore,
   status: StoreStatus,
   listing?: Listing,
-): Pick<ServeOptions, 'services' | 'toStatus' | 'deadlineMs' | 'connectionAgeMsMax'> {
+): Pick<ServeOptions, 'services' | 'toStatus' | 'deadlineMs'> {
   return {
     services: [
       kvService(store),
@@ -36,6 +36,5 @@ export function storeServing(
     ],
     toStatus: storeStatusOf,
     deadlineMs: DAYS_MS,
-    connectionAgeMsMax: DAYS_MS,
   };
 }

@@ -6,17 +6,18 @@ import { afterEach, expect, test } from '@jest/globals';
 import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
 import { CODE, FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
 import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
-import { Room } from '../../../../shared/rpc/server/relief.ts';
 import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
 import { until } from '../../../support/until.ts';
 import { call, field, frame, headers, RawClient, request, uint32 } from './raw-client.ts';
+import { Admission } from '../../../../shared/rpc/server/admission.ts';
+import { silentLog } from '../../../support/silent-log.ts';
 
 const cleanups: (() => void | Promise<void>)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-async function serve(limits: Partial<ServerLimits> = {}, room = new Room()) {
+async function serve(limits: Partial<ServerLimits> = {}) {
   /** Calls of `/t/Never`, which nobody answers. */
   const waiting: ServedCall[] = [];
   const routes = new Map<string, Route>([
@@ -41,7 +42,7 @@ async function serve(limits: Partial<ServerLimits> = {}, room = new Room()) {
       },
     ],
   ]);
-  const server = new GrpcServer({ routes, limits, room });
+  const server = new GrpcServer({ routes, limits, admission: Admission.standalone(silentLog, 64 * 1024 * 1024) });
   const port = await server.listen('127.0.0.1', 0);
   cleanups.push(() => server.close(0));
   const client = (): RawClient => {
@@ -61,39 +62,6 @@ async function serve(limits: Partial<ServerLimits> = {}, room = new Room()) {
 }
 
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
-
-test('calls that are reset at once keep their places until their handlers have ended (rapid reset)', async () => {
-  const { client, waiting, works } = await serve({ callsPerConnectionMax: 10, strikesPerSecondMax: 100 });
-  const one = client();
-  const opened = (i: number): Buffer[] => [
-    call(2 * i + 1, '/t/Never'),
-    request(2 * i + 1, Buffer.from('x')),
-    frame(FRAME.reset, 0, 2 * i + 1, uint32(CODE.cancel)),
-  ];
-  one.send(...times(50, opened).flat());
-  await one.next(FRAME.reset, ({ payload }) => payload.readUInt32BE(0) === CODE.refused);
-  expect(waiting).toHaveLength(10);
-  // A handler that ends makes room for another call.
-  waiting[0]?.respond(Buffer.alloc(0));
-  one.send(...opened(50));
-  await until(() => waiting.length === 11);
-  one.send(...times(100, (i) => opened(51 + i)).flat());
-  expect(await one.refusal()).toBe(CODE.calm);
-  expect(waiting.length).toBeLessThan(20);
-  await works();
-});
-
-test.each([
-  ['pings', frame(FRAME.ping, 0, 0, Buffer.alloc(8))],
-  ['settings', frame(FRAME.settings, 0, 0)],
-  ['unknown frames', frame(99, 0, 0)],
-])('more %s in a second than anybody needs end the connection', async (_, each) => {
-  const { client, works } = await serve({ strikesPerSecondMax: 100 });
-  const one = client();
-  one.send(...times(1_000, () => each));
-  expect(await one.refusal()).toBe(CODE.calm);
-  await works();
-});
 
 test('a header block without an end is not kept (CONTINUATION flood)', async () => {
   const { client, works } = await serve();
@@ -115,39 +83,6 @@ test('a field that is sent once and named a thousand times is counted each time 
   await works();
 });
 
-test('requests that never end have a limit in all, and give back what they held', async () => {
-  const { client, works } = await serve({ unfinishedBytesMax: 100_000 });
-  const one = client();
-  const part = Buffer.concat([Buffer.from([0]), uint32(1_000_000), Buffer.alloc(10_000)]);
-  one.send(...times(20, (i) => [call(2 * i + 1, '/t/Echo'), frame(FRAME.data, 0, 2 * i + 1, part)]).flat());
-  await one.next(FRAME.headers, ({ payload }) => payload.includes('grpc-status\u00018'));
-  one.socket.destroy();
-  const two = client();
-  two.send(...times(9, (i) => [call(2 * i + 1, '/t/Echo'), frame(FRAME.data, 0, 2 * i + 1, part)]).flat());
-  two.send(call(101, '/t/Echo'), request(101, Buffer.from('x')));
-  expect((await two.next(FRAME.data)).stream).toBe(101);
-  await works();
-});
-
-test('servers that share their room have one limit for requests that never end', async () => {
-  const room = new Room();
-  const part = Buffer.concat([Buffer.from([0]), uint32(1_000_000), Buffer.alloc(10_000)]);
-  const [first, second] = [await serve({ unfinishedBytesMax: 100_000 }, room), await serve({}, room)];
-  second.client().send(...times(9, (i) => [call(2 * i + 1, '/t/Echo'), frame(FRAME.data, 0, 2 * i + 1, part)]).flat());
-  await until(() => room.unfinishedBytes > 90_000);
-  const one = first.client();
-  one.send(...times(2, (i) => [call(2 * i + 1, '/t/Echo'), frame(FRAME.data, 0, 2 * i + 1, part)]).flat());
-  // The one who holds most gives way, wherever that is.
-  await until(() => second.server.refusals.get('requests.size.max') !== undefined);
-  expect(room.unfinishedBytes).toBeLessThan(100_001);
-  await first.works();
-  await second.works();
-  // One that cannot listen is never closed, and leaves nothing behind.
-  const third = new GrpcServer({ routes: new Map(), limits: {}, room });
-  await expect(third.listen('127.0.0.1', one.socket.remotePort ?? 0)).rejects.toThrow('EADDRINUSE');
-  expect(room.servers.size).toBe(2);
-});
-
 test('who does not read is not read: its answers do not fill the memory', async () => {
   const { client, waiting, works } = await serve();
   const one = client();
@@ -156,10 +91,8 @@ test('who does not read is not read: its answers do not fill the memory', async 
   for (let i = 0; i < 1_000; i++) one.send(call(2 * i + 1, '/t/Large'), request(2 * i + 1, Buffer.from('x')));
   await until(() => waiting.length > 2);
   await works();
-  // Some fit into the buffers of the system. The rest waits until it reads.
+  // Some fit into the buffers of the system and into the budget.
   expect(waiting.length).toBeLessThan(100);
-  one.socket.resume();
-  await until(() => waiting.length > 150);
 });
 
 test('a caller that takes one byte at a time gets its answer, and holds up nobody', async () => {

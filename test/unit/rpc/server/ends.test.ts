@@ -31,7 +31,7 @@ function serve(limits = {}): Served {
       calls.push(each);
       each.onCancelled = () => heard.push('cancelled');
       each.onEnded = () => heard.push('ended');
-      return { onMessage: ({ length }) => heard.push(String(length)), onEnd: () => undefined };
+      return { onMessage: ({ length }) => void heard.push(String(length)), onEnd: () => undefined };
     },
   };
   const one: Route = { kind: 'single', handle: (_, each) => calls.push(each) };
@@ -64,7 +64,7 @@ test('a call that fails before its answers have left does not end as if it had s
   expect(caller.received(FRAME.headers).at(-1)?.payload.includes('grpc-status\u000214')).toBe(true);
 });
 
-test('messages in several frames leave nothing behind in the account of what is unfinished', () => {
+test('messages in several frames leave nothing behind in the budget', () => {
   const { hub, caller, heard } = serve();
   caller.send(call(1, '/t/Stream'));
   const message = framed(Buffer.alloc(20_000));
@@ -73,32 +73,11 @@ test('messages in several frames leave nothing behind in the account of what is 
       frame(FRAME.data, 0, 1, message.subarray(0, 16_000)),
       frame(FRAME.data, 0, 1, message.subarray(16_000)),
     );
-    expect([heard.length, hub.room.unfinishedBytes]).toEqual([i + 1, 0]);
+    expect([heard.length, hub.admission.memory.requests.used]).toEqual([i + 1, 0]);
   }
 });
 
-test('whole requests are served while others fill the limit with unfinished ones', () => {
-  const { hub, caller, calls } = serve({ unfinishedBytesMax: 30_000 });
-  const hostile = FakeCaller.greeted(hub);
-  hostile.send(call(1, '/t/One'), frame(FRAME.data, 0, 1, framed(Buffer.alloc(20_000)).subarray(0, 16_000)));
-  hostile.send(call(3, '/t/One'), frame(FRAME.data, 0, 3, framed(Buffer.alloc(20_000)).subarray(0, 13_999)));
-  caller.send(call(1, '/t/One'), request(1, Buffer.from('hello')));
-  expect([calls.length, hub.refusals]).toEqual([1, []]);
-  // The next that is not complete is refused (control).
-  hostile.send(call(5, '/t/One'), frame(FRAME.data, 0, 5, framed(Buffer.alloc(20_000)).subarray(0, 16_000)));
-  expect(hub.refusals).toEqual(['requests.size.max']);
-});
-
-test('a refusal of a limit says that the request had no effect', async () => {
-  const { hub } = serve({ unfinishedBytesMax: 10 });
-  const caller = FakeCaller.greeted({ ...hub, refusalFields: [['outcome', 'none']] });
-  caller.send(call(1, '/t/One'), frame(FRAME.data, 0, 1, framed(Buffer.alloc(100)).subarray(0, 50)));
-  await turn();
-  expect(caller.received(FRAME.headers)[0]).toMatchObject({ flags: FLAG.endHeaders | FLAG.endStream });
-  expect(caller.received(FRAME.headers)[0]?.payload.includes('outcome\u0004none')).toBe(true);
-});
-
-test('so does a refusal of what cannot be a request', async () => {
+test('a refusal of what cannot be a request says that it had no effect', async () => {
   const { hub } = serve();
   const caller = FakeCaller.greeted({ ...hub, refusalFields: [['outcome', 'none']] });
   const compressed = framed(Buffer.from('x'));

@@ -3,13 +3,18 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { Route } from '../../../../shared/rpc/server/call.ts';
 import { Connection } from '../../../../shared/rpc/server/connection.ts';
-import { relieve, Room } from '../../../../shared/rpc/server/relief.ts';
 import type { Hub } from '../../../../shared/rpc/server/connection.ts';
 import { FRAME, PREFACE } from '../../../../shared/rpc/server/frames.ts';
 import { SERVER_LIMITS } from '../../../../shared/rpc/server/limits.ts';
 import type { Refusal, ServerLimits } from '../../../../shared/rpc/server/limits.ts';
 import { frame, splitFrames } from './raw-client.ts';
 import type { Received } from './raw-client.ts';
+import { Admission } from '../../../../shared/rpc/server/admission.ts';
+import { memoryOf } from '../../../../shared/base/budget.ts';
+import { Scheduler } from '../../../../shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+import { silentLog } from '../../../support/silent-log.ts';
 
 /** Everything that is ready has run then. */
 export const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -21,13 +26,21 @@ export interface FakeHub extends Hub {
   readonly refusals: Refusal[];
 }
 
-export function makeHub(routes: ReadonlyMap<string, Route>, limits: Partial<ServerLimits> = {}): FakeHub {
+export function makeHub(
+  routes: ReadonlyMap<string, Route>,
+  limits: Partial<ServerLimits> = {},
+  memoryBytes = 2 ** 30,
+): FakeHub {
+  // Its clock stands still, so it does all work at once.
+  const scheduler = new Scheduler({ now: () => 0, nextTick: () => undefined });
+  const memory = memoryOf(memoryBytes, silentLog, new ManualClock());
   const open = new Set<Connection>();
   const refusals: Refusal[] = [];
   return {
     limits: { ...SERVER_LIMITS, ...limits },
     routes,
-    room: new Room(),
+    admission: new Admission({ memory, scheduler, timing: DEFAULT_TIMING }),
+    overloaded: { code: 8, message: 'overloaded' },
     refusalFields: [],
     open,
     refusals,
@@ -38,12 +51,8 @@ export function makeHub(routes: ReadonlyMap<string, Route>, limits: Partial<Serv
     },
     onClosed: (connection) => open.delete(connection),
     refused: (refusal) => refusals.push(refusal),
-    relieve() {
-      relieve(open, this);
-    },
-    admit: () => false,
-    callerOf: (identity) => identity as string | undefined,
-    inTurn: (_, work) => work(Infinity),
+    isMember: () => false,
+    expireAt: () => undefined,
   };
 }
 

@@ -178,7 +178,10 @@ test('a connection gets the same answers wherever its bytes are cut', async () =
       }
       await turn();
       expect({ seed, answers: answersTo(caller) }).toEqual({ seed, answers });
-      expect({ seed, left: [caller.connection.calls.size, hub.room.unfinishedBytes] }).toEqual({ seed, left: [0, 0] });
+      expect({
+        seed,
+        left: [caller.connection.calls.size, hub.admission.memory.requests.used + hub.admission.memory.answers.used],
+      }).toEqual({ seed, left: [0, 0] });
     }
   }
 });
@@ -304,7 +307,10 @@ test('a damaged connection leaves nothing behind, and the others are served', as
     caller.socket.destroy();
     other.socket.destroy();
     await turn();
-    expect({ seed, left: [hub.open.size, hub.room.unfinishedBytes] }).toEqual({ seed, left: [0, 0] });
+    expect({
+      seed,
+      left: [hub.open.size, hub.admission.memory.requests.used + hub.admission.memory.answers.used],
+    }).toEqual({ seed, left: [0, 0] });
   }
   expectBoth(hub.refusals.length, seeds.length - hub.refusals.length);
 });

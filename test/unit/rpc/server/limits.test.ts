@@ -2,10 +2,8 @@
  * Goal: connections end when their time is over, and only then; calls under way are answered before. Method: most callers have no network
  * and no clock (fake-caller.ts); an hour passes where a limit is to be over.
  */
-import { connect } from 'node:net';
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { relieveAnswers } from '../../../../shared/rpc/server/relief.ts';
 import { CODE, FLAG, FRAME, STREAM_MAX } from '../../../../shared/rpc/server/frames.ts';
 import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
 import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
@@ -21,11 +19,6 @@ const NEVER: Partial<ServerLimits> = {
   stallMsMax: Infinity,
   keepaliveMs: Infinity,
 };
-
-const cleanups: (() => void | Promise<void>)[] = [];
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
 
 /** Calls of `/t/Wait` wait in `waiting` until somebody answers them. */
 function methods() {
@@ -96,65 +89,8 @@ describe('an answer that waits', () => {
       slow.send(frame(FRAME.window, 0, 1, Buffer.from([0, 0, 0, 1])));
     }
     await turn();
-    expect([...hub.open]).toEqual([slow.connection]);
+    expect([stalled, slow].map(({ connection }) => connection.calls.size)).toEqual([0, 1]);
     expect(new Set(hub.refusals)).toEqual(new Set(['stall.time']));
-  });
-
-  test('is refused while too much waits, and those who let much wait for long make room, the heaviest first', () => {
-    const { waiting, routes } = methods();
-    const hub = makeHub(routes, { ...NEVER, unfinishedBytesMax: 1_000_000 });
-    const answer = (bytes: number): FakeCaller => {
-      const caller = FakeCaller.greeted(hub);
-      ask(caller);
-      waiting.at(-1)?.respond(Buffer.alloc(bytes));
-      return caller;
-    };
-    const callers = [600_000, 300_000, 500_000].map(answer);
-    expect(hub.refusals).toEqual([]);
-    answer(100_000);
-    expect(hub.refusals).toEqual(['requests.size.max']);
-    relieveAnswers(hub.open, hub, performance.now());
-    expect(hub.refusals).toHaveLength(1);
-    const later = performance.now() + 11_000;
-    relieveAnswers(hub.open, hub, later);
-    expect(callers.map(({ connection }) => connection.stuckBytes(later) > 0)).toEqual([false, true, true]);
-    expect(hub.room.answers.bytes).toBe(300_005 + 500_005);
-  });
-
-  /** A port with room for 1 MB. `refusedOf`: how many answers of these sizes a new connection that reads nothing is refused. */
-  function port() {
-    const { waiting, routes } = methods();
-    const hub = makeHub(routes, { ...NEVER, unfinishedBytesMax: 1_000_000 });
-    const refusedOf = (sizes: readonly number[], certificate?: string): number => {
-      const caller = FakeCaller.greeted(hub, certificate);
-      const before = hub.refusals.length;
-      for (const i of sizes.keys()) caller.send(call(2 * i + 1, '/t/Wait'), request(2 * i + 1, hello));
-      for (const bytes of sizes) waiting.shift()?.respond(Buffer.alloc(bytes));
-      return hub.refusals.length - before;
-    };
-    return { hub, refusedOf };
-  }
-
-  test.each([
-    ['many answers', new Array<number>(8).fill(300_000), 6],
-    ['one answer that is larger than all room', [2_000_000], 0],
-  ])('leaves room for other callers, although its caller reads nothing of %s', (_, sizes, refused) => {
-    const { refusedOf } = port();
-    expect(refusedOf(sizes)).toBe(refused);
-    expect(refusedOf([200_000, 200_000])).toBe(0);
-  });
-
-  test('counts for all connections with the same certificate, and one of them that is stuck makes room for the others', () => {
-    const { hub, refusedOf } = port();
-    const later = (): number => performance.now() + 11_000;
-    expect(refusedOf([700_000], 'shop')).toBe(0);
-    // Slow, but in nobody's way.
-    relieveAnswers(hub.open, hub, later());
-    expect(hub.refusals).toEqual([]);
-    expect([refusedOf([200_000], 'shop'), refusedOf([200_000], 'bank')]).toEqual([1, 0]);
-    relieveAnswers(hub.open, hub, later());
-    expect([...hub.open].map((each) => each.stuckBytes(later()) > 0)).toEqual([false, false, true]);
-    expect(refusedOf([200_000], 'shop')).toBe(0);
   });
 });
 
@@ -349,23 +285,6 @@ test('a server that closes cuts off what is not answered after its grace', async
   expect([isCancelled, server.connections]).toEqual([true, 0]);
 });
 
-test('one address has its share of the connections, and others have theirs', async () => {
-  const server = new GrpcServer({ routes: methods().routes, limits: { connectionsPerAddressMax: 2 } });
-  const port = await server.listen('0.0.0.0', 0);
-  cleanups.push(() => server.close(0));
-  const from = (localAddress: string): RawClient => new RawClient(connect({ port, host: '127.0.0.1', localAddress }));
-  const first = [from('127.0.0.1'), from('127.0.0.1')];
-  for (const each of first) await each.next(FRAME.settings);
-  const more = from('127.0.0.1');
-  await until(() => more.isClosed);
-  expect(more.frames).toEqual([]);
-  await from('127.0.0.2').next(FRAME.settings);
-  // A connection that ends makes room.
-  first[0]?.socket.destroy();
-  await until(() => server.connections === 2);
-  await from('127.0.0.1').next(FRAME.settings);
-});
-
 test('a stream that its caller does not read holds up no other call', async () => {
   const { routes } = methods();
   const flood: Route = {
@@ -380,13 +299,4 @@ test('a stream that its caller does not read holds up no other call', async () =
   caller.send(frame(FRAME.window, 0, 0, window), call(1, '/t/Flood'), call(3, '/t/Echo'), request(3, hello));
   await turn();
   expect(caller.received(FRAME.data).at(-1)?.stream).toBe(3);
-});
-
-test('calls that have sent only their headers count as unfinished requests', () => {
-  const hub = hubWith({ unfinishedBytesMax: 1_000_000 });
-  const [greedy, other] = [FakeCaller.greeted(hub), FakeCaller.greeted(hub)];
-  for (let i = 0; i < 1_000; i++) greedy.send(call(2 * i + 1, '/t/Echo'));
-  expect(greedy.connection.calls.size).toBeLessThan(150);
-  other.send(call(1, '/t/Echo'), request(1, hello));
-  expect(other.received(FRAME.data)).toHaveLength(1);
 });

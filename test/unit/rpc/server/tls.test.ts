@@ -204,14 +204,14 @@ test('a client that speaks no TLS gets no connection, and others are served', as
   await raw.next(FRAME.settings);
 });
 
-test('callers that leave right after the handshake give their places back', async () => {
+test('callers that leave right after the handshake count no more', async () => {
   const { open } = await serve({ connectionsMax: 3, firstRequestMsMax: 200 });
   for (let i = 0; i < 3; i++) {
     const left = open({ ALPNProtocols: ['h2'] });
     await new Promise((resolve) => left.once('secureConnect', resolve));
     left.destroy();
   }
-  // Refused until there is a place.
+  // Refused until one has closed.
   let answer: RawClient;
   do {
     answer = new RawClient(open({ ALPNProtocols: ['h2'] }));
@@ -261,11 +261,11 @@ test.each(['GET / HTTP/1.1\r\n\r\n', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'])(
   },
 );
 
-/** As many connections as there are places for large pieces, of these callers in turn. Each has made a large write. */
-function takeLargePlaces(names: readonly (string | undefined)[]): Writable[] {
+/** As many connections as may have large pieces. Each has made a large write. */
+function largeWriters(): Writable[] {
   const sockets = Array.from({ length: LARGE_WRITERS_MAX }, () => new Writable({ writev: () => undefined }));
-  for (const [at, socket] of sockets.entries()) {
-    boundWrites(socket, { name: names[at % names.length] });
+  for (const socket of sockets) {
+    boundWrites(socket, false);
     socket.write(Buffer.alloc(100_000));
     cleanups.push(async () => {
       if (!socket.closed) await once(socket.destroy(), 'close');
@@ -275,14 +275,11 @@ function takeLargePlaces(names: readonly (string | undefined)[]): Writable[] {
 }
 
 test.each([
-  ['a large answer is encrypted in small pieces while others have the places for large ones', 'client', ['a', 'b'], 64],
-  ['so it is while its own certificate has half of them', 'client', ['client'], 64],
-  ['strangers cannot take all places for large pieces', 'client', [undefined], 1_024],
-  ['nor can one other certificate', 'client', ['a'], 1_024],
-  ['control: a place that is given back lets the pieces be large', 'next client', ['a', 'b'], 1_024],
-  ['control: a member needs no place', 'member', ['a', 'b'], 1_024],
-])('%s', async (_, caller, others, kib) => {
-  const [first] = takeLargePlaces(others);
+  ['a large answer is encrypted in small pieces while many others have large ones', 'client', 64],
+  ['control: once one of those has closed, the pieces are large', 'next client', 1_024],
+  ['control: those of a member always are', 'member', 1_024],
+])('%s', async (_, caller, kib) => {
+  const [first] = largeWriters();
   if (caller === 'next client') await once((first as Writable).destroy(), 'close');
   const answer = Buffer.alloc(3_000_000, 'some text');
   const writev = jest.spyOn(TLSSocket.prototype as Required<Writable>, '_writev');
@@ -294,7 +291,7 @@ test.each([
     socket.uncork();
     socket.end(answer);
   };
-  const { open } = await serve({}, { onHttp1, callerOf: () => caller, hasPlace: () => caller === 'member' });
+  const { open } = await serve({}, { onHttp1, ...(caller === 'member' && { members: 'only' }) });
   const received = Buffer.concat(await open({ ALPNProtocols: ['http/1.1'] }).toArray());
   expect(received.equals(Buffer.concat([Uint8Array.of(0xe4), answer, answer]))).toBe(true);
   const pieces = writev.mock.calls.map(([chunks]) => Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)).length);
@@ -310,7 +307,7 @@ test('very many small writes that waited together are put into pieces in little 
       done();
     },
   });
-  boundWrites(socket, { name: 'acceptor/1', isMember: true });
+  boundWrites(socket, true);
   const bytes = Buffer.alloc(8 * count, 'some text');
   socket.cork();
   for (let at = 0; at < bytes.length; at += 8) socket.write(bytes.subarray(at, at + 8));
