@@ -21,7 +21,7 @@ import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { ATOMIC_VERSION } from './marks.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
-import { Permits, SEARCHES_VERSION } from './rights.ts';
+import { Access, SEARCHES_VERSION } from './rights.ts';
 import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
 import { settle } from './settling.ts';
 import { atOnce } from './steps.ts';
@@ -81,7 +81,7 @@ export const store: StateMachine = {
     const { version } = command;
     const work = new Work(rows, version >= 3 ? command.budget : undefined);
     const answers = new Answers(version, work, command.markAbove);
-    const state: State = { version, all, rows: work.rows, head, clock, work, answers, permits: undefined };
+    const state: State = { version, all, rows: work.rows, head, clock, work, answers, access: undefined };
     const results: Result[] = [];
     let pauseAt = PAUSE_WORK;
     for (const request of command.requests) {
@@ -122,7 +122,7 @@ interface State {
   readonly work: Work;
   readonly answers: Answers;
   /** Those of the last caller: to find them out may take long, and a command may hold thousands of requests. */
-  permits: Permits | undefined;
+  access: Access | undefined;
 }
 
 type Response = Result['response'];
@@ -143,14 +143,14 @@ function* one(state: State, request: Request, at: number): Steps<Result> {
 function* perform(state: State, { request, user, authRevision, login }: Request): Steps<Response> {
   const { rows, head, clock } = state;
   const asker = { user, revision: Number(authRevision) };
-  const permits = state.permits?.isOf(asker) === true ? state.permits : new Permits(rows, asker, head);
+  const access = state.access?.isOf(asker) === true ? state.access : new Access(rows, asker, head);
   // To find out what another user may do can take long.
-  if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
-  state.permits = permits;
+  if (user !== '' && state.access !== undefined && access !== state.access) yield;
+  state.access = access;
   if (state.version >= SEARCHES_VERSION)
-    permits.limitSearches(state.version < ATOMIC_VERSION || request?.$case !== 'leaseRevoke');
-  yield* admit(head, request, permits);
-  if (login !== undefined && state.version >= 3) permits.requireLogin(login);
+    access.limitSearches(state.version < ATOMIC_VERSION || request?.$case !== 'leaseRevoke');
+  yield* admit(head, request, access);
+  if (login !== undefined && state.version >= 3) access.requireLogin(login);
   switch (request?.$case) {
     case 'put':
     case 'deleteRange':
@@ -176,7 +176,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       clearIdle(state.all, head);
       return undefined;
     case 'install':
-      state.permits = undefined;
+      state.access = undefined;
       return { $case: 'install', value: yield* install(state.all, head, request.value) };
     case 'alarm':
       if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)
@@ -198,7 +198,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return undefined;
     default:
       // It may be about rights.
-      state.permits = undefined;
+      state.access = undefined;
       manage(state, request);
       // Some look at all users.
       yield;
@@ -207,33 +207,33 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
 }
 
 /** Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also ask before they propose. */
-export function* admit(head: Head, request: Change | undefined, permits: Permits): Steps<void> {
+export function* admit(head: Head, request: Change | undefined, access: Access): Steps<void> {
   switch (request?.$case) {
     case 'put':
-      yield* permits.put(request.value);
+      yield* access.put(request.value);
       requireSpace(head);
       return;
     case 'txn':
-      yield* permits.txn(request.value);
+      yield* access.txn(request.value);
       if (mayPut(request.value)) requireSpace(head);
       return;
     case 'deleteRange': {
       const { key, rangeEnd, prevKv } = request.value;
-      permits.write(key, rangeEnd);
-      if (prevKv) permits.read(key, rangeEnd);
+      access.write(key, rangeEnd);
+      if (prevKv) access.read(key, rangeEnd);
       return;
     }
     case 'leaseGrant':
-      permits.identify();
+      access.identify();
       requireSpace(head);
       return;
     case 'leaseRevoke':
     case 'leaseKeepAlive':
-      permits.identify();
-      return yield* permits.useLease(request.value.ID);
+      access.identify();
+      return yield* access.useLease(request.value.ID);
     case 'alarm':
-      if (request.value.action === AlarmRequest_AlarmAction.GET) permits.identify();
-      else permits.manage();
+      if (request.value.action === AlarmRequest_AlarmAction.GET) access.identify();
+      else access.manage();
       return;
     // Only learners ask for these.
     case 'sweep':
@@ -244,7 +244,7 @@ export function* admit(head: Head, request: Change | undefined, permits: Permits
     case 'memberStart':
       return;
     default:
-      permits.manage();
+      access.manage();
   }
 }
 

@@ -10,7 +10,7 @@ import type { Event, KeyState, Place } from './rows.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 
-/** After so many events that are looked up, or bytes of values, others have their turn. */
+/** After so many events that are looked up, or bytes of values, there is a pause. */
 const PAUSE_EVENTS = 100;
 export const PAUSE_BYTES = 1024 * 1024;
 /** Rows that are passed over between two pauses. */

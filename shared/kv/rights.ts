@@ -85,7 +85,7 @@ export function loginOf(rows: ReadableRows, name: string): Uint8Array | undefine
 }
 
 /** What one caller may do. Every method throws a Refusal if it may not. */
-export class Permits {
+export class Access {
   readonly #rows: ReadableRows;
   readonly #rights: Rights;
   readonly #asker: Asker;

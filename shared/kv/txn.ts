@@ -33,7 +33,7 @@ import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import type { Writing } from './writing.ts';
 
-/** After so many operations others have their turn. */
+/** After so many operations there is a pause. */
 const PAUSE_OPS = 50;
 const NOTHING = new Uint8Array(0);
 const ABSENT = keyValue(NOTHING, { revision: 0, create: 0, version: 0, lease: 0n }, NOTHING);

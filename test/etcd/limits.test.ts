@@ -4,7 +4,7 @@ import { connect, Socket } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { HttpCall } from '../../services/learner/etcd/grpc/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
-import { lineOf } from '../../services/learner/etcd/line.ts';
+import { lineOf } from '../../services/learner/etcd/lock.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { errorReader } from '../../shared/rpc/call-error.ts';

@@ -29,10 +29,10 @@ import {
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
-import { enqueue, waitUntilFirst } from '../../services/learner/etcd/line.ts';
+import { enqueue, waitUntilFirst } from '../../services/learner/etcd/lock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { ReadableRows } from '../../shared/machine/state-machine.ts';
-import { Permits } from '../../shared/kv/rights.ts';
+import { Access } from '../../shared/kv/rights.ts';
 import { KIND } from '../../shared/kv/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { grpcClient } from '../support/grpc-client.ts';
@@ -467,7 +467,7 @@ describe('with users', () => {
       const call = contextOf({ caller: { role, id: undefined, name } });
       try {
         store.node.view((rows) => {
-          store.served.permitsOf(rows, call).manage();
+          store.served.accessOf(rows, call).manage();
         });
         return true;
       } catch {
@@ -486,8 +486,8 @@ describe('with users', () => {
     client.token = await enable();
     const change = jest.spyOn(store.node, 'submit');
     const spies = [
-      jest.spyOn(Permits.prototype, 'searches', 'get').mockReturnValue(searches),
-      jest.spyOn(Permits.prototype, kind).mockImplementation(function* () {
+      jest.spyOn(Access.prototype, 'searches', 'get').mockReturnValue(searches),
+      jest.spyOn(Access.prototype, kind).mockImplementation(function* () {
         yield;
       }),
     ];

@@ -41,16 +41,16 @@ export function authService(store: ServedStore): ServedService {
       return change(call, { $case: 'userAdd', value: { name, options, hashedPassword, password: '' } });
     },
     userGet: async ({ name }, call) => {
-      const user = await store.look(call, 'linearizable', (rows, _head, permits) => {
-        permits.see({ user: name });
+      const user = await store.look(call, 'linearizable', (rows, _head, access) => {
+        access.see({ user: name });
         return userOf(rows, name);
       });
       if (user === undefined) throw new Refusal('user name not found');
       return { header: store.header(), roles: user.roles };
     },
     userList: async (_request, call) => {
-      const users = await store.read(call, 'linearizable', (rows, _head, permits) => {
-        permits.manage();
+      const users = await store.read(call, 'linearizable', (rows, _head, access) => {
+        access.manage();
         return namesOf(rows, 'user');
       });
       return { header: store.header(), users };
@@ -68,16 +68,16 @@ export function authService(store: ServedStore): ServedService {
     userRevokeRole: (value, call) => change(call, { $case: 'userRevokeRole', value }),
     roleAdd: (value, call) => change(call, { $case: 'roleAdd', value }),
     roleGet: async ({ role: name }, call) => {
-      const role = await store.look(call, 'linearizable', (rows, _head, permits) => {
-        permits.see({ role: name });
+      const role = await store.look(call, 'linearizable', (rows, _head, access) => {
+        access.see({ role: name });
         return roleOf(rows, name);
       });
       if (role === undefined) throw new Refusal('role name not found');
       return { header: store.header(), perm: name === ROOT ? [EVERYTHING] : role.keyPermission };
     },
     roleList: async (_request, call) => {
-      const roles = await store.read(call, 'linearizable', (rows, _head, permits) => {
-        permits.manage();
+      const roles = await store.read(call, 'linearizable', (rows, _head, access) => {
+        access.manage();
         return namesOf(rows, 'role');
       });
       return { header: store.header(), roles };

@@ -1,15 +1,21 @@
 /** etcd's Election service. */
 import { SynodError } from '../../../shared/base/errors.ts';
+import { Refusal } from '../../../shared/kv/errors.ts';
+import { boundsOf, keyValue } from '../../../shared/kv/reading.ts';
+import type { Bounds } from '../../../shared/kv/reading.ts';
+import type { Event } from '../../../shared/kv/rows.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
+import type { Call, Stream } from '../../../shared/wire/calls.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
-import type { LeaderKey } from '../../../shared/wire/gen-store/etcd/election.ts';
+import type { LeaderKey, LeaderResponse } from '../../../shared/wire/gen-store/etcd/election.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { RangeRequest_SortOrder as Order } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import { first, ifCreatedAt, newLease, enqueue, waitUntilFirst } from './line.ts';
-import { observe } from './observe.ts';
+import { enqueue, first, ifCreatedAt, lineOf, newLease, waitUntilFirst } from './lock.ts';
 import type { ServedStore } from './served-store.ts';
-import type { Call } from '../../../shared/wire/calls.ts';
+import type { Watcher } from './watches.ts';
 
 const NOTHING = new Uint8Array(0);
 
@@ -62,4 +68,86 @@ async function proclaim(
 function requireLeader(leader: LeaderKey | undefined): LeaderKey {
   if (leader === undefined) throw new SynodError('UNKNOWN', '"leader" field must be provided');
   return leader;
+}
+
+/**
+ * Tells who leads an election and what the leader says, in order, whenever that changes. Of all who wait in line, only the leader is watched: who
+ * is next is looked up in the store, so that an election with thousands of candidates costs its observers no memory.
+ */
+async function observe(store: ServedStore, name: Uint8Array, stream: Stream<LeaderResponse>): Promise<void> {
+  const { watches } = store.node;
+  let hasRoom = true;
+  let resume = (): void => undefined;
+  let leave = (): void => undefined;
+  stream.onDrain = () => {
+    hasRoom = true;
+    resume();
+  };
+  stream.onCancelled(() => leave());
+  const tell = (kv: KeyValue): void => {
+    hasRoom = stream.send({ header: store.header(), kv });
+  };
+  /** Resolves with the revision of the first event for which `isEnd` holds; undefined when the caller has left. */
+  const next = (bounds: Bounds, from: number, isEnd: (event: Event) => boolean): Promise<number | undefined> =>
+    new Promise((resolve, reject) => {
+      const end = (revision?: number): void => {
+        watches.delete(watcher);
+        resolve(revision);
+      };
+      const watcher: Watcher = {
+        bounds,
+        wants: () => true,
+        hasRoom: () => hasRoom,
+        take: (events) => {
+          const last = events.find(isEnd);
+          if (last !== undefined) end(last.revision);
+        },
+        compacted: () => {
+          reject(new SynodError('UNAVAILABLE', 'what happened in the election meanwhile was compacted'));
+        },
+        stopped: reject,
+      };
+      resume = () => {
+        watches.resume(watcher);
+      };
+      leave = end;
+      watches.add(watcher, from);
+    });
+  const guard = (): void =>
+    store.guard(stream, (mayRead) => {
+      if (!mayRead(lineOf(name))) stream.fail(new Refusal('permission denied'));
+    });
+  const isOver = (): boolean => stream.isCancelled;
+  for (let at: number | undefined; ;) {
+    // Only the key comes here: this loop would keep the value for as long as it waits.
+    const { key, revision } = await leaderAt(store, stream, name, at).then(({ kv, ...rest }) => {
+      if (kv !== undefined && !isOver()) tell(kv);
+      return { key: kv?.key, ...rest };
+    });
+    // Only after the first read: this learner may not have known of the permission before.
+    if (at === undefined) guard();
+    if (isOver()) return;
+    if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
+    else {
+      at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {
+        if (event.version > 0) tell(keyValue(event.key, event, event.value));
+        return event.version === 0;
+      });
+    }
+    if (at === undefined) return;
+  }
+}
+
+/** The leader after a revision, or now. */
+async function leaderAt(store: ServedStore, call: Call, name: Uint8Array, at?: number): ReturnType<typeof first> {
+  // This learner has had that revision, so nobody else need be asked.
+  const past = at === undefined ? {} : { revision: BigInt(at), serializable: true };
+  try {
+    const { kv, revision } = await first(store, call, name, { sortOrder: Order.ASCEND, ...past });
+    return { kv, revision: at ?? revision };
+  } catch (error) {
+    if (at === undefined || !(error instanceof Refusal) || error.code !== 'OUT_OF_RANGE') throw error;
+    // Compacted meanwhile.
+    return leaderAt(store, call, name);
+  }
 }

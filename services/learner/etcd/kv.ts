@@ -41,8 +41,8 @@ export function kvService(store: ServedStore): ServedService {
   return service(served(DEFINITION), {
     range: (request, call) => {
       checkRange(request);
-      return store.read(call, consistencyOf(request), function* (rows, head, permits) {
-        permits.read(request.key, request.rangeEnd);
+      return store.read(call, consistencyOf(request), function* (rows, head, access) {
+        access.read(request.key, request.rangeEnd);
         const answer = new Answer(rows);
         const response = yield* answer.range(head, request);
         return answer.ofRange({ ...response, header: store.header(BigInt(head.revision)) });
@@ -84,10 +84,10 @@ function readTxn(store: ServedStore, request: TxnRequest, call: Call): Promise<T
   const ops = [...request.success, ...request.failure].map(({ request: op }) => op);
   // As in etcd, one with an inner transaction is linearizable.
   const serializable = ops.length > 0 && ops.every((op) => op?.$case === 'requestRange' && op.value.serializable);
-  return store.read(call, consistencyOf({ serializable }), function* (rows, head, permits) {
-    yield* permits.txn(request);
+  return store.read(call, consistencyOf({ serializable }), function* (rows, head, access) {
+    yield* access.txn(request);
     // Inner transactions may name no key, and still make a long answer.
-    if (ops.some((op) => op?.$case === 'requestTxn')) permits.identify();
+    if (ops.some((op) => op?.$case === 'requestTxn')) access.identify();
     const answer = new Answer(rows);
     const response = yield* readOnlyTxn(rows, head, request, (range) => answer.range(head, range));
     return answer.ofTxn({ ...response, header: store.header(BigInt(head.revision)) });
@@ -110,7 +110,7 @@ async function streamRange(
   try {
     const { rows } = snapshot;
     const head = readHead(rows);
-    store.permitsOf(rows, stream).read(request.key, request.rangeEnd);
+    store.accessOf(rows, stream).read(request.key, request.rangeEnd);
     const batches = batchesOf(rows, (take) => select(rows, head, request, take), request.keysOnly);
     // One batch is held back: only the next step tells whether it is the last.
     let kvs: KeyValue[] = [];

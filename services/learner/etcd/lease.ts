@@ -26,8 +26,8 @@ export function leaseService(store: ServedStore): ServedService {
       return keepAlive(store, stream);
     },
     leaseTimeToLive: async ({ ID, keys: withKeys }, call) => {
-      const found = await store.read(call, 'linearizable', function* (rows, head, permits) {
-        yield* permits.seeLeases(withKeys ? [ID] : []);
+      const found = await store.read(call, 'linearizable', function* (rows, head, access) {
+        yield* access.seeLeases(withKeys ? [ID] : []);
         const lease = leaseOf(rows, ID);
         const keys = withKeys ? yield* keysOf(rows, head, ID) : [];
         return lease === undefined ? undefined : { ...lease, keys };
@@ -40,11 +40,11 @@ export function leaseService(store: ServedStore): ServedService {
       return { header, ID, TTL, grantedTTL: BigInt(found.ttl), keys: found.keys };
     },
     leaseLeases: async (_request, call) => {
-      const leases = await store.read(call, 'linearizable', function* (rows, _head, permits) {
+      const leases = await store.read(call, 'linearizable', function* (rows, _head, access) {
         // First, so that an unauthenticated client causes no long read.
-        permits.identify();
+        access.identify();
         const ids = yield* leasesOf(rows);
-        yield* permits.seeLeases(ids);
+        yield* access.seeLeases(ids);
         return ids;
       });
       return { header: store.header(), leases: leases.map((ID) => ({ ID })) };

@@ -30,8 +30,8 @@ export interface StoreStatus {
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {
   const hashKV = async (revision: bigint, call: Call): Promise<HashKVResponse> => {
-    const found = await store.read(call, 'serializable', function* (rows, head, permits) {
-      permits.manage();
+    const found = await store.read(call, 'serializable', function* (rows, head, access) {
+      access.manage();
       return { ...(yield* hashAt(rows, head, revision)), compacted: head.compacted };
     });
     return {
@@ -48,7 +48,7 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
     },
     status: async (_request, call) => {
       // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at once.
-      await store.look(call, 'serializable', (_rows, _head, permits) => requireUserOrOperator(permits, call));
+      await store.look(call, 'serializable', (_rows, _head, access) => requireUserOrOperator(access, call));
       const hasLeader = await store.leader.hasLeader();
       return store.look(call, 'serializable', (rows) => {
         const own = membersOf(rows).find(({ ID }) => ID === store.identity.member);

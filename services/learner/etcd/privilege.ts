@@ -2,7 +2,7 @@
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readRights, ROOT } from '../../../shared/kv/rights.ts';
-import type { Permits } from '../../../shared/kv/rights.ts';
+import type { Access } from '../../../shared/kv/rights.ts';
 import { isOperator } from '../../../shared/wire/rights.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
@@ -14,13 +14,13 @@ import type { Call } from '../../../shared/wire/calls.ts';
 export function isPrivileged(store: ServedStore, rows: ReadableRows, call: Call): boolean {
   if (isOperator(call)) return true;
   if (!readRights(rows).isOn) return call.hasCertificate && call.caller?.name === `client ${ROOT}`;
-  store.permitsOf(rows, call).manage();
+  store.accessOf(rows, call).manage();
   return true;
 }
 
 /** For what tells which store this is. An operator needs that before it saves or replaces one, and need not be a user. */
-export function requireUserOrOperator(permits: Permits, call: Call): void {
-  if (!isOperator(call)) permits.identify();
+export function requireUserOrOperator(access: Access, call: Call): void {
+  if (!isOperator(call)) access.identify();
 }
 
 /** Throws a Refusal unless the caller may replace the store. */

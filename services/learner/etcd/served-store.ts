@@ -5,7 +5,7 @@ import { readHead } from '../../../shared/kv/head.ts';
 import type { Head } from '../../../shared/kv/head.ts';
 import { admit } from '../../../shared/kv/machine.ts';
 import type { AnswerRows, Bounds } from '../../../shared/kv/reading.ts';
-import { loginOf, Permits, readRights, userOf } from '../../../shared/kv/rights.ts';
+import { loginOf, Access, readRights, userOf } from '../../../shared/kv/rights.ts';
 import type { Asker } from '../../../shared/kv/rights.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
@@ -55,8 +55,8 @@ export type Change = NonNullable<Request['request']>;
 export type Consistency = 'linearizable' | 'serializable';
 
 /**
- * Of one change (`Permits.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about
- * a second. It cannot be raised alone: `Permits.limitSearches` holds when the change is applied.
+ * Of one change (`Access.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about
+ * a second. It cannot be raised alone: `Access.limitSearches` holds when the change is applied.
  */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
@@ -132,24 +132,24 @@ export class ServedStore {
     return result;
   }
 
-  /** Reads as the caller; `work` asks `permits` what it may see, and may be begun twice. */
+  /** Reads as the caller; `work` asks `access` what it may see, and may be begun twice. */
   async read<T>(
     call: Call,
     consistency: Consistency,
-    work: (rows: AnswerRows, head: Head, permits: Permits) => Steps<T>,
+    work: (rows: AnswerRows, head: Head, access: Access) => Steps<T>,
   ): Promise<Sendable<T>> {
     await this.catchUp(call, consistency);
-    return this.node.reads.run(call, (rows, head) => work(rows, head, this.permitsOf(rows, call)));
+    return this.node.reads.run(call, (rows, head) => work(rows, head, this.accessOf(rows, call)));
   }
 
   /** The same for what takes no time. */
   async look<T>(
     call: Call,
     consistency: Consistency,
-    read: (rows: ReadableRows, head: Head, permits: Permits) => T,
+    read: (rows: ReadableRows, head: Head, access: Access) => T,
   ): Promise<T> {
     await this.catchUp(call, consistency);
-    return this.node.view((rows) => read(rows, readHead(rows), this.permitsOf(rows, call)));
+    return this.node.view((rows) => read(rows, readHead(rows), this.accessOf(rows, call)));
   }
 
   /** Resolves once the caller may read. Nothing is then older than what this learner showed before its start, or than the caller's login. */
@@ -166,13 +166,13 @@ export class ServedStore {
   }
 
   /** What the caller may do. */
-  permitsOf(rows: ReadableRows, call: Call): Permits {
-    return new Permits(rows, this.#askerOf(rows, call));
+  accessOf(rows: ReadableRows, call: Call): Access {
+    return new Access(rows, this.#askerOf(rows, call));
   }
 
   /** Throws a Refusal unless the caller is root, or the store has no users. */
   requireRoot(call: Call): Promise<void> {
-    return this.look(call, 'serializable', (_rows, _head, permits) => permits.manage());
+    return this.look(call, 'serializable', (_rows, _head, access) => access.manage());
   }
 
   /**
@@ -184,9 +184,9 @@ export class ServedStore {
     const look = (): void => {
       this.node.view((rows) => {
         user ||= unlessRefused(() => this.#askerOf(rows, call).user) ?? '';
-        const permits = new Permits(rows, user === '' ? NOBODY : { user, revision: readRights(rows).revision });
+        const access = new Access(rows, user === '' ? NOBODY : { user, revision: readRights(rows).revision });
         const mayRead = ({ from, below = OPEN_END }: Bounds): true => {
-          permits.read(from, below);
+          access.read(from, below);
           return true;
         };
         check((bounds) => unlessRefused(() => mayRead(bounds)) ?? false);
@@ -205,7 +205,7 @@ export class ServedStore {
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
   async #precheck(call: Call, request: Change): Promise<void> {
     const { reads } = this.node;
-    const work = (rows: ReadableRows, head: Head): Steps<void> => allowed(head, request, this.permitsOf(rows, call));
+    const work = (rows: ReadableRows, head: Head): Steps<void> => allowed(head, request, this.accessOf(rows, call));
     const check = async (): Promise<void> => {
       // Without the scheduler if it is short, so that no renewal of a lease waits behind long reads.
       if (reads.tryAtOnce(work) === undefined) await reads.run(call, work);
@@ -239,13 +239,13 @@ export function consistencyOf({ serializable }: { readonly serializable: boolean
   return serializable ? 'serializable' : 'linearizable';
 }
 
-function* allowed(head: Head, request: Change, permits: Permits): Steps<void> {
-  for (const pause of admit(head, request, permits)) {
-    if (permits.searches > SEARCHES_MAX && request.$case !== 'leaseRevoke') throw new Refusal('request is too large');
+function* allowed(head: Head, request: Change, access: Access): Steps<void> {
+  for (const pause of admit(head, request, access)) {
+    if (access.searches > SEARCHES_MAX && request.$case !== 'leaseRevoke') throw new Refusal('request is too large');
     yield pause;
   }
   // A request that names no key needs no permission, and would still take space and time at all learners.
-  permits.identify();
+  access.identify();
 }
 
 function unlessRefused<T>(ask: () => T): T | undefined {

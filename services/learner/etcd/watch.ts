@@ -187,7 +187,7 @@ class WatchStream {
     if (startRevision < 0n) return new Refusal('mvcc: required revision has been compacted').message;
     try {
       node.view((rows) => {
-        this.#store.permitsOf(rows, this.#stream).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
+        this.#store.accessOf(rows, this.#stream).read(key.length === 0 ? Uint8Array.of(0) : key, rangeEnd);
       });
     } catch (error) {
       if (error instanceof Refusal) return cancelReasonOf(error);

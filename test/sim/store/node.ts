@@ -101,13 +101,13 @@ export class SimStore {
       { quotaBytes: Infinity, ttlMin: 1, progressMs: PROGRESS_MS },
       { secrets: new Secrets(nodeCryptography), watchMemory: memory.state, unixMs: () => 0 },
     );
-    const [submit, permitsOf] = [node.submit.bind(node), store.permitsOf.bind(store)];
+    const [submit, accessOf] = [node.submit.bind(node), store.accessOf.bind(store)];
     // Without users nobody looks at their revision, so it can say whose request this is.
     node.submit = (request, call) =>
       submit({ ...request, authRevision: BigInt(this.#numbers.get(call ?? {}) ?? 0) }, call);
-    store.permitsOf = (rows, call) => {
+    store.accessOf = (rows, call) => {
       this.#seen.set(call, learner.store.progress(STORE)?.next ?? 0);
-      return permitsOf(rows, call);
+      return accessOf(rows, call);
     };
     this.#ports = ports;
     this.#handlers = { ...kvService(store).handlers, ...leaseService(store).handlers, ...watchService(store).handlers };

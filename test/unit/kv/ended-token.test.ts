@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { leaseService } from '../../../services/learner/etcd/lease.ts';
-import { Permits, readRights, userOf } from '../../../shared/kv/rights.ts';
+import { Access, readRights, userOf } from '../../../shared/kv/rights.ts';
 import { User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -101,7 +101,7 @@ test.each([
   stop = node.stop.bind(node);
   for (const request of BEGINNING) await node.submit({ request });
   const store = servedStore(node);
-  const seen = jest.spyOn(Permits.prototype, 'seeLeases');
+  const seen = jest.spyOn(Access.prototype, 'seeLeases');
   const { leaseLeases } = leaseService(store).handlers as { leaseLeases: (...given: unknown[]) => Promise<unknown> };
   const [{ status }] = await Promise.allSettled([
     leaseLeases({}, { timeoutMs: 1_000, source: 'a', caller, metadata: () => undefined }),
@@ -121,10 +121,10 @@ test.each([
   const store = new TestStore();
   store.run({ $case: 'leaseGrant', value: { ID: 1n, TTL: 60n } });
   for (const request of [add('root', 'r'.repeat(length)), makeRoot('root'), enable('key')]) store.run(request);
-  const permits = new Permits(store.rows, { user: 'root', revision: readRights(store.rows).revision });
+  const access = new Access(store.rows, { user: 'root', revision: readRights(store.rows).revision });
   const put = { request: { $case: 'requestPut', value: { key: utf8('a'), lease: 1n } } } as const;
   const decoded = jest.spyOn(User, 'decode');
-  expect([...permits.txn(TxnRequest.fromPartial({ success: Array<typeof put>(100).fill(put) }))]).toHaveLength(pauses);
+  expect([...access.txn(TxnRequest.fromPartial({ success: Array<typeof put>(100).fill(put) }))]).toHaveLength(pauses);
   // The other time is for its permissions.
   expect(decoded).toHaveBeenCalledTimes(2);
   decoded.mockRestore();

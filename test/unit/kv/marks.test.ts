@@ -9,7 +9,7 @@ import { isSwept } from '../../../shared/kv/compaction.ts';
 import { keysOf, leaseOf } from '../../../shared/kv/leases.ts';
 import { KEYS_MAX, UNSETTLED_MAX } from '../../../shared/kv/marks.ts';
 import { boundsOf, eventAt } from '../../../shared/kv/reading.ts';
-import { Permits, readRights } from '../../../shared/kv/rights.ts';
+import { Access, readRights } from '../../../shared/kv/rights.ts';
 import { KIND, PRESENT, rowKeys, writeKey, writeLease } from '../../../shared/kv/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -195,7 +195,7 @@ describe('keys that were deleted', () => {
       ],
     });
     const { revision } = readRights(store.rows);
-    const use = (): void => atOnce(new Permits(store.rows, { user: 'ann', revision }).useLease(1n));
+    const use = (): void => atOnce(new Access(store.rows, { user: 'ann', revision }).useLease(1n));
     expect(use).toThrow('permission denied');
     store.apply({ requests: [{ ...of('deleteRange', ALL), user: 'root', authRevision: BigInt(revision) }] });
     expect(store.head.marks).toHaveLength(1);

@@ -18,7 +18,7 @@ import {
 import type { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { checkTxn } from '../../../shared/kv/checks.ts';
 import { store as machine, STORE_VERSION } from '../../../shared/kv/machine.ts';
-import { Permits, readRights } from '../../../shared/kv/rights.ts';
+import { Access, readRights } from '../../../shared/kv/rights.ts';
 import type { Asker } from '../../../shared/kv/rights.ts';
 import { KIND } from '../../../shared/kv/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
@@ -686,7 +686,7 @@ test('many permissions are decoded once for all reads and writes, and again when
   const read =
     (key: string, { rows }: TestStore) =>
     (): void => {
-      new Permits(rows, asker).read(utf8(key), utf8(''));
+      new Access(rows, asker).read(utf8(key), utf8(''));
     };
   const decode = jest.spyOn(Role, 'decode');
   for (let i = 0; i < 3; i++) {
@@ -734,12 +734,12 @@ describe('a lease with very many keys', () => {
         }
       },
     };
-    const permits = new Permits(rows, asker);
-    atOnce(permits.useLease(1n));
+    const access = new Access(rows, asker);
+    atOnce(access.useLease(1n));
     // Every learner does this for every change with the lease, and once for all of a transaction.
     expect(looked).toBeLessThan(20);
     looked = 0;
-    atOnce(permits.useLease(1n));
+    atOnce(access.useLease(1n));
     expect(looked).toBe(0);
     hang('b', { user: 'root', authRevision: as.authRevision });
     expect(() => hang('a', as)).toThrow('permission denied');
@@ -761,9 +761,9 @@ describe('a lease with very many keys', () => {
       for (const name of names) store.run({ $case: 'put', value: put(name, ID) }, as);
     }
     const failure = ids.map((id) => ({ request: { $case: 'requestPut', value: put('k000/', id) } }) as const);
-    const permits = (): Permits => new Permits(store.rows, asker);
-    expect([...permits().txn({ compare: [], success: [], failure })]).toHaveLength(3);
-    expect([...permits().seeLeases(ids)]).toHaveLength(3);
+    const access = (): Access => new Access(store.rows, asker);
+    expect([...access().txn({ compare: [], success: [], failure })]).toHaveLength(3);
+    expect([...access().seeLeases(ids)]).toHaveLength(3);
   });
 
   test.each<Request['request']>([
