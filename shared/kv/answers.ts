@@ -1,6 +1,6 @@
 /**
- * Every learner builds the answers to the requests of a command, so they have a limit. It counts before anything changes, by the sizes that the
- * rows of keys name.
+ * Every learner builds the answers to the requests of a command, so they have a limit. It counts before anything
+ * changes, by the sizes that the rows of keys name.
  */
 import { compareBytes } from '../base/batch.ts';
 import { partitionPoint } from '../base/search.ts';
@@ -23,26 +23,30 @@ const BYTES_MAX = 16 * 1024 * 1024;
 const COMMAND_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * Rows that a transaction, and all of a command, may look at before it changes anything: those of all its ranges, whether they are answered or
- * counted. Up to version 8, also those of its deletions, and of keys that were deleted before.
+ * Rows that a transaction, and all of a command, may look at before it changes anything: those of all its ranges,
+ * whether they are answered or counted. Up to version 8, also those of its deletions, and of keys that were deleted
+ * before.
  */
 const ROWS_MAX = 100_000;
 const COMMAND_ROWS_MAX = 200_000;
-/** One that is looked up takes as long as so many that are read in order, and as one more for each so many bytes of a large value. */
+/**
+ * One that is looked up takes as long as so many that are read in order, and as one more for each so many bytes of a
+ * large value.
+ */
 const LOOKUP = 10;
 const ROW_BYTES = 1024;
 const ROW_BYTES_BEFORE_3 = 4 * 1024;
 /**
- * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused. The budget of
- * the command limits these rows (`work.ts`).
+ * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused.
+ * The budget of the command limits these rows (`work.ts`).
  */
 const FREE = 4 * LOOKUP;
 /** Rows between two pauses, where each range is too short for a pause of its own. */
 const PAUSE_ROWS = 2_500;
 
 /**
- * Keys that one command may delete without marks: all its changes are in memory until its end, some kilobytes for each key. A single short key counts
- * only for others.
+ * Keys that one command may delete without marks: all its changes are in memory until its end, some kilobytes for each
+ * key. A single short key counts only for others.
  */
 const DELETED_MAX = 20_000;
 
@@ -65,7 +69,9 @@ export class Answers {
   readonly #rowBytes: number;
   /** Rows that a deletion may look at. It goes through its range twice. */
   readonly #deletionRowsMax: number;
-  /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
+  /**
+   * Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had.
+   */
   readonly countsAll: boolean;
   readonly version: number;
   /** A deletion of more keys, by their weights, leaves a mark. */
@@ -101,8 +107,8 @@ export class Answers {
   }
 
   /**
-   * The same for the operations of a request. If their deletions are to leave marks, it returns what it has counted of them. `looked`: the
-   * rows, from `limited` or `counted`.
+   * The same for the operations of a request. If their deletions are to leave marks, it returns what it has counted of
+   * them. `looked`: the rows, from `limited` or `counted`.
    */
   *takeFor(rows: ReadableRows, looked: AnswerRows, head: Head, ops: readonly RequestOp[]): Steps<Extents | undefined> {
     if (this.version < ATOMIC_VERSION) {

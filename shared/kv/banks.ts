@@ -1,6 +1,7 @@
 /**
- * A store has two banks of rows for its keys, leases and users. Clients see the live one. The idle one is empty, or holds a state that is
- * being installed, or one that was replaced and is being removed. So one change of the head replaces everything at once.
+ * A store has two banks of rows for its keys, leases and users. Clients see the live one. The idle one is empty, or
+ * holds a state that is being installed, or one that was replaced and is being removed. So one change of the head
+ * replaces everything at once.
  *
  * The rows of the lower bank are named as in `rows.ts`; in the upper one, their kind is `UPPER` higher.
  */

@@ -75,15 +75,18 @@ function checkOps({ compare, success, failure }: TxnRequest, opsMax: number): vo
 }
 
 /**
- * The keys that a list of operations puts and deletes, with a character for each byte: each put is compared with every delete, and texts are
- * compared fast, however long their common beginning is.
+ * The keys that a list of operations puts and deletes, with a character for each byte: each put is compared with every
+ * delete, and texts are compared fast, however long their common beginning is.
  */
 interface Changes {
   readonly puts: ReadonlySet<string>;
   readonly deletes: readonly { readonly from: string; readonly below: string | undefined }[];
 }
 
-/** Throws a Refusal if a key would be put twice, or put and deleted. The two branches of one inner transaction exclude one another. */
+/**
+ * Throws a Refusal if a key would be put twice, or put and deleted. The two branches of one inner transaction exclude
+ * one another.
+ */
 function changesOf(ops: readonly RequestOp[]): Changes {
   const deletes = ops.flatMap(({ request }) => {
     if (request?.$case !== 'requestDeleteRange') return [];

@@ -1,6 +1,6 @@
 /**
- * A compaction takes effect for readers at once. What it made superfluous goes later, a few events at a time, by commands of the log: so the
- * rows are the same at all learners after every command, and writes never wait for long.
+ * A compaction takes effect for readers at once. What it made superfluous goes later, a few events at a time, by
+ * commands of the log: so the rows are the same at all learners after every command, and writes never wait for long.
  */
 import type { WritableRows } from '../machine/state-machine.ts';
 import type { Head } from './head.ts';
@@ -27,8 +27,8 @@ export function isSwept({ compacted, swept, hasLeftovers, marks }: Head): boolea
 }
 
 /**
- * Looks at up to `count` events up to the compaction, and removes what each of them replaced. A DELETE goes too, except one at the very
- * revision of the compaction: who watches from there must still see it. All marks must be settled.
+ * Looks at up to `count` events up to the compaction, and removes what each of them replaced. A DELETE goes too, except
+ * one at the very revision of the compaction: who watches from there must still see it. All marks must be settled.
  */
 export function sweep(rows: WritableRows, head: Head, count: number): void {
   if (head.swept === head.compacted) return;
@@ -70,7 +70,10 @@ export function sweep(rows: WritableRows, head: Head, count: number): void {
   head.sweepAt = next ?? { revision: Math.max(0, compacted), sub: 0 };
 }
 
-/** Marks go before their events, so one that is there can be read whole. Returns whether none is left before the compaction. */
+/**
+ * Marks go before their events, so one that is there can be read whole. Returns whether none is left before the
+ * compaction.
+ */
 function sweepMarks(rows: WritableRows, { compacted }: Head, count: number): boolean {
   const marks: Mark[] = [];
   for (const mark of marksOf(rows, 0, compacted - 1)) if (marks.push(mark) === count) break;

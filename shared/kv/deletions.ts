@@ -9,10 +9,16 @@ import { boundsOf, eachKey, isWithin, overlap, sizeOfKey } from './reading.ts';
 import type { Bounds } from './reading.ts';
 import type { Steps } from './steps.ts';
 
-/** Of the deleted keys and values that one request may ask for. It decides results, so it belongs to the version of commands. */
+/**
+ * Of the deleted keys and values that one request may ask for. It decides results, so it belongs to the version of
+ * commands.
+ */
 export const PREVIOUS_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The keys of those deletions whose ranges no other operation of the request changes. The others are counted in their turn. */
+/**
+ * The keys of those deletions whose ranges no other operation of the request changes. The others are counted in their
+ * turn.
+ */
 export type Extents = ReadonlyMap<DeleteRangeRequest, Extent>;
 
 export interface Deletions {

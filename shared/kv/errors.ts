@@ -1,4 +1,7 @@
-/** How a store refuses a request. etcd's clients know these errors by their texts, so each is exact, and has the gRPC code that etcd gives it. */
+/**
+ * How a store refuses a request. etcd's clients know these errors by their texts, so each is exact, and has the gRPC
+ * code that etcd gives it.
+ */
 import { SynodError } from '../base/errors.ts';
 import type { Code } from '../base/errors.ts';
 

@@ -1,6 +1,7 @@
 /**
- * What some roles allow together. To decode and sort 100,000 permissions takes many times as long as to compare their rows, so large results
- * are kept for the whole process. One is used only for the very same rows, so it is never out of date, and no result depends on it (R11).
+ * What some roles allow together. To decode and sort 100,000 permissions takes many times as long as to compare their
+ * rows, so large results are kept for the whole process. One is used only for the very same rows, so it is never out of
+ * date, and no result depends on it (R11).
  */
 import { bytesEqual } from '../base/batch.ts';
 import { copyOf } from '../base/bytes.ts';
@@ -8,7 +9,10 @@ import { Permission_Type, Role } from '../wire/gen-store/etcd/auth.ts';
 import { boundsOf } from './reading.ts';
 import { Spans } from './spans.ts';
 
-/** Bytes of rows: fewer are decoded each time, and all that are kept have no more (R14). Their spans take up to four times as much. */
+/**
+ * Bytes of rows: fewer are decoded each time, and all that are kept have no more (R14). Their spans take up to four
+ * times as much.
+ */
 const KEPT_BYTES = { min: 4 * 1024, max: 8 * 1024 * 1024 };
 /** What the copy of a row takes in memory beyond its bytes. One user can have a thousand tiny roles. */
 const ROW_BYTES = 200;

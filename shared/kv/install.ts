@@ -1,7 +1,7 @@
 /**
- * The one way by which a whole state enters a store (proto/synod/store/v1/install.proto). Its parts are staged in the idle bank, and one
- * command publishes them. Each install has a number that never comes again, so a step that arrives twice or late changes nothing that
- * clients see.
+ * The one way by which a whole state enters a store (proto/synod/store/v1/install.proto). Its parts are staged in the
+ * idle bank, and one command publishes them. Each install has a number that never comes again, so a step that arrives
+ * twice or late changes nothing that clients see.
  */
 import { decodeJson, encodeJson } from '../machine/json.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
@@ -38,7 +38,10 @@ interface Installs {
   published?: { readonly id: number; readonly answer: unknown };
 }
 
-/** Staged leases must not age, so they begin this far ahead on the clock of the store, which jumps there with the new state. A year. */
+/**
+ * Staged leases must not age, so they begin this far ahead on the clock of the store, which jumps there with the new
+ * state. A year.
+ */
 const CLOCK_AHEAD_MS = 2 ** 35;
 const DONE = InstallResponse.fromPartial({});
 
@@ -134,9 +137,9 @@ function* publish(
 }
 
 /**
- * The last step of every install and restore. All earlier revisions count as compacted, so whoever watches from one is told to list again.
- * Only the source gets a margin. Nobody has seen more of this store than its head, and margins that added up would put it above what a
- * later install of the same state reaches elsewhere.
+ * The last step of every install and restore. All earlier revisions count as compacted, so whoever watches from one is
+ * told to list again. Only the source gets a margin. Nobody has seen more of this store than its head, and margins that
+ * added up would put it above what a later install of the same state reaches elsewhere.
  */
 function goOn(head: Head, source: number, { unixMs }: Install): bigint {
   // A watch that is up to date waits for the next revision, which must be among the compacted ones.

@@ -1,11 +1,12 @@
 /**
- * Leases run on a clock in the log. A learner measures how long ago it learned what the clock shows, and proposes to advance it by that. The
- * advance counts only if the clock still shows the same, so that no two learners count the same time, and up to `stepMax` at most, so that an
- * outage costs a lease no more than that.
+ * Leases run on a clock in the log. A learner measures how long ago it learned what the clock shows, and proposes to
+ * advance it by that. The advance counts only if the clock still shows the same, so that no two learners count the same
+ * time, and up to `stepMax` at most, so that an outage costs a lease no more than that.
  *
- * A lease never ends before its time. Whoever grants or renews one names an advance, too. If that counted, all earlier time is behind the
- * clock. If another one came before it, the next advance may still count some time from before the lease, so the lease gets that much more.
- * Later ones count no more of that time than the lease still allows for (`Timekeeper`).
+ * A lease never ends before its time. Whoever grants or renews one names an advance, too. If that counted, all earlier
+ * time is behind the clock. If another one came before it, the next advance may still count some time from before the
+ * lease, so the lease gets that much more. Later ones count no more of that time than the lease still allows for
+ * (`Timekeeper`).
  */
 import { after } from '../base/bytes.ts';
 import { idKey } from '../base/id-key.ts';
@@ -35,8 +36,8 @@ const ENDED_KEYS_MAX = 20_000;
 const STEP_PART = 4;
 const NOTHING = new Uint8Array(0);
 /**
- * Seconds. A lease that is renewed or revoked leaves its `due` row where it is, which saves writes. Those of longer leases would pile up, so
- * they move and go with the lease.
+ * Seconds. A lease that is renewed or revoked leaves its `due` row where it is, which saves writes. Those of longer
+ * leases would pile up, so they move and go with the lease.
  */
 const SHORT_TTL_MAX = 600;
 
@@ -69,7 +70,10 @@ export class Clock {
     return head.clock + head.stepMax + ms;
   }
 
-  /** Ends the leases whose time is over, the oldest first. To be called last, so that a renewal in the same command comes first. */
+  /**
+   * Ends the leases whose time is over, the oldest first. To be called last, so that a renewal in the same command
+   * comes first.
+   */
   *end(rows: WritableRows, answers: Answers): Steps<void> {
     const head = this.#head;
     let left = ENDED_KEYS_MAX;
@@ -90,7 +94,10 @@ export class Clock {
   }
 }
 
-/** A lease that lives. One that a command up to version 8 has ended may still have keys, which go with the next commands. */
+/**
+ * A lease that lives. One that a command up to version 8 has ended may still have keys, which go with the next
+ * commands.
+ */
 export function leaseOf(rows: ReadableRows, id: bigint): Lease | undefined {
   const lease = storedLease(rows, id);
   return lease?.ttl === ENDED_TTL ? undefined : lease;
@@ -132,7 +139,9 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
   return lease.ttl;
 }
 
-/** Ends a lease, and deletes its keys at one revision. Unless they leave a mark, they count as deletions of the command. */
+/**
+ * Ends a lease, and deletes its keys at one revision. Unless they leave a mark, they count as deletions of the command.
+ */
 export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers): Steps<void> {
   const lease = leaseOf(rows, id);
   if (lease === undefined) throw new Refusal('requested lease not found');
@@ -149,8 +158,8 @@ export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Ans
 }
 
 /**
- * Notes the keys that these puts will hang on leases. Throws a Refusal, before any change, if a lease would have too many. A lease is not told
- * of keys that go, so its keys are counted anew when its number reaches the limit.
+ * Notes the keys that these puts will hang on leases. Throws a Refusal, before any change, if a lease would have too
+ * many. A lease is not told of keys that go, so its keys are counted anew when its number reaches the limit.
  */
 export function* reserveKeys({ rows, head, version }: Writing, puts: readonly PutRequest[]): Steps<void> {
   if (version < ATOMIC_VERSION) return;

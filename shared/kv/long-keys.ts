@@ -1,6 +1,6 @@
 /**
- * A command holds many copies of each key that it deletes, so a long key counts as several. The rule is switched on in the head of the store,
- * by the first put of a long key in a command that knows it.
+ * A command holds many copies of each key that it deletes, so a long key counts as several. The rule is switched on in
+ * the head of the store, by the first put of a long key in a command that knows it.
  */
 import type { RequestOp } from '../wire/gen-store/etcd/rpc.ts';
 import type { Request } from '../wire/gen-store/synod/store/v1/store.ts';

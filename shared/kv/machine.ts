@@ -1,6 +1,7 @@
 /**
- * A store as a state machine: every learner applies the same commands and has the same keys, revisions, leases and users. A command holds the
- * requests that one learner gathered. Each of them succeeds or fails by itself, and one that fails changes nothing.
+ * A store as a state machine: every learner applies the same commands and has the same keys, revisions, leases and
+ * users. A command holds the requests that one learner gathered. Each of them succeeds or fails by itself, and one that
+ * fails changes nothing.
  */
 import { SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -45,13 +46,14 @@ import { Work } from './work.ts';
 import { Writing } from './writing.ts';
 
 /**
- * The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`), counts more of the work of a
- * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses requests whose token has
- * ended (`rights.ts`), and puts off those that need more than the budget of their command (`work.ts`). Version 4 adds, updates and
- * promotes members, and version 5 does not remove the last one (`members.ts`). Version 6 reads earlier revisions before a transaction
- * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`). Version 7 sweeps the
- * history that `begin` compacts. Version 8 limits the searches for keys of leases that the rights of a request take (`rights.ts`).
- * Version 9 deletes up to a million keys at one revision (`marks.ts`), and no longer counts deleted keys against a request.
+ * The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`), counts more
+ * of the work of a command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses
+ * requests whose token has ended (`rights.ts`), and puts off those that need more than the budget of their command
+ * (`work.ts`). Version 4 adds, updates and promotes members, and version 5 does not remove the last one (`members.ts`).
+ * Version 6 reads earlier revisions before a transaction changes anything (`txn.ts`), and limits the bytes of the keys
+ * that a command deletes (`long-keys.ts`). Version 7 sweeps the history that `begin` compacts. Version 8 limits the
+ * searches for keys of leases that the rights of a request take (`rights.ts`). Version 9 deletes up to a million keys
+ * at one revision (`marks.ts`), and no longer counts deleted keys against a request.
  */
 export const STORE_VERSION = 9;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
@@ -206,7 +208,10 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
   }
 }
 
-/** Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also ask before they propose. */
+/**
+ * Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also
+ * ask before they propose.
+ */
 export function* admit(head: Head, request: Change | undefined, access: Access): Steps<void> {
   switch (request?.$case) {
     case 'put':

@@ -1,4 +1,7 @@
-/** The events of a large deletion (`marks.ts`), in the order of their keys. They are the same before, while and after its mark is settled. */
+/**
+ * The events of a large deletion (`marks.ts`), in the order of their keys. They are the same before, while and after
+ * its mark is settled.
+ */
 import { compareBytes } from '../base/batch.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
 import { readHead } from './head.ts';
@@ -10,8 +13,8 @@ import type { Event, Mark } from './rows.ts';
 const DELETED = { create: 0, version: 0, lease: 0n, size: 0, value: new Uint8Array(0) };
 
 /**
- * Yields the events within the bounds, and undefined where it is time for a pause. The rows may change at any `yield`, as long as the
- * mark's revision is not compacted.
+ * Yields the events within the bounds, and undefined where it is time for a pause. The rows may change at any `yield`,
+ * as long as the mark's revision is not compacted.
  */
 export function* eventsOfMark(rows: ReadableRows, mark: Mark, bounds: Bounds): Generator<Event | undefined, void> {
   const below = bounds.below !== undefined && compareBytes(bounds.below, mark.below) < 0 ? bounds.below : mark.below;

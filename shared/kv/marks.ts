@@ -1,7 +1,8 @@
 /**
- * A command holds its changes in memory, so it cannot rewrite the rows of a million keys. A large deletion leaves a mark in the head instead:
- * from the mark's revision on, the keys that it covers count as deleted, all at once. Later commands settle the mark by writing the rows of
- * these deletions, a few at a time (`settling.ts`). Nobody can tell how far that has come.
+ * A command holds its changes in memory, so it cannot rewrite the rows of a million keys. A large deletion leaves a
+ * mark in the head instead: from the mark's revision on, the keys that it covers count as deleted, all at once. Later
+ * commands settle the mark by writing the rows of these deletions, a few at a time (`settling.ts`). Nobody can tell how
+ * far that has come.
  *
  * Whoever changes a marked key writes its deletion first. So a mark concerns only the newest state of a key.
  */
@@ -13,7 +14,9 @@ import { weightOf } from './long-keys.ts';
 import { readMark, rowKeys } from './rows.ts';
 import type { KeyState, Mark, Place } from './rows.ts';
 
-/** From this version of commands on, every deletion has one revision, and deleted keys are kept apart from the others. */
+/**
+ * From this version of commands on, every deletion has one revision, and deleted keys are kept apart from the others.
+ */
 export const ATOMIC_VERSION = 9;
 
 // These decide results, so they belong to that version.

@@ -1,6 +1,6 @@
 /**
- * The members of a store, as etcd's clients list them. A learner enters itself (`publish`), or takes over a member that an operator added
- * for it. Until then, that member has no name, as in etcd.
+ * The members of a store, as etcd's clients list them. A learner enters itself (`publish`), or takes over a member that
+ * an operator added for it. Until then, that member has no name, as in etcd.
  */
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { Member } from '../wire/gen-store/etcd/rpc.ts';

@@ -28,8 +28,8 @@ export function* range(rows: AnswerRows, now: Readable, request: RangeRequest): 
 }
 
 /**
- * Calls `take` for each key of the answer, in order, and returns the rest of the answer. It keeps keys only to sort them, so a range of any
- * size needs little memory. Throws a Refusal for a revision that cannot be read.
+ * Calls `take` for each key of the answer, in order, and returns the rest of the answer. It keeps keys only to sort
+ * them, so a range of any size needs little memory. Throws a Refusal for a revision that cannot be read.
  */
 export function* select(
   rows: AnswerRows,
@@ -141,7 +141,10 @@ interface Sorting {
 /** A comparison of empty values takes about as long as so many bytes do. */
 const COMPARISON_BYTES = 64;
 
-/** The first `limit`, by a merge sort: the built-in sort cannot pause, and long values with a common beginning take it seconds. */
+/**
+ * The first `limit`, by a merge sort: the built-in sort cannot pause, and long values with a common beginning take it
+ * seconds.
+ */
 function* byValue(values: readonly Valued[], sorting: Sorting): Steps<readonly Valued[]> {
   if (values.length < 2) return values;
   const half = values.length >> 1;

@@ -90,7 +90,8 @@ export function isMarked(rows: ReadableRows, now: Readable, key: Uint8Array): bo
 export function newestOf(rows: ReadableRows, { deletedAt, swept }: Readable, key: Uint8Array): Newest | undefined {
   const row = rows.get(rowKeys.key(key));
   if (row !== undefined) return readKey(row);
-  // Only if there can be one. Commands up to version 8 must not read more than they always did: their work decides results.
+  // Only if there can be one. Commands up to version 8 must not read more than they always did: their work decides
+  // results.
   const deleted = deletedAt < Math.max(1, swept) ? undefined : rows.get(rowKeys.deleted(key));
   return deleted === undefined ? undefined : { ...readKey(deleted), isApart: true };
 }
@@ -113,8 +114,8 @@ export class Pace {
 }
 
 /**
- * The key's state at a revision, found through the events that were replaced since. What a compaction swept away was deleted or not there
- * yet at every revision that can still be read.
+ * The key's state at a revision, found through the events that were replaced since. What a compaction swept away was
+ * deleted or not there yet at every revision that can still be read.
  */
 function* stateAt(rows: ReadableRows, newest: KeyState, revision: number, pace: Pace): Steps<KeyState | undefined> {
   let event = eventAt(rows, newest);
@@ -195,9 +196,9 @@ function pageOf(rows: ReadableRows, kind: 'key' | 'deleted', { from, below }: Bo
 }
 
 /**
- * The keys of a range as it was at a revision, counted without looking at them: those that are there now, and then what has changed since.
- * Undefined where that would take longer than looking at them, or where rows cannot be passed over. `hold` is told of each
- * changed key that is kept meanwhile.
+ * The keys of a range as it was at a revision, counted without looking at them: those that are there now, and then what
+ * has changed since. Undefined where that would take longer than looking at them, or where rows cannot be passed over.
+ * `hold` is told of each changed key that is kept meanwhile.
  */
 export function countKeys(
   rows: ReadableRows,

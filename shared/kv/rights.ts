@@ -1,4 +1,6 @@
-/** The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything. */
+/**
+ * The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything.
+ */
 import { compareBytes } from '../base/batch.ts';
 import { after } from '../base/bytes.ts';
 import { idKey } from '../base/id-key.ts';
@@ -34,11 +36,14 @@ export interface Asker {
   readonly revision: number;
 }
 
-/** From this version of commands on, the searches of a request are limited when it is applied: its leases may have got keys on its way. */
+/**
+ * From this version of commands on, the searches of a request are limited when it is applied: its leases may have got
+ * keys on its way.
+ */
 export const SEARCHES_VERSION = 8;
 /**
- * It decides results, so it belongs to that version. The learner that takes a request allows 20,000, but looks only at pauses. What it lets
- * through must pass here, unless its leases have changed.
+ * It decides results, so it belongs to that version. The learner that takes a request allows 20,000, but looks only at
+ * pauses. What it lets through must pass here, unless its leases have changed.
  */
 const APPLIED_SEARCHES_MAX = 20_250;
 
@@ -113,7 +118,10 @@ export class Access {
     return this.#searches;
   }
 
-  /** Limits the searches of the request that begins now. Those of the caller's earlier requests do not count. The end of a lease has no limit. */
+  /**
+   * Limits the searches of the request that begins now. Those of the caller's earlier requests do not count. The end of
+   * a lease has no limit.
+   */
   limitSearches(hasLimit: boolean): void {
     this.#searchesMax = hasLimit ? this.#searches + APPLIED_SEARCHES_MAX : Infinity;
   }
@@ -137,8 +145,8 @@ export class Access {
   }
 
   /**
-   * The token must not have ended since a learner checked it. The revision cannot tell that: each change of users raises it, so of two at the
-   * same time one would be refused.
+   * The token must not have ended since a learner checked it. The revision cannot tell that: each change of users
+   * raises it, so of two at the same time one would be refused.
    */
   requireLogin(login: Uint8Array): void {
     if (!this.#rights.isOn) return;
@@ -216,7 +224,8 @@ export class Access {
   }
 
   #isRoot(): boolean {
-    // The row is read every time, because the work that is counted for it decides results (R11). It may take 10 ms to decode.
+    // The row is read every time, because the work that is counted for it decides results (R11). It may take 10 ms to
+    // decode.
     const row = this.#rows.get(rowKeys.user(this.#asker.user));
     this.#bytesSincePause += row?.length ?? 0;
     return (this.#hasRootRole ??= row !== undefined && User.decode(row).roles.includes(ROOT));
@@ -228,8 +237,8 @@ export class Access {
   }
 
   /**
-   * Looks for keys of the lease where nothing is allowed, and not at each of its keys: all learners do this for every change with a lease, and
-   * a user may hang any number of keys on it.
+   * Looks for keys of the lease where nothing is allowed, and not at each of its keys: all learners do this for every
+   * change with a lease, and a user may hang any number of keys on it.
    */
   *#requireKeysOf(id: bigint, type: Permission_Type): Steps<void> {
     this.#countSearch();

@@ -1,22 +1,17 @@
 /**
- * The rows of a store. They are part of its log's fingerprint, so their format never changes for the commands that a log may hold.
+ * The rows of a store. They are part of its log's fingerprint, so their format never changes for the commands that a
+ * log may hold.
  *
- *   head                       → revision, compaction, clock of the leases, sizes
- *   event     revision, sub    → what happened to a key, with its value
- *   key       key              → its newest event; up to version 8 also if that deleted it
- *   lease     id               → seconds to live, deadline on the clock, how many keys it has at most
- *   due       deadline, id     → the lease may be over then; if it was renewed, it has a later deadline
- *   attached  id, key          → the key ends with the lease
- *   alarm     member, kind     → it is on
- *   rights                     → whether there are users, their revision, the key that signs tokens
- *   user      name             → password, roles
- *   role      name             → permissions
- *   member    id               → a learner that serves the store, and where
- *   gone      key              → the newest event in its `key` row deleted it
- *   usage                      → how many leases there are, and the size of users and roles (since version 2)
- *   mark      revision, sub    → a large deletion (`marks.ts`; since version 9)
- *   deleted   key              → its newest event, which deleted it; so reads of the present need not pass over it (since version 9)
- *   install                    → how far the last install has come (`install.ts`); `banks.ts` says where its rows are
+ * head → revision, compaction, clock of the leases, sizes event revision, sub → what happened to a key, with its value
+ * key key → its newest event; up to version 8 also if that deleted it lease id → seconds to live, deadline on the
+ * clock, how many keys it has at most due deadline, id → the lease may be over then; if it was renewed, it has a later
+ * deadline attached id, key → the key ends with the lease alarm member, kind → it is on rights → whether there are
+ * users, their revision, the key that signs tokens user name → password, roles role name → permissions member id → a
+ * learner that serves the store, and where gone key → the newest event in its `key` row deleted it usage → how many
+ * leases there are, and the size of users and roles (since version 2) mark revision, sub → a large deletion
+ * (`marks.ts`; since version 9) deleted key → its newest event, which deleted it; so reads of the present need not pass
+ * over it (since version 9) install → how far the last install has come (`install.ts`); `banks.ts` says where its rows
+ * are
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
@@ -69,7 +64,10 @@ export interface Event extends KeyState {
   readonly before: Place;
 }
 
-/** A deletion whose events take `count` places from this one on. It covers the keys with from ≤ key < below that were there before it. */
+/**
+ * A deletion whose events take `count` places from this one on. It covers the keys with from ≤ key < below that were
+ * there before it.
+ */
 export interface Mark extends Place {
   readonly count: number;
   readonly from: Uint8Array;

@@ -9,7 +9,9 @@ import type { Found, Page } from './reading.ts';
 import type { Steps } from './steps.ts';
 import { Writing } from './writing.ts';
 
-/** A sweep ends with the page of keys in which it reaches this weight. Part of what the command means: never change it. */
+/**
+ * A sweep ends with the page of keys in which it reaches this weight. Part of what the command means: never change it.
+ */
 const WEIGHT_MAX = 1_000;
 /** Keys between two pauses. A long read takes one step in each, and must not be held up. */
 const PAUSE_KEYS = 100;

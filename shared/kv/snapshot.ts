@@ -1,10 +1,9 @@
 /**
  * A snapshot of a store as a file, and as the answer to etcd's `Snapshot`:
  *
- *   `synod snapshot 1\n`       the format and its version
- *   records                    each a varint with its length, and a SnapshotRecord (proto/synod/store/v1/snapshot.proto)
- *   1 to 512 zero bytes        up to a multiple of 512, as clients of etcd expect
- *   32 bytes                   the SHA-256 of all before
+ * `synod snapshot 1\n` the format and its version records each a varint with its length, and a SnapshotRecord
+ * (proto/synod/store/v1/snapshot.proto) 1 to 512 zero bytes up to a multiple of 512, as clients of etcd expect 32 bytes
+ * the SHA-256 of all before
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';

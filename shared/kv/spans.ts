@@ -1,6 +1,6 @@
 /**
- * The keys that a user may read or write. One user can have 100,000 permissions, and a command keeps them while it pauses. As objects they
- * would take many times the memory that is counted for their rows (R14), so they are packed.
+ * The keys that a user may read or write. One user can have 100,000 permissions, and a command keeps them while it
+ * pauses. As objects they would take many times the memory that is counted for their rows (R14), so they are packed.
  */
 import { compareBytes } from '../base/batch.ts';
 import { joined, partOf } from '../base/bytes.ts';
@@ -36,7 +36,10 @@ export class Spans {
     return end === undefined || (below !== undefined && compareBytes(end, below) >= 0);
   }
 
-  /** How far the spans reach from a key on without a gap: the key itself if none holds it; undefined for all that follow. */
+  /**
+   * How far the spans reach from a key on without a gap: the key itself if none holds it; undefined for all that
+   * follow.
+   */
   endOf(key: Uint8Array): Uint8Array | undefined {
     const at = this.#lastUpTo(key);
     if (at < 0) return key;

@@ -38,8 +38,8 @@ interface Login {
 }
 
 /**
- * Completes the staged users. An install never opens a store: if login is on here, it stays on, and a user who comes without a password keeps
- * the one that it has here. While login is off, anybody may have set that one.
+ * Completes the staged users. An install never opens a store: if login is on here, it stays on, and a user who comes
+ * without a password keeps the one that it has here. While login is off, anybody may have set that one.
  */
 export function* settleRights(
   idle: WritableRows,
@@ -68,7 +68,10 @@ export function* settleRights(
   return { auth, withoutPassword };
 }
 
-/** Anybody may have made the users of a source without login, and given them any role. So those of this store stay in their place. */
+/**
+ * Anybody may have made the users of a source without login, and given them any role. So those of this store stay in
+ * their place.
+ */
 function* keepRights(idle: WritableRows, live: ReadableRows): Steps<void> {
   yield* deleteUsersAndRoles(idle);
   for (const name of yield* namesOf(live, 'role')) {

@@ -1,6 +1,6 @@
 /**
- * Work that may take long is a generator: it yields about every millisecond, so that others can go first. In a command nobody else changes the
- * store meanwhile.
+ * Work that may take long is a generator: it yields about every millisecond, so that others can go first. In a command
+ * nobody else changes the store meanwhile.
  */
 export type Steps<T> = Generator<void, T>;
 

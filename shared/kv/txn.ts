@@ -1,6 +1,6 @@
 /**
- * etcd's Txn. All comparisons, those of inner transactions included, see the store as it was before; then the chosen branch is checked as a
- * whole, and only then does anything change.
+ * etcd's Txn. All comparisons, those of inner transactions included, see the store as it was before; then the chosen
+ * branch is checked as a whole, and only then does anything change.
  */
 import { compareBytes } from '../base/batch.ts';
 import type { ReadableRows } from '../machine/state-machine.ts';
@@ -59,7 +59,10 @@ interface Plan {
 /** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
 const PAST_FIRST_VERSION = 6;
 
-/** A transaction in which nothing writes, in whatever depth. etcd sends inner ones through its log, where a mere reader could hold up all writes. */
+/**
+ * A transaction in which nothing writes, in whatever depth. etcd sends inner ones through its log, where a mere reader
+ * could hold up all writes.
+ */
 export function isReadOnly({ success, failure }: TxnRequest): boolean {
   return [...success, ...failure].every(({ request }) =>
     request?.$case === 'requestTxn' ? isReadOnly(request.value) : request?.$case === 'requestRange',
@@ -109,7 +112,10 @@ export function* put(writing: Writing, request: PutRequest): Steps<PutResponse> 
   return putNow(writing, request);
 }
 
-/** With `extents` it leaves a mark, and the answer lacks the deleted values: the learner that was asked reads them later. */
+/**
+ * With `extents` it leaves a mark, and the answer lacks the deleted values: the learner that was asked reads them
+ * later.
+ */
 export function* deleteRange(
   writing: Writing,
   request: DeleteRangeRequest,
@@ -179,8 +185,8 @@ function check(rows: ReadableRows, now: Readable, { ops, inner }: Branch): void 
 }
 
 /**
- * The answers to the ranges that name a revision, which the transaction's changes cannot alter. After the changes, each range would read
- * the events of all changed keys, with their values, and no limit has counted those.
+ * The answers to the ranges that name a revision, which the transaction's changes cannot alter. After the changes, each
+ * range would read the events of all changed keys, with their values, and no limit has counted those.
  */
 function* readPast(rows: ReadableRows, now: Readable, branch: Branch): Steps<Past> {
   const past = new Map<RangeRequest, RangeResponse>();

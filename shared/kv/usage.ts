@@ -1,6 +1,6 @@
 /**
- * What a store holds beside its keys. The quota does not cover it, and some calls need all of it in memory, so it has limits of its own (R14).
- * A store has these limits from its first command of version 2 on.
+ * What a store holds beside its keys. The quota does not cover it, and some calls need all of it in memory, so it has
+ * limits of its own (R14). A store has these limits from its first command of version 2 on.
  */
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
@@ -18,7 +18,10 @@ export interface Usage {
 
 export const USAGE_MAX: Readonly<Usage> = { leases: 1_000_000, rights: 8 * 1024 * 1024 };
 
-/** What a user or role counts beyond its bytes, and each of its roles or permissions: short ones take time and memory, too. */
+/**
+ * What a user or role counts beyond its bytes, and each of its roles or permissions: short ones take time and memory,
+ * too.
+ */
 const ROW_BYTES = 128;
 const GRANT_BYTES = 64;
 
@@ -40,7 +43,9 @@ export function* beginCounting(rows: WritableRows): Steps<void> {
   write(rows, usage);
 }
 
-/** The store holds so much more, or less. Call it before the change: it throws a Refusal for growth beyond the limit. */
+/**
+ * The store holds so much more, or less. Call it before the change: it throws a Refusal for growth beyond the limit.
+ */
 export function count(rows: WritableRows, what: keyof Usage, more: number): void {
   const usage = usageOf(rows);
   if (usage === undefined) return;

@@ -1,9 +1,11 @@
 /**
- * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is counted, whatever their kind,
- * and one that needs more than its command has for it is put off before it changes anything. The learner that gathered it sends it again, in a
- * command for costly requests (`services/learner/etcd/batcher.ts`).
+ * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is
+ * counted, whatever their kind, and one that needs more than its command has for it is put off before it changes
+ * anything. The learner that gathered it sends it again, in a command for costly requests
+ * (`services/learner/etcd/batcher.ts`).
  *
- * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the version of commands.
+ * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the
+ * version of commands.
  */
 import type { WritableRows } from '../machine/state-machine.ts';
 import type { Budget, Request } from '../wire/gen-store/synod/store/v1/store.ts';
@@ -22,7 +24,10 @@ const RIGHTS_BYTES = 16;
 const COPIES = 1;
 /** What a request brings along for itself and for each operation: enough for single keys with small values. */
 const ALLOWANCE = 40;
-/** What a renewal brings along: a lease may end if it is put off, so this covers the rights of a user with some 2 KB of permissions, too. */
+/**
+ * What a renewal brings along: a lease may end if it is put off, so this covers the rights of a user with some 2 KB of
+ * permissions, too.
+ */
 const RENEWAL_ALLOWANCE = 240;
 
 export function opsIn({ request }: Pick<Request, 'request'>): number {
@@ -37,7 +42,9 @@ function allowanceOf(request: Request): number {
 interface Account {
   /** What its requests have not used of the spare work. */
   spare: number;
-  /** What its latest request has left; less than nothing after a large row, whose size is known only once it is read. */
+  /**
+   * What its latest request has left; less than nothing after a large row, whose size is known only once it is read.
+   */
   left: number;
 }
 

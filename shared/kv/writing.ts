@@ -1,4 +1,7 @@
-/** The changes of one revision. They count only once `end` is called; whoever finds a reason to refuse must do so before the first change. */
+/**
+ * The changes of one revision. They count only once `end` is called; whoever finds a reason to refuse must do so before
+ * the first change.
+ */
 import type { WritableRows } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import type { Head, Unsettled } from './head.ts';
@@ -77,7 +80,10 @@ export class Writing {
     yield* this.#deleteAll(found);
   }
 
-  /** Deletes any number of keys by a mark (`marks.ts`): all that are within the extent, or those of them that hang on the lease. */
+  /**
+   * Deletes any number of keys by a mark (`marks.ts`): all that are within the extent, or those of them that hang on
+   * the lease.
+   */
   mark({ bounds, count }: Extent, lease = 0n): void {
     if (bounds === undefined) return;
     const mark = { ...this.#next(count), ...bounds, count, lease };

@@ -1,6 +1,7 @@
 /**
- * Answers with lists of keys and values. Each list is measured first, by the rows of its keys. Short lists are read into their messages.
- * Long ones are left out, and are read and encoded piece by piece while the client takes them: a message is the sum of its fields.
+ * Answers with lists of keys and values. Each list is measured first, by the rows of its keys. Short lists are read
+ * into their messages. Long ones are left out, and are read and encoded piece by piece while the client takes them: a
+ * message is the sum of its fields.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
@@ -69,8 +70,8 @@ export class Answer {
   }
 
   /**
-   * Adds the values that large deletions leave out of their results, because every learner would have to hold them. `deletions`: all that
-   * found keys at this revision, in order. Each has left one mark.
+   * Adds the values that large deletions leave out of their results, because every learner would have to hold them.
+   * `deletions`: all that found keys at this revision, in order. Each has left one mark.
    */
   *addPrevious(revision: number, deletions: readonly Deletion[]): Steps<void> {
     const marks = [...marksOf(this.#rows, revision, revision)];
@@ -215,7 +216,10 @@ function walkOf(keys: readonly Found[]): Walk {
   };
 }
 
-/** Of a `KeyValue` as an item of a list. Fields that are empty or 0 are left out, and each of the others has a tag of one byte. */
+/**
+ * Of a `KeyValue` as an item of a list. Fields that are empty or 0 are left out, and each of the others has a tag of
+ * one byte.
+ */
 function encodedLength({ key, state: { create, revision, version, size, lease } }: Found): number {
   const ofLease = lease === 0n ? 0 : 1 + Math.ceil(BigInt.asUintN(64, lease).toString(2).length / 7);
   const numbers = ofNumber(create) + ofNumber(revision) + ofNumber(version) + ofLease;

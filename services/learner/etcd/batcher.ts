@@ -1,9 +1,10 @@
 /**
- * Gathers the requests of clients into commands. A few commands are on their way at a time, and what comes meanwhile goes into the next
- * one: so commands grow with the load, without a timer. If the outcome of a command is unknown, so is that of its requests (R12).
+ * Gathers the requests of clients into commands. A few commands are on their way at a time, and what comes meanwhile
+ * goes into the next one: so commands grow with the load, without a timer. If the outcome of a command is unknown, so
+ * is that of its requests (R12).
  *
- * Nobody knows beforehand what a request costs, so each command has a budget of work, and puts off the requests that need more
- * (`shared/kv/work.ts`). They have changed nothing, and go into commands for costly requests, one at a time.
+ * Nobody knows beforehand what a request costs, so each command has a budget of work, and puts off the requests that
+ * need more (`shared/kv/work.ts`). They have changed nothing, and go into commands for costly requests, one at a time.
  */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -41,8 +42,8 @@ const IN_FLIGHT_MAX = 8;
 const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
 /**
- * Of one request. As in etcd, but for what its command holds beside it: numbers that grow, and the name of a user. So whoever restores a
- * backup can put again what somebody else once put.
+ * Of one request. As in etcd, but for what its command holds beside it: numbers that grow, and the name of a user. So
+ * whoever restores a backup can put again what somebody else once put.
  */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
 /** Each operation adds to the work of its command, so it takes the room of at least so many bytes there. */
@@ -151,7 +152,8 @@ export class Batcher {
       for (const [at, each] of batch.entries()) {
         const result = results[at] as Result;
         if (result.error === '') each.resolve(result);
-        // The first request of a costly command has no budget, so each such command makes progress, and its refusal is final.
+        // The first request of a costly command has no budget, so each such command makes progress, and its refusal is
+        // final.
         else if (result.error === 'too many requests' && (!isCostly || at > 0)) putOff.push(each);
         else each.reject(refusalOf(result.error));
       }
@@ -188,7 +190,10 @@ function isTooLarge(request: Request): boolean {
   return encoded(Request, { ...request, user: '', authRevision: 0n }).length > REQUEST_BYTES_MAX;
 }
 
-/** In an ordinary command each client has work of its own, so that cheap requests are not put off for the costly ones of others. */
+/**
+ * In an ordinary command each client has work of its own, so that cheap requests are not put off for the costly ones of
+ * others.
+ */
 function budgetOf(batch: readonly Pending[], costly: boolean): Budget {
   if (costly) return { spare: COSTLY_SPARE, callers: [], costly };
   const numbers = new Map<string, number>();

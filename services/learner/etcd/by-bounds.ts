@@ -1,4 +1,7 @@
-/** A set whose items are found by the keys within their bounds, without a look at the others. It is an interval tree, balanced as in AVL. */
+/**
+ * A set whose items are found by the keys within their bounds, without a look at the others. It is an interval tree,
+ * balanced as in AVL.
+ */
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { textOfBytes } from '../../../shared/base/bytes.ts';
 import { partitionPoint } from '../../../shared/base/search.ts';
@@ -7,8 +10,8 @@ import type { Bounds } from '../../../shared/kv/reading.ts';
 type Side = 'left' | 'right';
 
 /**
- * Bounds, also as texts. Each change of the tree compares the bounds of other items, and 100,000 items may go in one turn. Long bounds
- * with a common beginning would make that take many seconds as bytes.
+ * Bounds, also as texts. Each change of the tree compares the bounds of other items, and 100,000 items may go in one
+ * turn. Long bounds with a common beginning would make that take many seconds as bytes.
  */
 interface Span extends Bounds {
   readonly fromText: string;

@@ -9,7 +9,9 @@ import type { StoreNode } from './node.ts';
 export interface Kept {
   readonly ms: number | undefined;
   readonly revisions: number | undefined;
-  /** Whether these limits still hold, if they can change. Asked before each compaction; may reject with a SynodError. */
+  /**
+   * Whether these limits still hold, if they can change. Asked before each compaction; may reject with a SynodError.
+   */
   readonly isCurrent?: () => Promise<boolean>;
 }
 
@@ -46,7 +48,8 @@ export class Compactor {
     const stepMs = Math.min(STEP_MS_MAX, Math.max(STEP_MS_MIN, (ms ?? Infinity) / 10));
     return everyMs(this.#clock, stepMs, () => {
       this.#step().catch((error: unknown) => {
-        // It is tried again: the cluster may not decide now, this log may be stopped, and another learner may have been first.
+        // It is tried again: the cluster may not decide now, this log may be stopped, and another learner may have been
+        // first.
         if (!(error instanceof SynodError)) throw error;
       });
     });

@@ -71,8 +71,9 @@ function requireLeader(leader: LeaderKey | undefined): LeaderKey {
 }
 
 /**
- * Tells who leads an election and what the leader says, in order, whenever that changes. Of all who wait in line, only the leader is watched: who
- * is next is looked up in the store, so that an election with thousands of candidates costs its observers no memory.
+ * Tells who leads an election and what the leader says, in order, whenever that changes. Of all who wait in line, only
+ * the leader is watched: who is next is looked up in the store, so that an election with thousands of candidates costs
+ * its observers no memory.
  */
 async function observe(store: ServedStore, name: Uint8Array, stream: Stream<LeaderResponse>): Promise<void> {
   const { watches } = store.node;

@@ -14,7 +14,10 @@ const BYTES_MAX = 4 * 1024 * 1024;
 /** After so many comparisons of events with bounds, an index is worth its cost. */
 const COMPARED_MAX = 10_000;
 
-/** All events of the revisions from `from` up to `upTo`, except those for which `marks` stand. Only `upTo` can have marks. */
+/**
+ * All events of the revisions from `from` up to `upTo`, except those for which `marks` stand. Only `upTo` can have
+ * marks.
+ */
 export class History {
   readonly from: number;
   readonly upTo: number;

@@ -1,6 +1,7 @@
 /**
- * What a store needs without a client asking: its clock must move so that leases end, and what was compacted or deleted must be swept.
- * Both take commands. All learners would send them, one after the other, so mostly the first spares the others the work.
+ * What a store needs without a client asking: its clock must move so that leases end, and what was compacted or deleted
+ * must be swept. Both take commands. All learners would send them, one after the other, so mostly the first spares the
+ * others the work.
  */
 import type { Clock } from '../../../shared/base/clock.ts';
 import { everyMs } from '../../../shared/base/every.ts';
@@ -28,11 +29,17 @@ export interface Applied {
   readonly due: number | undefined;
 }
 
-/** How exactly leases end, and how long a learner leaves the work to each one before it. The clock counts only `stepMax` at once. */
+/**
+ * How exactly leases end, and how long a learner leaves the work to each one before it. The clock counts only `stepMax`
+ * at once.
+ */
 const STEP_MS = 100;
 /** Those before it may do no work for this store, and a learner that waited longer would lose time. */
 const RANK_MAX = 3;
-/** Events of one sweep. Writes wait for it, so it grows only while each compaction leaves more to sweep than the one before. */
+/**
+ * Events of one sweep. Writes wait for it, so it grows only while each compaction leaves more to sweep than the one
+ * before.
+ */
 const SWEPT_EVENTS = { min: 1_000, max: 16_000 };
 
 export class Housekeeper {
@@ -86,7 +93,8 @@ export class Housekeeper {
       due !== undefined &&
       time.isDue(now) &&
       time.elapsed(now) - delayMs >= Math.min(head.stepMax / 2, due - head.clock);
-    // Settling may go on for minutes. Without a rest, a learner that is slower or busier would fall ever further behind.
+    // Settling may go on for minutes. Without a rest, a learner that is slower or busier would fall ever further
+    // behind.
     const restMs = head.marks.length > 0 ? this.#settlingMs : 0;
     const isSweepTime = !isSwept(head) && now - this.#swept.at >= delayMs + restMs;
     if (!isTickTime && !isSweepTime) return;
@@ -95,7 +103,8 @@ export class Housekeeper {
     void Promise.allSettled([ready(), isSweepTime ? this.#sweep(head) : batcher.tick()]).then(([, { status }]) => {
       this.#isWorking = false;
       if (isSweepTime && head.marks.length > 0) this.#settlingMs = Math.min(timing.callMs, clock.now() - now);
-      // A command does only so much. At one command a step, leases would end minutes late, and writes could fill the disk.
+      // A command does only so much. At one command a step, leases would end minutes late, and writes could fill the
+      // disk.
       const after = this.#applied;
       if (status === 'fulfilled' && after !== undefined && after.head !== head && hasWorkLeft(after)) this.#work();
     });

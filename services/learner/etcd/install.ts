@@ -1,4 +1,7 @@
-/** Synod's Install service. What must not differ between learners is settled here: the time, the key for tokens, the hash of a password. */
+/**
+ * Synod's Install service. What must not differ between learners is settled here: the time, the key for tokens, the
+ * hash of a password.
+ */
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -12,7 +15,10 @@ import { requireInstaller } from './privilege.ts';
 import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
-/** The largest key and value that a put can have, with their revisions. It leaves room for the command around them in a slot. */
+/**
+ * The largest key and value that a put can have, with their revisions. It leaves room for the command around them in a
+ * slot.
+ */
 const STEP_BYTES_MAX = LIMITS.valueBytesMax - 32 * 1024;
 
 export function installService(store: ServedStore): ServedService {

@@ -133,7 +133,10 @@ function lacksValues({ request, response }: Deletion): boolean {
   return request.prevKv && response.prevKvs.length < response.deleted;
 }
 
-/** Reads the values that large deletions left out. The caller's token may have ended since, and that must not look like a refusal. */
+/**
+ * Reads the values that large deletions left out. The caller's token may have ended since, and that must not look like
+ * a refusal.
+ */
 function withPrevious<T>(
   store: ServedStore,
   call: Call,

@@ -1,6 +1,6 @@
 /**
- * Most clients of etcd want a member that knows a leader (the header `hasleader`). Their streams end once the cluster does not decide any
- * more, and they go on at another member.
+ * Most clients of etcd want a member that knows a leader (the header `hasleader`). Their streams end once the cluster
+ * does not decide any more, and they go on at another member.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/base/every.ts';

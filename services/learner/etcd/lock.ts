@@ -1,6 +1,7 @@
 /**
- * etcd's Lock service, and the line of keys that it shares with elections. Each key is made once under the name of its lease, and it is the turn of the one that was made
- * first. A key that is gone, because its lease is over or its owner left, makes way for the next.
+ * etcd's Lock service, and the line of keys that it shares with elections. Each key is made once under the name of its
+ * lease, and it is the turn of the one that was made first. A key that is gone, because its lease is over or its owner
+ * left, makes way for the next.
  */
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -67,7 +68,10 @@ export async function enqueue(
 
 const PUT = { key: NOTHING, value: NOTHING, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 
-/** Does this only if the key was made at this revision; 0: if it is absent; and if `other` is still there. Otherwise, the answer has the key. */
+/**
+ * Does this only if the key was made at this revision; 0: if it is absent; and if `other` is still there. Otherwise,
+ * the answer has the key.
+ */
 export async function ifCreatedAt(
   store: ServedStore,
   call: Call,
@@ -95,9 +99,9 @@ export async function ifCreatedAt(
 }
 
 /**
- * Resolves once no key is left that was made before, with whether the ticket is still the same: it goes with its lease, and when another call of
- * this lease gives up. If the caller gives up, or a read fails, the ticket is given back if somebody was seen ahead; otherwise the key stays until
- * its lease ends or somebody unlocks it.
+ * Resolves once no key is left that was made before, with whether the ticket is still the same: it goes with its lease,
+ * and when another call of this lease gives up. If the caller gives up, or a read fails, the ticket is given back if
+ * somebody was seen ahead; otherwise the key stays until its lease ends or somebody unlocks it.
  */
 export async function waitUntilFirst(
   store: ServedStore,

@@ -47,7 +47,8 @@ export function maintenanceService(store: ServedStore, status: StoreStatus): Ser
       return { header: store.header(revision), alarms: response?.$case === 'alarm' ? response.value.alarms : [] };
     },
     status: async (_request, call) => {
-      // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at once.
+      // First, so that a learner that has just started waits for its quorum, and a caller without rights is refused at
+      // once.
       await store.look(call, 'serializable', (_rows, _head, access) => requireUserOrOperator(access, call));
       const hasLeader = await store.leader.hasLeader();
       return store.look(call, 'serializable', (rows) => {

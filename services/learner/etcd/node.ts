@@ -1,4 +1,7 @@
-/** One store at this learner: its rows as they are applied here, the way of changes into its log, and its reads and watches. */
+/**
+ * One store at this learner: its rows as they are applied here, the way of changes into its log, and its reads and
+ * watches.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { liveRows } from '../../../shared/kv/banks.ts';
 import { readHead } from '../../../shared/kv/head.ts';
@@ -41,7 +44,9 @@ export interface StoreNodePorts extends ReadPorts {
   readonly others: () => readonly number[];
   /** Time does not move the clock of the store; only `advance` does. For the tests of users. Default false. */
   readonly hasVirtualTime?: boolean;
-  /** A deletion of more keys leaves a mark. The simulator, whose stores have few keys, lowers it. Default: `MARK_ABOVE`. */
+  /**
+   * A deletion of more keys leaves a mark. The simulator, whose stores have few keys, lowers it. Default: `MARK_ABOVE`.
+   */
   readonly markAbove?: number | undefined;
 }
 
@@ -156,12 +161,18 @@ export class StoreNode {
     if (!this.#isCurrent) await this.barrier(timeoutMs);
   }
 
-  /** `sender`: default, this learner. Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
+  /**
+   * `sender`: default, this learner. Rejects with a Refusal, or with a SynodError that says whether the outcome is
+   * known.
+   */
   submit(request: Partial<Request>, sender?: Sender): Promise<Result> {
     return this.#batcher.submit(request, sender);
   }
 
-  /** Calls `listener` when users, roles or permissions have changed, before any watch has a later event. Returns how to end this. */
+  /**
+   * Calls `listener` when users, roles or permissions have changed, before any watch has a later event. Returns how to
+   * end this.
+   */
   onRights(listener: () => void): () => void {
     this.#rightsListeners.add(listener);
     return () => {
@@ -187,7 +198,10 @@ export class StoreNode {
     });
   }
 
-  /** Moves the clock by `ms` milliseconds of virtual time, and resolves once the leases that are over have ended. One call at a time. */
+  /**
+   * Moves the clock by `ms` milliseconds of virtual time, and resolves once the leases that are over have ended. One
+   * call at a time.
+   */
   async advance(ms: number): Promise<void> {
     await this.barrier();
     const end = this.head.clock + ms;
@@ -196,7 +210,10 @@ export class StoreNode {
       await this.#batcher.tick({ clock: this.head.clock, elapsedMs: Math.max(1, end - this.head.clock) });
   }
 
-  /** To be called after every command: a compaction may follow at once, and synced watches must have had everything by then. */
+  /**
+   * To be called after every command: a compaction may follow at once, and synced watches must have had everything by
+   * then.
+   */
   applied(): void {
     const { learner, clock, hasVirtualTime } = this.ports;
     if (learner.stopped.of(this.log) !== undefined) {

@@ -20,14 +20,20 @@ export class OwnMember {
     this.#log = log;
   }
 
-  /** The id of the first of these learners that is in the list, or else of the first. A member that was taken over keeps the id that its operator was told. */
+  /**
+   * The id of the first of these learners that is in the list, or else of the first. A member that was taken over keeps
+   * the id that its operator was told.
+   */
   firstAmong(learners: readonly number[]): bigint {
     const members = this.#store.node.view(membersOf);
     const [first] = learners.toSorted((a, b) => a - b).flatMap((learner) => this.#find(members, learner) ?? []);
     return first?.ID ?? this.#usualId(Math.min(...learners));
   }
 
-  /** The list for clients. This learner is in it, at its present URL, before it has entered that: clients that take their addresses from it must get one. */
+  /**
+   * The list for clients. This learner is in it, at its present URL, before it has entered that: clients that take
+   * their addresses from it must get one.
+   */
   withSelf(members: Member[], url: string | undefined): Member[] {
     if (url === undefined) return members;
     const listed = this.#find(members, this.#learner);
@@ -94,7 +100,10 @@ export function nameOf(learner: number): string {
   return `learner-${learner}`;
 }
 
-/** The unstarted member with this URL, or else one on its host: operators of etcd give another port for peers than for clients. */
+/**
+ * The unstarted member with this URL, or else one on its host: operators of etcd give another port for peers than for
+ * clients.
+ */
 function addedFor(members: readonly Member[], url: string): Member | undefined {
   const host = hostOf(url);
   const unstarted = members.filter((member) => !isStarted(member));
@@ -104,7 +113,10 @@ function addedFor(members: readonly Member[], url: string): Member | undefined {
   );
 }
 
-/** Only IPv6 addresses go through `URL`. A name can keep that busy for half a millisecond, and clients may add thousands. */
+/**
+ * Only IPv6 addresses go through `URL`. A name can keep that busy for half a millisecond, and clients may add
+ * thousands.
+ */
 function hostOf(url: string): string {
   const authority = url.slice(Math.max(url.indexOf('//') + 2, url.lastIndexOf('@') + 1));
   const address = `http://${/^\[[\da-f:.]+\]/i.exec(authority)?.[0] ?? ''}`;

@@ -1,4 +1,7 @@
-/** Who may have a whole store with its password hashes, and who may replace it. Unlike etcd's calls, these are not open while login is off. */
+/**
+ * Who may have a whole store with its password hashes, and who may replace it. Unlike etcd's calls, these are not open
+ * while login is off.
+ */
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { Refusal } from '../../../shared/kv/errors.ts';
 import { readRights, ROOT } from '../../../shared/kv/rights.ts';
@@ -8,8 +11,8 @@ import type { ServedStore } from './served-store.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /**
- * Whether the caller has proved that it is root or an operator. While login is on, it throws a Refusal for anybody else. While it is off,
- * only a credential of the cluster proves anything.
+ * Whether the caller has proved that it is root or an operator. While login is on, it throws a Refusal for anybody
+ * else. While it is off, only a credential of the cluster proves anything.
  */
 export function isPrivileged(store: ServedStore, rows: ReadableRows, call: Call): boolean {
   if (isOperator(call)) return true;
@@ -18,7 +21,9 @@ export function isPrivileged(store: ServedStore, rows: ReadableRows, call: Call)
   return true;
 }
 
-/** For what tells which store this is. An operator needs that before it saves or replaces one, and need not be a user. */
+/**
+ * For what tells which store this is. An operator needs that before it saves or replaces one, and need not be a user.
+ */
 export function requireUserOrOperator(access: Access, call: Call): void {
   if (!isOperator(call)) access.identify();
 }

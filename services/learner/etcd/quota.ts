@@ -32,7 +32,10 @@ export class Quota {
     this.#store = store;
   }
 
-  /** Whether the store would reach its quota with so many more bytes, or the disk has room for little more than deletions. */
+  /**
+   * Whether the store would reach its quota with so many more bytes, or the disk has room for little more than
+   * deletions.
+   */
   needsAlarm(growth: number, quota = this.#store.settings.quotaBytes): boolean {
     const { head, disk } = this.#store.node;
     return head.full === 0 && (head.bytes + growth >= quota || disk === 'nearly full');
@@ -52,7 +55,10 @@ export class Quota {
   }
 }
 
-/** Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do inner transactions. */
+/**
+ * Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do
+ * inner transactions.
+ */
 export function growthBy(rows: ReadableRows, request: Request['request'] | RequestOp['request']): number {
   switch (request?.$case) {
     case 'put':

@@ -1,6 +1,7 @@
 /**
- * Runs the reads of one store. Most end within their first steps, on the rows as they are. One that does not begins again on a snapshot,
- * so that it sees one moment while the scheduler slices it, and keeps that until its client has taken the answer.
+ * Runs the reads of one store. Most end within their first steps, on the rows as they are. One that does not begins
+ * again on a snapshot, so that it sees one moment while the scheduler slices it, and keeps that until its client has
+ * taken the answer.
  */
 import type { Budget, Permit } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
@@ -21,7 +22,10 @@ import type { Call } from '../../../shared/wire/calls.ts';
 import { cancelled } from './errors.ts';
 import type { Semaphore } from './semaphore.ts';
 
-/** Of all stores of a learner. LMDB has 126 readers, and fails without a free one; state transfers and checks need some, too. */
+/**
+ * Of all stores of a learner. LMDB has 126 readers, and fails without a free one; state transfers and checks need some,
+ * too.
+ */
 export const SNAPSHOTS_MAX = 64;
 /** What a key takes of the heap while a read holds it, beside its bytes. */
 const HELD_KEY_BYTES = 256;
@@ -48,7 +52,10 @@ interface Source {
 
 export type Work<T> = (rows: AnswerRows, head: Head) => Steps<T>;
 
-/** An encoded answer that is read from the rows while it is sent. `pieces` yields undefined where it is time for a pause. */
+/**
+ * An encoded answer that is read from the rows while it is sent. `pieces` yields undefined where it is time for a
+ * pause.
+ */
 export class LongAnswer {
   readonly length: number;
   readonly pieces: Iterator<Uint8Array | undefined, void>;
@@ -225,7 +232,10 @@ export class Snapshot {
     }
   }
 
-  /** While a snapshot is open, another read cannot have it, and the learner's file cannot use the pages again that were freed since. */
+  /**
+   * While a snapshot is open, another read cannot have it, and the learner's file cannot use the pages again that were
+   * freed since.
+   */
   #evictIfHarmful(): void {
     const { clock, timing, snapshots } = this.#ports;
     const now = clock.now();

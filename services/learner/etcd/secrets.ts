@@ -90,7 +90,10 @@ export class Secrets {
   }
 }
 
-/** Whether the token says that it was made after these rights. That is not signed: it is a reason to catch up, and allows nothing. */
+/**
+ * Whether the token says that it was made after these rights. That is not signed: it is a reason to catch up, and
+ * allows nothing.
+ */
 export function isNewer(token: string, { isOn, revision }: Rights): boolean {
   const made = Number(token.split('.')[2]);
   // The revision rises when users are switched off, but not when they are switched on.

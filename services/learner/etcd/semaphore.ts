@@ -1,6 +1,9 @@
 import { FairQueue } from '../../../shared/base/fair-queue.ts';
 
-/** For what is limited in number and not in bytes, such as readers of LMDB and threads. Waiting clients are served round robin. */
+/**
+ * For what is limited in number and not in bytes, such as readers of LMDB and threads. Waiting clients are served round
+ * robin.
+ */
 export class Semaphore {
   readonly #waiting = new FairQueue<() => void>();
   #free: number;

@@ -21,7 +21,10 @@ import { isNewer } from './secrets.ts';
 import type { Secrets } from './secrets.ts';
 
 export interface StoreSettings extends QuotaSettings {
-  /** Told before this learner proposes a change of the store's members, users or roles. `user` is empty while users are switched off. */
+  /**
+   * Told before this learner proposes a change of the store's members, users or roles. `user` is empty while users are
+   * switched off.
+   */
   readonly onManaging?: (change: Change['$case'], user: string, call: Call) => void;
   /** The shortest time that a lease lives. Seconds. */
   readonly ttlMin: number;
@@ -51,12 +54,15 @@ export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
 
 export type Change = NonNullable<Request['request']>;
 
-/** A linearizable read sees every change that was answered before it (R13). For a serializable one, this learner may be behind. */
+/**
+ * A linearizable read sees every change that was answered before it (R13). For a serializable one, this learner may be
+ * behind.
+ */
 export type Consistency = 'linearizable' | 'serializable';
 
 /**
- * Of one change (`Access.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile: for so many, about
- * a second. It cannot be raised alone: `Access.limitSearches` holds when the change is applied.
+ * Of one change (`Access.searches`), checked at its pauses. Every learner repeats them, and the store waits meanwhile:
+ * for so many, about a second. It cannot be raised alone: `Access.limitSearches` holds when the change is applied.
  */
 const SEARCHES_MAX = 20_000;
 const NOBODY: Asker = { user: '', revision: 0 };
@@ -64,9 +70,9 @@ const NOBODY: Asker = { user: '', revision: 0 };
 const OPEN_END = Uint8Array.of(0);
 
 /**
- * Changes for which the rights at this learner are good enough, however old. The log refuses changes of keys that were allowed by earlier
- * rights, and a lease that is granted or renewed takes nothing from anybody. All others need the present rights, and take their
- * `login` into the log, because their token may end while they are on their way.
+ * Changes for which the rights at this learner are good enough, however old. The log refuses changes of keys that were
+ * allowed by earlier rights, and a lease that is granted or renewed takes nothing from anybody. All others need the
+ * present rights, and take their `login` into the log, because their token may end while they are on their way.
  */
 const CHECKED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
   'put',
@@ -126,7 +132,8 @@ export class ServedStore {
     const login = hasLogin ? node.view((rows) => loginOf(rows, user)) : undefined;
     if (MANAGING.test(request.$case)) this.settings.onManaging?.(request.$case, user, call);
     const result = await node.submit({ user, authRevision: BigInt(revision), login, request }, call);
-    // Requests that came together all found room, and only the alarm stops those that still wait. If it fails, the next one tries again.
+    // Requests that came together all found room, and only the alarm stops those that still wait. If it fails, the next
+    // one tries again.
     if (growth > 0 && (node.known?.bytes ?? 0) >= this.settings.quotaBytes)
       this.#quota.raiseAlarm(0).catch(() => undefined);
     return result;
@@ -152,7 +159,10 @@ export class ServedStore {
     return this.node.view((rows) => read(rows, readHead(rows), this.accessOf(rows, call)));
   }
 
-  /** Resolves once the caller may read. Nothing is then older than what this learner showed before its start, or than the caller's login. */
+  /**
+   * Resolves once the caller may read. Nothing is then older than what this learner showed before its start, or than
+   * the caller's login.
+   */
   async catchUp(call: Call, consistency: Consistency): Promise<void> {
     if (consistency === 'linearizable') await this.node.barrier(call.timeoutMs);
     else {
@@ -176,8 +186,8 @@ export class ServedStore {
   }
 
   /**
-   * For a stream that lasts: calls `check` now, and whenever users, roles or permissions have changed, until the call ends. The caller
-   * stays the same user, also once its token has ended.
+   * For a stream that lasts: calls `check` now, and whenever users, roles or permissions have changed, until the call
+   * ends. The caller stays the same user, also once its token has ended.
    */
   guard(call: Call, check: (mayRead: (bounds: Bounds) => boolean) => void): void {
     let user = '';
@@ -196,7 +206,10 @@ export class ServedStore {
     call.onCancelled(this.node.onRights(look));
   }
 
-  /** Whether the caller logged in at a learner that had applied more. One barrier catches up, whatever the token claims (R13). */
+  /**
+   * Whether the caller logged in at a learner that had applied more. One barrier catches up, whatever the token claims
+   * (R13).
+   */
   #isBehindToken(call: Call): boolean {
     const token = tokenOf(call);
     return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
@@ -222,8 +235,8 @@ export class ServedStore {
   }
 
   /**
-   * The caller's user, by the token of `Authenticate` or by the certificate of a client or operator with the same name; nobody while the
-   * store has no users. Throws a Refusal for a token that is not valid.
+   * The caller's user, by the token of `Authenticate` or by the certificate of a client or operator with the same name;
+   * nobody while the store has no users. Throws a Refusal for a token that is not valid.
    */
   #askerOf(rows: ReadableRows, call: Call): Asker {
     const rights = readRights(rows);

@@ -30,7 +30,10 @@ export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotRe
   const sum = store.ports.secrets.cryptography.newHash();
   let size = 0;
   let header: SnapshotResponse['header'];
-  /** `left`: bytes that are to follow; nobody knows exactly. All of `bytes` goes to the stream at once, where the server counts it (R14). */
+  /**
+   * `left`: bytes that are to follow; nobody knows exactly. All of `bytes` goes to the stream at once, where the server
+   * counts it (R14).
+   */
   const send = (bytes: Uint8Array, left: number): Promise<boolean> => {
     for (let at = 0; at < bytes.length; at += PART_BYTES) {
       const message = { header, remainingBytes: BigInt(left), blob: bytes.subarray(at, at + PART_BYTES), version: '' };
@@ -45,7 +48,8 @@ export async function sendSnapshot(store: ServedStore, stream: Stream<SnapshotRe
     size += bytes.length;
     return send(bytes, Math.max(CHECKSUM_BYTES, left));
   };
-  // These two return before the caller has taken anything: a function that waited would keep its records, which nothing counts.
+  // These two return before the caller has taken anything: a function that waited would keep its records, which nothing
+  // counts.
   const begin = async (): Promise<{ revision: number; bytes: number; sent: Promise<boolean> }> => {
     const { revision, bytes, records } = await store.read(stream, 'linearizable', function* (rows, head) {
       const withHashes = isPrivileged(store, rows, stream);

@@ -32,8 +32,9 @@ interface Learner {
 }
 
 /**
- * The log of a store, whose commands and barriers fail if the store was deleted before they began. A new store may be given the port of a
- * deleted one, which a learner that is behind serves a little longer: what a client writes or reads there must not concern the old one.
+ * The log of a store, whose commands and barriers fail if the store was deleted before they began. A new store may be
+ * given the port of a deleted one, which a learner that is behind serves a little longer: what a client writes or reads
+ * there must not concern the old one.
  */
 export function unlessDeleted({ store, stopped, logs }: Learner, log: string): ReplicatedLog {
   const [own, list] = [logs.of(log), logs.of(STORES_LOG)];
@@ -51,7 +52,8 @@ export function unlessDeleted({ store, stopped, logs }: Learner, log: string): R
       await list.barrier(timeoutMs);
     } catch (error) {
       if (stopped.of(STORES_LOG) !== undefined) return;
-      // That this learner is busy or behind says nothing about the cluster: `LeaderCheck` must not take it for one without a leader.
+      // That this learner is busy or behind says nothing about the cluster: `LeaderCheck` must not take it for one
+      // without a leader.
       const code =
         outcome === 'none' && error instanceof SynodError && BUSY.has(error.code) ? error.code : 'UNAVAILABLE';
       throw new SynodError(

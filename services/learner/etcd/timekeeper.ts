@@ -1,9 +1,10 @@
 /**
- * What this learner knows of the time that the clock of a store has not counted yet. A command can advance the clock only from what it shows,
- * and then the measurement begins anew: when this learner proposed the command that moved it, or else when the learner applied that command.
+ * What this learner knows of the time that the clock of a store has not counted yet. A command can advance the clock
+ * only from what it shows, and then the measurement begins anew: when this learner proposed the command that moved it,
+ * or else when the learner applied that command.
  *
- * So a learner that was not the last to move the clock would lose the time until it heard of that. It leaves the clock to the other one, and
- * takes over once that has been silent for a while.
+ * So a learner that was not the last to move the clock would lose the time until it heard of that. It leaves the clock
+ * to the other one, and takes over once that has been silent for a while.
  */
 import type { Head } from '../../../shared/kv/head.ts';
 import type { Advance } from '../../../shared/kv/leases.ts';
@@ -17,7 +18,10 @@ export class Timekeeper {
   #since = 0;
   /** Whether this learner was the last to move it. */
   #isOwn = false;
-  /** Leases that began without an advance of their own, when the last of them was seen, and how much time from before it they allow for. */
+  /**
+   * Leases that began without an advance of their own, when the last of them was seen, and how much time from before it
+   * they allow for.
+   */
   #unmoved = 0;
   #unmovedAt = -Infinity;
   #allowance = 0;
@@ -56,7 +60,10 @@ export class Timekeeper {
     return this.#isOwn || this.elapsed(now) >= SILENCE_MS;
   }
 
-  /** What a command says. `until`: the time up to which it counts: commands have whole milliseconds, and the rest must not be lost. */
+  /**
+   * What a command says. `until`: the time up to which it counts: commands have whole milliseconds, and the rest must
+   * not be lost.
+   */
   advance(now: number): Advance & { readonly until: number } {
     const elapsed = this.elapsed(now);
     const elapsedMs = this.isDue(now) ? Math.floor(elapsed) : 0;

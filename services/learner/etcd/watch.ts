@@ -1,6 +1,6 @@
 /**
- * etcd's Watch service. Answers of one stream leave in one order: a watch is announced before its events, and a progress answer stands behind
- * all events that it covers.
+ * etcd's Watch service. Answers of one stream leave in one order: a watch is announced before its events, and a
+ * progress answer stands behind all events that it covers.
  */
 import { compareBytes } from '../../../shared/base/batch.ts';
 import type { Permit } from '../../../shared/base/budget.ts';
@@ -69,7 +69,8 @@ export function watchService(store: ServedStore): ServedService {
     watch: (stream) => {
       store.leader.add(stream);
       const watches = new WatchStream(store, stream, latest);
-      // Nothing may be shown that is older than what this learner showed before. The token is the same for all watches of the stream.
+      // Nothing may be shown that is older than what this learner showed before. The token is the same for all watches
+      // of the stream.
       stream.pause();
       store
         .catchUp(stream, 'serializable')
@@ -84,7 +85,10 @@ export function watchService(store: ServedStore): ServedService {
   });
 }
 
-/** The latest changes that a watch was told, encoded: mostly, others with the same id on other streams are told the same. */
+/**
+ * The latest changes that a watch was told, encoded: mostly, others with the same id on other streams are told the
+ * same.
+ */
 class LatestAnswer {
   /** Each store has one, and thousands of small events take megabytes. */
   #events = new WeakRef<readonly Event[]>([]);
@@ -115,7 +119,9 @@ class WatchStream {
   #nextId = 0n;
   /** Somebody waits to hear that all watches are up to date. */
   #isAsked = false;
-  /** The watch that last held back that answer. It is looked at first, because the look is repeated after every command. */
+  /**
+   * The watch that last held back that answer. It is looked at first, because the look is repeated after every command.
+   */
   #late: bigint | undefined;
   #isFull = false;
 
@@ -203,7 +209,8 @@ class WatchStream {
   #watcher(id: bigint, request: WatchCreateRequest): Watcher {
     const { prevKv, fragment } = request;
     const key = idKey(id);
-    // Whatever the request holds, no more than this is kept of it. No closure here may use `request`, because all of them would keep it.
+    // Whatever the request holds, no more than this is kept of it. No closure here may use `request`, because all of
+    // them would keep it.
     const noPuts = request.filters.includes(Filter.NOPUT);
     const noDeletes = request.filters.includes(Filter.NODELETE);
     const { from, below } = boundsOf(request.key.length === 0 ? Uint8Array.of(0) : request.key, request.rangeEnd);
@@ -250,7 +257,10 @@ class WatchStream {
     if (held.bytes > HELD_BYTES_MAX) this.#compacted(open, revision + 1);
   }
 
-  /** A message is the sum of its fields, so the events need not be encoded again. Clients take no other answer between two fragments. */
+  /**
+   * A message is the sum of its fields, so the events need not be encoded again. Clients take no other answer between
+   * two fragments.
+   */
   #sendHeld(open: Open, revision: number, takesFragments: boolean): void {
     if (open.held === undefined) return;
     const { lists } = open.held;
@@ -269,7 +279,10 @@ class WatchStream {
     this.#send({ watchId: open.id, canceled: true, compactRevision: BigInt(revision) }, 0);
   }
 
-  /** etcd's Go client shows no reason for a watch that is cancelled alone. So the stream ends with the error if it has no other watch. */
+  /**
+   * etcd's Go client shows no reason for a watch that is cancelled alone. So the stream ends with the error if it has
+   * no other watch.
+   */
   #deny(denied: readonly Open[]): void {
     if (denied.length === 0) return;
     const refusal = new Refusal('permission denied');
@@ -352,7 +365,10 @@ function bytesOf({ key, rangeEnd }: WatchCreateRequest): number {
   return WATCH_BYTES + 2 * BOUND_COPIES * Math.min(Math.max(key.length, rangeEnd.length), STORE_KEY_BYTES_MAX);
 }
 
-/** A copy, because the bytes are part of the request. Keys have a greatest length, so what follows it makes no difference. */
+/**
+ * A copy, because the bytes are part of the request. Keys have a greatest length, so what follows it makes no
+ * difference.
+ */
 function kept(bound: Uint8Array): Uint8Array {
   return copyOf(bound.subarray(0, STORE_KEY_BYTES_MAX + 1));
 }
@@ -395,7 +411,10 @@ interface Part {
   readonly fragment: boolean;
 }
 
-/** Divides the events up to a revision among answers. A revision stays whole, unless it is too large and the caller takes fragments. */
+/**
+ * Divides the events up to a revision among answers. A revision stays whole, unless it is too large and the caller
+ * takes fragments.
+ */
 function partsOf(events: readonly SentEvent[], revision: number, takesFragments: boolean): Part[] {
   return packed(byRevision(events)).flatMap((whole, at, all) => {
     const upTo = at === all.length - 1 ? revision : Number(whole.at(-1)?.kv?.modRevision);

@@ -1,6 +1,7 @@
 /**
- * The watches of a store. One that is synced gets each change as it is applied. One that is behind reads the history, on the scheduler,
- * until it has caught up. A watch whose client does not read falls behind, and is then no more than its next revision (R14).
+ * The watches of a store. One that is synced gets each change as it is applied. One that is behind reads the history,
+ * on the scheduler, until it has caught up. A watch whose client does not read falls behind, and is then no more than
+ * its next revision (R14).
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
@@ -33,8 +34,8 @@ export interface Watcher {
   /** Whether it can take more. If not, `resume` is to be called once it can. */
   readonly hasRoom: () => boolean;
   /**
-   * Takes all events up to `revision` that it has not had. A large revision comes in parts; `isPart` is true for all but the last one,
-   * which may be empty. Its client must not get a revision that may never be complete.
+   * Takes all events up to `revision` that it has not had. A large revision comes in parts; `isPart` is true for all
+   * but the last one, which may be empty. Its client must not get a revision that may never be complete.
    */
   readonly take: (events: readonly Event[], revision: number, rows: ReadableRows, isPart: boolean) => void;
   /** What it should have had next is compacted. It gets nothing more. */
@@ -154,7 +155,10 @@ export class Watches {
     this.#revision = undefined;
   }
 
-  /** A watch whose keys have no event stays synced, however much the others take: otherwise a compaction could end it for nothing. */
+  /**
+   * A watch whose keys have no event stays synced, however much the others take: otherwise a compaction could end it
+   * for nothing.
+   */
   #giveNew(rows: ReadableRows, from: number): void {
     const head = readHead(rows);
     if (head.revision < from) return;

@@ -10,8 +10,8 @@ export interface Claim {
 }
 
 /**
- * Without the URLs at which a learner would no longer serve that store. A restore can give stores other ports, and only a store that is
- * served renews its list: two stores with each other's old ports would wait for ever.
+ * Without the URLs at which a learner would no longer serve that store. A restore can give stores other ports, and only
+ * a store that is served renews its list: two stores with each other's old ports would wait for ever.
  */
 export function presentClaims(claims: readonly Claim[]): Claim[] {
   const ofDefault = claims.filter(({ entry }) => entry.number === DEFAULT_STORE.number);

@@ -13,7 +13,8 @@ export interface Metrics {
 }
 
 /**
- * `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. The last two read as a client does.
+ * `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. The last two
+ * read as a client does.
  */
 type HealthCheck = 'alive' | 'not stopped' | 'serializable' | 'linearizable';
 

@@ -198,7 +198,8 @@ export class StoreServer {
   /** Nobody may see a revision that a deleted store had. Throws SynodError if the store cannot be read. */
   get hasBegun(): boolean {
     const { from } = this.#entry;
-    // Revisions never fall, so what is known here is enough. The default store is served also where it cannot be read, and says why.
+    // Revisions never fall, so what is known here is enough. The default store is served also where it cannot be read,
+    // and says why.
     return from === DEFAULT_STORE.from || this.node.head.revision >= from;
   }
 

@@ -1,6 +1,6 @@
 /**
- * The stores that this learner serves: the one that every cluster has, and those that people created (`shared/machine/stores.ts`), each at a
- * port of its own.
+ * The stores that this learner serves: the one that every cluster has, and those that people created
+ * (`shared/machine/stores.ts`), each at a port of its own.
  */
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
@@ -93,14 +93,18 @@ export class Stores {
     };
   }
 
-  /** `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are still ended. Rejects with UNAVAILABLE if it cannot be bound for another reason than that its port is in use. */
+  /**
+   * `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are
+   * still ended. Rejects with UNAVAILABLE if it cannot be bound for another reason than that its port is in use.
+   */
   async start(listen: HostPort | undefined): Promise<void> {
     const { host, node } = this.#ports;
     if (listen !== undefined) {
       this.#default.start();
       await this.#default.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
-        // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later, so a supervisor should start the learner again.
+        // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later,
+        // so a supervisor should start the learner again.
         if (error.code === 'FAILED_PRECONDITION' || error.reason === 'address-missing')
           throw new SynodError('UNAVAILABLE', error.message, 'none', error);
       });
@@ -139,15 +143,18 @@ export class Stores {
     for (const server of this.#servers.values()) server.stop();
   }
 
-  /** Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, when no proposer is known yet. */
+  /**
+   * Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, when no proposer
+   * is known yet.
+   */
   async #update(listen: HostPort | undefined, mayPropose = true): Promise<void> {
     const { store, stopped } = this.#ports.node;
     const slots = store.progress(STORES_LOG)?.next ?? 0;
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
     this.#isUpdating = true;
     try {
-      // While the log that says which stores there are is stopped here, the known ones go on: after a start, only the default one.
-      // Its healthy rows are not used, because the port of one may belong to another store by now.
+      // While the log that says which stores there are is stopped here, the known ones go on: after a start, only the
+      // default one. Its healthy rows are not used, because the port of one may belong to another store by now.
       const isKnown = stopped.of(STORES_LOG) === undefined;
       const list: Omit<StoresList, 'changes'> = isKnown
         ? (decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList)
@@ -214,7 +221,9 @@ export class Stores {
     }
   }
 
-  /** Nobody waits for this: a store whose log is lost never begins, and must hold up neither the others nor the start. */
+  /**
+   * Nobody waits for this: a store whose log is lost never begins, and must hold up neither the others nor the start.
+   */
   async #begin(server: StoreServer, listen: HostPort): Promise<void> {
     if (this.#beginning.has(server)) return;
     this.#beginning.add(server);
@@ -240,7 +249,10 @@ export class Stores {
     this.#failed.set(node.log, reason);
   }
 
-  /** The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store here. */
+  /**
+   * The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store
+   * here.
+   */
   #requireUnclaimed(url: string, { number }: StoreEntry, all: ReadonlyMap<string, StoreEntry>): void {
     const { clock, timing } = this.#ports.host;
     // The time is taken afterwards: if reading takes long, the next store must not read again.
@@ -265,7 +277,10 @@ export class Stores {
     });
   }
 
-  /** The logs of deleted stores are ended: their values go, and nobody can write to them any more. Any learner may be the first. True if none is left. */
+  /**
+   * The logs of deleted stores are ended: their values go, and nobody can write to them any more. Any learner may be
+   * the first. True if none is left.
+   */
   #endDeleted(wanted: ReadonlyMap<string, StoreEntry>, last: number): boolean {
     const { node } = this.#ports;
     // A store with a higher number is one that this learner has not heard of yet.
@@ -276,7 +291,9 @@ export class Stores {
     return deleted.length === 0;
   }
 
-  /** Nobody waits for this: the log of limits may take no command for long, and stores must open and close meanwhile. */
+  /**
+   * Nobody waits for this: the log of limits may take no command for long, and stores must open and close meanwhile.
+   */
   async #end(logs: readonly string[]): Promise<void> {
     const { node, host, versionOf } = this.#ports;
     this.#isEnding = true;
