@@ -43,6 +43,8 @@ const SENT = [
 type LocalReason =
   /** Nobody listens at the address, which proves that the process is gone. */
   | 'connection-refused'
+  /** The host's name has no address, as that of a pod which has not started. */
+  | 'name-not-found'
   | 'certificate-revoked'
   /** This machine does not have the address to listen on, or not yet. */
   | 'address-missing'

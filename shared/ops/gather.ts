@@ -112,10 +112,10 @@ export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Prom
     const said = await askMember(connection, place, wanted, reach.timeoutMs);
     return { place, id: idOf(said) ?? id, said };
   } catch (error) {
-    const why = messageOf(error);
     const isOther = isUnimplemented(error);
     const deniesCaller = error instanceof ClientError && error.code === 'PERMISSION_DENIED';
-    return { place, id, said: why, isOther, deniesCaller, ...(why.includes(NO_ADDRESS) ? { absent: 'missing' } : {}) };
+    const isMissing = error instanceof ClientError && error.reason === 'name-not-found';
+    return { place, id, said: messageOf(error), isOther, deniesCaller, ...(isMissing && { absent: 'missing' }) };
   } finally {
     connection?.close();
   }
@@ -124,9 +124,6 @@ export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Prom
 function isUnimplemented(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
 }
-
-/** What gRPC says of a name that has no address, as that of a pod which was not started. */
-const NO_ADDRESS = 'Name resolution failed';
 
 async function askMember(connection: Connection, place: Place, wanted: Wanted, timeoutMs: number): Promise<Said> {
   const header = clientHeader();

@@ -93,7 +93,8 @@ const OTHER_ROLE: Meaning = {
 const TRANSPORT: readonly (readonly [Code | 'any', RegExp, Meaning])[] = [
   ['UNAVAILABLE', /^No connection established.*ECONNREFUSED/s, { ...NOT_SENT, reason: 'connection-refused' }],
   ['UNAVAILABLE', /^No connection established.* is revoked/s, { ...NOT_SENT, reason: 'certificate-revoked' }],
-  ['UNAVAILABLE', /^(No connection established|Name resolution failed|Failed to connect)/, NOT_SENT],
+  ['UNAVAILABLE', /^Name resolution failed/, { ...NOT_SENT, reason: 'name-not-found' }],
+  ['UNAVAILABLE', /^(No connection established|Failed to connect)/, NOT_SENT],
   [
     'UNAVAILABLE',
     /^Stream refused by server/,

@@ -92,7 +92,11 @@ function idleDraft(message: Message): MessageDraft | undefined {
 
 export function answerDraft(answer: Answer): Omit<TraceDraft, 'kind' | 'message'> {
   if (answer.kind === 'refused')
-    return { word: 'refused', why: `${answer.code}, outcome ${answer.outcome}: ${answer.message}` };
+    return {
+      word: 'refused',
+      outcome: answer.outcome,
+      why: `${answer.code}, outcome ${answer.outcome}: ${answer.message}`,
+    };
   return { word: 'chosen', first: answer.slot, count: 1, ballot: answer.ballot };
 }
 

@@ -58,7 +58,7 @@ function noteDraft(note: Note): TraceDraft | undefined {
     case 'closed':
       return note;
     case 'promised':
-      return { ...note, word: note.purpose };
+      return { ...note, outcome: undefined, word: note.purpose };
     case 'rejected': {
       const { kind, log, ballot, promised: higher, phase, reason: word } = note;
       return phase === 'any' ? undefined : { kind, log, ballot, higher, phase, word };
@@ -67,14 +67,15 @@ function noteDraft(note: Note): TraceDraft | undefined {
       return { ...note, first: note.floor };
     case 'quorum': {
       const { outcome } = note;
-      if (note.first !== undefined) return { ...note, kind: 'chosen', word: outcome === 'recovered' ? outcome : '' };
+      if (note.first !== undefined)
+        return { ...note, outcome: undefined, kind: 'chosen', word: outcome === 'recovered' ? outcome : '' };
       // A collision has its own event.
-      return outcome === 'collision' ? undefined : { ...note, word: outcome };
+      return outcome === 'collision' ? undefined : { ...note, outcome: undefined, word: outcome };
     }
     case 'leader':
-      return { ...note, word: note.change };
+      return { ...note, outcome: undefined, word: note.change };
     case 'campaign':
-      return { ...note, word: note.override ? 'override' : '' };
+      return { ...note, outcome: undefined, word: note.override ? 'override' : '' };
     case 'unfound':
       return { ...note, first: note.from, count: note.to - note.from };
     case 'gap':

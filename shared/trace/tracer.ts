@@ -129,6 +129,7 @@ export class Tracer {
       number: draft.number ?? 0,
       word: draft.word ?? '',
       why: draft.why ?? '',
+      outcome: draft.outcome,
       phase: draft.phase,
       protocol: draft.protocol,
       proposal: draft.proposal,

@@ -61,6 +61,7 @@ export function jsonLine(event: Traced): string {
     protocol,
     word: word === '' ? undefined : word,
     why: why === '' ? undefined : why,
+    outcome: event.outcome,
     proposal,
     ...valueJson(value),
     votes: votes.length === 0 ? undefined : votes.map(votesJson),
@@ -122,6 +123,7 @@ const EVENT = z.object({
   protocol: z.enum(['basic', 'multi', 'fast', 'probe', 'finish']).optional(),
   word: words.default(''),
   why: words.default(''),
+  outcome: z.enum(['none', 'unknown']).optional(),
   proposal: z.object({ client: z.string().regex(/^[0-9a-f]{32}$/), session: whole, sequence: whole }).optional(),
   ...VALUE,
   votes: z

@@ -1,10 +1,13 @@
-/** What an event says to a person, without who and when. */
+/** What trace events say to a person: in a few words for `synodctl trace`, and as steps of a story for the console. */
 import { memberShort } from '../../client/trace.ts';
 import type { ProposalId, Ballot } from '../../client/index.ts';
 import type { Traced, TracedVotes } from '../../client/trace.ts';
 import { FAST, formatBallot, isFast, sameBallot } from '../../paxos/ballot.ts';
+import type { TraceKind, TraceMessage } from '../../wire/codec/trace.ts';
 import { showName } from '../text.ts';
 import { showValue } from '../values.ts';
+import { text } from '../language.ts';
+import type { Text } from '../language.ts';
 
 /** Which part of the protocol an event belongs to: how it is coloured. */
 export type Part = 'phase 1' | 'phase 2' | 'learning' | 'refusal' | 'other';
@@ -23,114 +26,207 @@ export function slotsText(first: number | undefined, count: number): string {
   return count === 1 ? `slot ${first}` : `slots ${first}–${first + count - 1}`;
 }
 
-export function describe(event: Traced): string {
-  const b = shortBallot(event.ballot);
-  const slots = slotsText(event.first, event.count);
-  switch (event.kind) {
-    case 'sent':
-    case 'received':
-      return messageText(event);
-    case 'proposed':
-      if (event.word === 'session') return 'opens a session';
-      if (event.word === 'fast') return `takes a FAST proposal${idText(event.proposal)}`;
-      return event.count === 1 ? `takes a proposal${idText(event.proposal)}` : `takes ${event.count} proposals`;
-    case 'answered':
-      if (event.word === 'refused') return `answers: ${event.why}`;
-      return `answers: chosen in ${slots}${event.why === '' ? '' : `, path ${event.why}`}`;
-    case 'campaign':
-      return `campaigns with ${b}${event.word === 'override' ? ', past the leader’s grace' : ''}: ${event.why}`;
-    case 'leader':
-      return event.word === 'taken' ? `leads with ${b}` : `${event.word} its lead of ${b}: ${event.why}`;
-    case 'quorum':
-      return event.word === 'reached'
-        ? `a quorum promised ${b}`
-        : `no quorum ${event.phase === 'prepare' ? 'promises' : 'votes at'} ${b}: ${event.word}`;
-    case 'chosen':
-      return `${slots} chosen at ${b}${event.word === 'recovered' ? ': recovered' : ''}`;
-    case 'no-op':
-      return `fills ${slots} with no-ops`;
-    case 'reproposed':
-      return `proposes what it found in ${slots} again`;
-    case 'unfound':
-      return `found no value in ${slots}, and sends nothing there`;
-    case 'promised':
-      return `promised ${b}`;
-    case 'voted':
-      return `voted for ${whoseText(event)}${slots} at ${b}`;
-    case 'rejected':
-      return `refused ${event.peer === undefined ? '' : `${memberShort(event.peer)} at `}${b}: ${reasonText(event)}`;
-    case 'synced':
-      return `journal durable up to ${event.first}`;
-    case 'trimmed':
-      return `dropped its votes below slot ${event.first}`;
-    case 'learned':
-      return `learned ${slots}`;
-    case 'applied':
-      return `applied ${slots}`;
-    case 'gap':
-      return `misses ${slots} and asks ${event.word === 'finish' ? 'a proposer to finish them' : event.word}`;
-    case 'opened':
-      return `${event.member.role === 'proposer' ? 'opens the log' : 'is open'} for any value from slot ${event.first} on at ${b}`;
-    case 'closed':
-      return `ends ${b}: ${event.why}`;
-    case 'collision':
-      return `sees a collision in ${slots}: no value can get a fast quorum at ${b}`;
-    case 'recovering':
-      return `recovers ${slots}: votes at ${shortBallot({ ...event.ballot, kind: FAST })} count as promises of ${b}`;
-    case 'left':
-      return `goes to a leader with FAST proposals: ${LEFT[event.word] ?? event.word}`;
-    case 'peer':
-      return `${event.peer.role} ${event.peer.id} is ${event.word}`;
-    case 'pause':
-      return `stood still for ${event.why}`;
-  }
+interface Words<E extends Traced> {
+  /** Default: other. */
+  readonly part?: Part;
+  /** Absent: the console does not draw it. */
+  readonly step?: StepKind;
+  /** Without who and when. `b` is its ballot, and `slots` are its slots. */
+  readonly brief: (event: E, b: string, slots: string) => string;
 }
 
-/** A message, in few words: `prepare 4.p1`. */
-function messageText(event: Traced & { kind: 'sent' | 'received' }): string {
-  const b = shortBallot(event.ballot);
-  const slots = slotsText(event.first, event.count);
-  const value = valuesText(event);
-  switch (event.message) {
-    case 'ask':
-      return `would you promise ${b}?`;
-    case 'prepare':
-      return `prepare ${b}`;
-    case 'would-promise':
-      return `would promise ${b}`;
-    case 'promise':
-      return `promise ${b}${votesText(event.votes)}`;
-    case 'reject':
-      return `reject ${b}${slots === '' ? '' : ` ${slots}`}: ${reasonText(event)}`;
-    case 'accept':
-      return `accept ${b} ${slots}${value}`;
-    case 'accepted':
-      return `accepted ${b} ${slots}${value}`;
-    case 'votes':
-      return `votes ${b} ${slots}${value}`;
-    case 'forward':
-      return `forward #${event.number}`;
-    case 'forwarded':
-      return `answer #${event.number}: ${event.word === 'chosen' ? slots : event.why}`;
-    case 'take-over':
-      return 'take the log over';
-    case 'resign':
-      return `resign ${b}`;
-    case 'finish':
-      return `finish ${slots}`;
-    case 'fetch':
-      return slots === '' ? 'how far?' : `votes of ${slots}?`;
-    case 'tell':
-      return `chosen below ${String(event.first)}`;
-    case 'alive':
-      return 'alive';
-    case 'heartbeat':
-      return 'heartbeat';
-    case 'any':
-      return `any ${b} from slot ${String(event.first)} on`;
-    case 'opened':
-      return `opened ${b}`;
-  }
+/** Of what happens inside a member. */
+const KINDS: { readonly [K in Exclude<TraceKind, 'sent' | 'received'>]: Words<Traced & { kind: K }> } = {
+  proposed: {
+    step: 'propose',
+    brief: ({ word, count, proposal }) => {
+      if (word === 'session') return 'opens a session';
+      if (word === 'fast') return `takes a FAST proposal${idText(proposal)}`;
+      return count === 1 ? `takes a proposal${idText(proposal)}` : `takes ${count} proposals`;
+    },
+  },
+  answered: {
+    step: 'answered',
+    brief: ({ word, why }, _, slots) =>
+      word === 'refused' ? `answers: ${why}` : `answers: chosen in ${slots}${why === '' ? '' : `, path ${why}`}`,
+  },
+  campaign: {
+    part: 'phase 1',
+    brief: ({ word, why }, b) => `campaigns with ${b}${word === 'override' ? ', past the leader’s grace' : ''}: ${why}`,
+  },
+  leader: {
+    part: 'phase 1',
+    step: 'leads',
+    brief: ({ word, why }, b) => (word === 'taken' ? `leads with ${b}` : `${word} its lead of ${b}: ${why}`),
+  },
+  quorum: {
+    brief: ({ word, phase }, b) =>
+      word === 'reached'
+        ? `a quorum promised ${b}`
+        : `no quorum ${phase === 'prepare' ? 'promises' : 'votes at'} ${b}: ${word}`,
+  },
+  chosen: {
+    part: 'phase 2',
+    step: 'chosen',
+    brief: ({ word }, b, slots) => `${slots} chosen at ${b}${word === 'recovered' ? ': recovered' : ''}`,
+  },
+  'no-op': { part: 'phase 2', step: 'no-op', brief: (_, __, slots) => `fills ${slots} with no-ops` },
+  reproposed: { part: 'phase 2', step: 'again', brief: (_, __, slots) => `proposes what it found in ${slots} again` },
+  unfound: { part: 'phase 2', brief: (_, __, slots) => `found no value in ${slots}, and sends nothing there` },
+  promised: { part: 'phase 1', brief: (_, b) => `promised ${b}` },
+  voted: { part: 'phase 2', brief: (event, b, slots) => `voted for ${whoseText(event)}${slots} at ${b}` },
+  rejected: {
+    part: 'refusal',
+    brief: (event, b) =>
+      `refused ${event.peer === undefined ? '' : `${memberShort(event.peer)} at `}${b}: ${reasonText(event)}`,
+  },
+  synced: { part: 'phase 2', step: 'fsync', brief: ({ first }) => `journal durable up to ${first}` },
+  trimmed: { part: 'learning', brief: ({ first }) => `dropped its votes below slot ${first}` },
+  learned: { part: 'learning', step: 'learned', brief: (_, __, slots) => `learned ${slots}` },
+  applied: { part: 'learning', step: 'applied', brief: (_, __, slots) => `applied ${slots}` },
+  gap: {
+    part: 'learning',
+    brief: ({ word }, _, slots) => `misses ${slots} and asks ${word === 'finish' ? 'a proposer to finish them' : word}`,
+  },
+  opened: {
+    part: 'phase 1',
+    brief: ({ member, first }, b) =>
+      `${member.role === 'proposer' ? 'opens the log' : 'is open'} for any value from slot ${first} on at ${b}`,
+  },
+  closed: { part: 'phase 1', brief: ({ why }, b) => `ends ${b}: ${why}` },
+  collision: {
+    part: 'refusal',
+    step: 'collision',
+    brief: (_, b, slots) => `sees a collision in ${slots}: no value can get a fast quorum at ${b}`,
+  },
+  recovering: {
+    part: 'phase 2',
+    step: 'recover',
+    brief: ({ ballot }, b, slots) =>
+      `recovers ${slots}: votes at ${shortBallot({ ...ballot, kind: FAST })} count as promises of ${b}`,
+  },
+  left: { brief: ({ word }) => `goes to a leader with FAST proposals: ${LEFT[word] ?? word}` },
+  peer: { brief: ({ peer, word }) => `${peer.role} ${peer.id} is ${word}` },
+  pause: { brief: ({ why }) => `stood still for ${why}` },
+};
+
+/** Of what is sent and received. */
+const MESSAGES: Readonly<Record<TraceMessage, Words<Traced>>> = {
+  ask: { part: 'phase 1', step: 'ask', brief: (_, b) => `would you promise ${b}?` },
+  'would-promise': { part: 'phase 1', step: 'willing', brief: (_, b) => `would promise ${b}` },
+  prepare: { part: 'phase 1', step: 'prepare', brief: (_, b) => `prepare ${b}` },
+  promise: { part: 'phase 1', step: 'promise', brief: ({ votes }, b) => `promise ${b}${votesText(votes)}` },
+  reject: {
+    part: 'refusal',
+    step: 'reject',
+    brief: (event, b, slots) => `reject ${b}${slots === '' ? '' : ` ${slots}`}: ${reasonText(event)}`,
+  },
+  accept: { part: 'phase 2', step: 'accept', brief: (event, b, slots) => `accept ${b} ${slots}${valuesText(event)}` },
+  accepted: { part: 'phase 2', step: 'vote', brief: (event, b, slots) => `accepted ${b} ${slots}${valuesText(event)}` },
+  votes: { part: 'learning', step: 'vote', brief: (event, b, slots) => `votes ${b} ${slots}${valuesText(event)}` },
+  forward: { step: 'forward', brief: ({ number }) => `forward #${number}` },
+  forwarded: {
+    step: 'answered',
+    brief: ({ number, word, why }, _, slots) => `answer #${number}: ${word === 'chosen' ? slots : why}`,
+  },
+  'take-over': { brief: () => 'take the log over' },
+  resign: { brief: (_, b) => `resign ${b}` },
+  finish: { part: 'learning', brief: (_, __, slots) => `finish ${slots}` },
+  fetch: { part: 'learning', brief: (_, __, slots) => (slots === '' ? 'how far?' : `votes of ${slots}?`) },
+  tell: { brief: ({ first }) => `chosen below ${String(first)}` },
+  alive: { brief: () => 'alive' },
+  heartbeat: { brief: () => 'heartbeat' },
+  any: { part: 'phase 1', brief: ({ first }, b) => `any ${b} from slot ${String(first)} on` },
+  opened: { part: 'phase 1', brief: (_, b) => `opened ${b}` },
+};
+
+/** `deed`: what the member does; of a message, its sender. `at` is the event's ballot. */
+const STEPS = {
+  propose: { name: text('propose', '提议'), deed: () => text('takes it from a client', '从客户端收到提案') },
+  forward: { name: text('forward', '转发'), deed: () => text('passes it to the leader', '把它转发给领导者') },
+  ask: {
+    name: text('ask', '询问'),
+    deed: (at) => text(`asks whether ballot ${at} would be promised`, `询问编号 ${at} 能否得到承诺`),
+  },
+  willing: { name: text('willing', '愿意'), deed: (at) => text(`would promise ballot ${at}`, `愿意承诺编号 ${at}`) },
+  prepare: {
+    name: text('prepare', '准备'),
+    deed: (at) => text(`asks for promises for ballot ${at}`, `为编号 ${at} 请求承诺`),
+  },
+  promise: {
+    name: text('promise', '承诺'),
+    deed: (at) => text(`promises not to vote below ballot ${at}`, `承诺不再为低于 ${at} 的编号投票`),
+  },
+  leads: {
+    name: text('leads', '领导'),
+    deed: (at) =>
+      text(`has a quorum of promises, and leads with ballot ${at}`, `得到法定人数的承诺，以编号 ${at} 领导`),
+  },
+  accept: {
+    name: text('accept', '接受'),
+    deed: (at) => text(`asks for votes at ballot ${at}`, `以编号 ${at} 请求投票`),
+  },
+  fsync: { name: text('fsync', '落盘'), deed: () => text('has it on its disk', '已把它写入磁盘') },
+  vote: { name: text('vote', '投票'), deed: (at) => text(`votes for it at ballot ${at}`, `以编号 ${at} 为它投票`) },
+  chosen: {
+    name: text('chosen', '选定'),
+    deed: () => text('has a quorum of votes: it is chosen', '得到法定人数的投票：值已选定'),
+  },
+  learned: { name: text('learned', '获知'), deed: () => text('knows that it is chosen', '获知它已选定') },
+  applied: { name: text('applied', '应用'), deed: () => text('applies it', '应用它') },
+  answered: {
+    name: text('answered', '答复'),
+    deed: (_, event) =>
+      event.word === 'refused'
+        ? text(`answers: ${event.why}`, `答复：${event.why}`)
+        : text('answers that it is chosen', '答复：已选定'),
+  },
+  reject: {
+    name: text('reject', '拒绝'),
+    deed: (at, event) => text(`rejects ballot ${at}: ${reasonOf(event).en}`, `拒绝编号 ${at}：${reasonOf(event).zh}`),
+  },
+  collision: {
+    name: text('collision', '冲突'),
+    deed: () => text('sees that no value can get a fast quorum', '发现没有哪个值能得到快速法定人数'),
+  },
+  recover: {
+    name: text('recover', '恢复'),
+    deed: (at) => text(`recovers the slot at ballot ${at}`, `以编号 ${at} 恢复该槽位`),
+  },
+  'no-op': { name: text('no-op', '空操作'), deed: () => text('fills the slot with a no-op', '用空操作填补该槽位') },
+  again: {
+    name: text('again', '重提'),
+    deed: () => text('proposes again what phase 1 found', '重新提议第一阶段发现的值'),
+  },
+} as const satisfies Record<string, { name: Text; deed: (at: string, event: Traced) => Text }>;
+
+export type StepKind = keyof typeof STEPS;
+
+function wordsOf(event: Traced): Words<Traced> {
+  return event.kind === 'sent' || event.kind === 'received'
+    ? MESSAGES[event.message]
+    : (KINDS[event.kind] as Words<Traced>);
+}
+
+export function describe(event: Traced): string {
+  return wordsOf(event).brief(event, shortBallot(event.ballot), slotsText(event.first, event.count));
+}
+
+export function partOf(event: Traced): Part {
+  if (event.kind === 'quorum') return event.phase === 'prepare' ? 'phase 1' : 'phase 2';
+  return wordsOf(event).part ?? 'other';
+}
+
+export function stepOf(event: Traced): StepKind | undefined {
+  return event.kind === 'leader' && event.word !== 'taken' ? undefined : wordsOf(event).step;
+}
+
+export function stepName(step: StepKind): Text {
+  return STEPS[step].name;
+}
+
+export function deedOf(step: StepKind, event: Traced): Text {
+  return STEPS[step].deed(event.ballot === undefined ? '' : formatBallot(event.ballot), event);
 }
 
 function votesText(votes: readonly TracedVotes[]): string {
@@ -153,17 +249,24 @@ const LEFT: Readonly<Record<string, string>> = {
   unknown: 'nobody knew in time what became of a slot',
 };
 
-const REASONS: Readonly<Record<string, string>> = {
-  led: 'its leader was heard just now',
-  floor: 'it is below the trim floor',
-  space: 'the journal is full',
-  logs: 'there are too many logs',
-  round: 'the round is above the limit',
-  busy: 'too much is waiting',
-  conflict: 'voted for another value at this ballot',
-  ahead: 'too far above the watermark',
-  'not-open': 'it is not open for fast voting there',
-};
+/** Why an acceptor rejects. */
+const REASONS = new Map([
+  ['led', text('its leader was heard just now', '它刚刚听到过领导者')],
+  ['floor', text('it is below the trim floor', '该槽位低于它的下限')],
+  ['space', text('the journal is full', '它的磁盘日志已满')],
+  ['logs', text('there are too many logs', '它的日志太多')],
+  ['round', text('the round is above the limit', '轮次超过上限')],
+  ['busy', text('too much is waiting', '等待的请求太多')],
+  ['conflict', text('voted for another value at this ballot', '它已为另一个值投票')],
+  ['ahead', text('too far above the watermark', '该槽位太靠后')],
+  ['ended', text('the log has ended', '该日志已结束')],
+  ['not-open', text('it is not open for fast voting there', '它未开放快速投票')],
+]);
+
+function reasonOf({ word, higher }: Traced): Text {
+  if (word !== 'ballot' || higher === undefined) return REASONS.get(word) ?? text(word);
+  return text(`it has promised ${formatBallot(higher)}`, `它已承诺 ${formatBallot(higher)}`);
+}
 
 function reasonText({ kind, word, higher, ballot, value }: Traced): string {
   // The log is open at the ballot that was asked for, and this slot of it was recovered at the next one.
@@ -172,7 +275,7 @@ function reasonText({ kind, word, higher, ballot, value }: Traced): string {
   if (word === 'ballot') return `${shortBallot(higher)} is higher`;
   // A message says which value was first; what happened inside of an acceptor is about the one that came second.
   if (word === 'conflict' && kind !== 'rejected' && value !== undefined) return `voted for ${valueText(value)}`;
-  return REASONS[word] ?? word;
+  return REASONS.get(word)?.en ?? word;
 }
 
 /** At a fast ballot, which is everybody's, a vote is for somebody's value: `"pear" of p2 in `. */
@@ -198,28 +301,4 @@ export function proposalText({ client, session, sequence }: ProposalId): string 
 /** The log of an event, for lines that are about several. */
 export function logText({ log }: Traced): string {
   return log === '' ? '' : showName(log);
-}
-
-const PHASE_1: ReadonlySet<string> = new Set([
-  'ask',
-  'prepare',
-  'would-promise',
-  'promise',
-  'campaign',
-  'promised',
-  'leader',
-  ...['any', 'opened', 'closed'],
-]);
-const PHASE_2: ReadonlySet<string> = new Set([
-  ...['accept', 'accepted', 'voted', 'chosen', 'no-op', 'reproposed', 'unfound', 'synced', 'recovering'],
-]);
-const LEARNING: ReadonlySet<string> = new Set(['votes', 'learned', 'applied', 'gap', 'fetch', 'finish', 'trimmed']);
-
-export function partOf(event: Traced): Part {
-  const what = event.kind === 'sent' || event.kind === 'received' ? event.message : event.kind;
-  if (what === 'reject' || what === 'rejected' || what === 'collision') return 'refusal';
-  if (event.kind === 'quorum') return event.phase === 'prepare' ? 'phase 1' : 'phase 2';
-  if (PHASE_1.has(what)) return 'phase 1';
-  if (PHASE_2.has(what)) return 'phase 2';
-  return LEARNING.has(what) ? 'learning' : 'other';
 }

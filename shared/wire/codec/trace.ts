@@ -1,6 +1,7 @@
 /** Trace events (proto/synod/v1/trace.proto): plain data, and their form on the wire. */
 import type { Ballot } from '../../paxos/ballot.ts';
 import type { Phase, Protocol } from '../../paxos/notes.ts';
+import type { Outcome } from '../../base/errors.ts';
 import type { TraceEvent as WireEvent, TraceProposal as WireProposal, TraceVotes } from '../gen/synod/v1/trace.ts';
 import type { TraceServiceFollowRequest } from '../gen/synod/v1/trace_service.ts';
 import { bytesOf, hexOf, ID_BYTES, logName, need, NOTHING, readBallot, readEnum, refuse, whole } from './fields.ts';
@@ -97,6 +98,8 @@ export interface AnyTraceEvent {
   readonly word: string;
   /** For a person. */
   readonly why: string;
+  /** Of a refusal. */
+  readonly outcome?: Outcome | undefined;
   readonly phase: Phase | undefined;
   readonly protocol: Protocol | undefined;
   readonly proposal: ProposalId | undefined;
@@ -112,6 +115,8 @@ export type TraceEvent = {
     readonly [F in Needed<K>]: NonNullable<AnyTraceEvent[F]>;
   };
 }[TraceKind];
+
+const OUTCOMES = [undefined, 'none', 'unknown'] as const;
 
 export const TRACE_LIMITS = {
   queueEventsMax: 262_144,
@@ -186,6 +191,7 @@ export function writeTraceEvent(event: AnyTraceEvent): WireEvent {
     number: event.number,
     word: event.word,
     why: event.why,
+    outcome: OUTCOMES.indexOf(event.outcome) as WireEvent['outcome'],
     phase: event.phase === undefined ? 0 : (PHASES.indexOf(event.phase) as WireEvent['phase']),
     protocol: event.protocol ?? '',
     proposal: event.proposal === undefined ? undefined : writeProposal(event.proposal),
@@ -219,6 +225,7 @@ export function readTraceEvent(wire: WireEvent): TraceEvent | undefined {
     number: wire.number,
     word: wire.word,
     why: wire.why,
+    outcome: OUTCOMES[wire.outcome],
     phase: wire.phase === 0 ? undefined : readEnum(PHASES, wire.phase, 'event.phase'),
     protocol: wire.protocol === '' ? undefined : (wire.protocol as Protocol),
     proposal: readProposal(wire.proposal),

@@ -165,11 +165,11 @@ test('a proposal that waited for a leader keeps its link when it gets a slot', (
 });
 
 test.each([
-  ['UNAVAILABLE, outcome none: too many proposals wait', 'refused'],
-  ['UNAVAILABLE, outcome unknown: the leader was lost', 'unknown'],
-  ['UNAVAILABLE: from a version that does not tell the outcome', 'unknown'],
-])('without a record, the answer "%s" is shown as %s', (why, outcome) => {
-  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', why }]]));
+  ['none', 'refused'],
+  ['unknown', 'unknown'],
+  [undefined, 'unknown'],
+] as const)('without a record, a refusal with the outcome %s is shown as %s', (stated, outcome) => {
+  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', outcome: stated }]]));
   expect(listingOf(source, {}).rows).toMatchObject([{ outcome }]);
 });
 

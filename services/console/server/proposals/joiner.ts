@@ -10,10 +10,12 @@ import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { compareBallots, formatBallot } from '../../../../shared/paxos/ballot.ts';
+import { stepOf } from '../../../../shared/ops/trace/words.ts';
+import type { StepKind } from '../../../../shared/ops/trace/words.ts';
 import type { Health, Text } from '../../api/protocol.ts';
 import { Stories } from './stories.ts';
-import { Steps, ballotOf, find, refusalOf, sameMember, stepOf } from './story.ts';
-import type { Recorded, StepKind, Story } from './story.ts';
+import { Steps, ballotOf, find, refusalOf, sameMember } from './story.ts';
+import type { Recorded, Story } from './story.ts';
 import { noticeOf } from './words.ts';
 
 /** Limits for what waits for a later event, for notices, and for the records of one story. */
@@ -117,8 +119,8 @@ export class Joiner {
       if (story.records.length > 0) return story.records.some(isIt);
       const refusal = refusalOf(story);
       // A record has no outcome.
-      const why = refusal?.why.replace(/^(\w+), outcome \w+:/, '$1:');
-      return refusal?.member.id === proposer && why === `${record.code ?? ''}: ${record.message ?? ''}`;
+      // Without the id of the proposal, only the same words tell that both are about one refusal.
+      return refusal?.member.id === proposer && refusal.why.endsWith(`: ${record.message ?? ''}`);
     };
     const [story = this.stories.add({ ...about, first: undefined })] =
       slot === null ? this.stories.all().filter(isItsRefusal).slice(-1) : this.stories.cover({ ...about, first: slot });

@@ -6,7 +6,9 @@ import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { sameBallot } from '../../../../shared/paxos/ballot.ts';
 import { countText, showText } from '../../../../shared/ops/text.ts';
-import { sentence, text } from '../../../../shared/ops/language.ts';
+import { stepName, stepOf } from '../../../../shared/ops/trace/words.ts';
+import type { StepKind } from '../../../../shared/ops/trace/words.ts';
+import { msText, sentence, text } from '../../../../shared/ops/language.ts';
 import type { Lane, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Role, Text } from '../../api/protocol.ts';
 import type { Joiner } from './joiner.ts';
@@ -20,13 +22,12 @@ import {
   recordOf,
   refusalOf,
   sameMember,
-  stepOf,
   tookOf,
 } from './story.ts';
-import type { StepKind, Story } from './story.ts';
+import type { Story } from './story.ts';
 import { timelineOf } from './timeline.ts';
 import type { Timed } from './timeline.ts';
-import { STEP_NAMES, logNameOf, msText, memberNameOf, placeOf, toldOf } from './words.ts';
+import { logNameOf, memberNameOf, placeOf, toldOf } from './words.ts';
 
 const ROLES: readonly Role[] = ['proposer', 'acceptor', 'learner'];
 /** A difference of clocks below so many milliseconds is not worth a word. */
@@ -92,7 +93,7 @@ function drawn({ event, ms, sent }: Timed, earlier: readonly Timed[], lanes: rea
   const from = earlier.findIndex((each) => each.event === sent);
   return {
     lane: lanes.findIndex((lane) => sameMember(lane, event.member)),
-    name: STEP_NAMES[kind],
+    name: stepName(kind),
     told: toldOf(kind, event),
     shape,
     ms: rounded(ms),

@@ -4,39 +4,10 @@ import type { ProposalId, Traced, TraceMember } from '../../../../shared/client/
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../../shared/paxos/ballot.ts';
 import type { Sending } from '../../../../shared/ops/history.ts';
+import { stepOf } from '../../../../shared/ops/trace/words.ts';
+import type { StepKind } from '../../../../shared/ops/trace/words.ts';
 import type { Outcome } from '../../api/proposals.ts';
 import type { Role } from '../../api/protocol.ts';
-
-/** The step that an event or a message is. Others are not drawn. */
-const STEPS = {
-  proposed: 'propose',
-  forward: 'forward',
-  ask: 'ask',
-  'would-promise': 'willing',
-  prepare: 'prepare',
-  promise: 'promise',
-  leader: 'leads',
-  accept: 'accept',
-  synced: 'fsync',
-  accepted: 'vote',
-  votes: 'vote',
-  chosen: 'chosen',
-  learned: 'learned',
-  applied: 'applied',
-  answered: 'answered',
-  forwarded: 'answered',
-  reject: 'reject',
-  collision: 'collision',
-  recovering: 'recover',
-  'no-op': 'no-op',
-  reproposed: 'again',
-} as const;
-export type StepKind = (typeof STEPS)[keyof typeof STEPS];
-
-export function stepOf({ kind, message, word }: Traced): StepKind | undefined {
-  if (kind === 'leader' && word !== 'taken') return undefined;
-  return (STEPS as Readonly<Record<string, StepKind>>)[message ?? kind];
-}
 
 /** Limit for the steps of one story, and of one phase 1. */
 const STEPS_MAX = 120;
@@ -125,7 +96,7 @@ export function outcomeOf(story: Story): Outcome {
   const record = recordOf(story);
   if (record !== undefined) return record.outcome === 'none' ? 'refused' : 'unknown';
   const refusal = refusalOf(story);
-  if (refusal !== undefined) return /^\w+, outcome none:/.test(refusal.why) ? 'refused' : 'unknown';
+  if (refusal !== undefined) return refusal.outcome === 'none' ? 'refused' : 'unknown';
   return story.isOvertaken === true || isPartial(story) ? 'unknown' : 'waiting';
 }
 

@@ -5,7 +5,8 @@
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { sameBallot } from '../../../../shared/paxos/ballot.ts';
-import { sameMember, stepOf } from './story.ts';
+import { stepOf } from '../../../../shared/ops/trace/words.ts';
+import { sameMember } from './story.ts';
 
 export interface Timed {
   readonly event: Traced;

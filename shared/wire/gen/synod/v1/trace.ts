@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { Ballot, Role } from "./common.ts";
+import { Ballot, Outcome, Role } from "./common.ts";
 
 export const protobufPackage = "synod.v1";
 
@@ -252,6 +252,8 @@ export interface TraceEvent {
   value: Uint8Array;
   /** For PROMISE: the first 8 ranges. */
   votes: TraceVotes[];
+  /** For ANSWERED and FORWARDED, if refused. */
+  outcome: Outcome;
 }
 
 function createBaseTraceProposal(): TraceProposal {
@@ -423,6 +425,7 @@ function createBaseTraceEvent(): TraceEvent {
     proposal: undefined,
     value: new Uint8Array(0),
     votes: [],
+    outcome: 0,
   };
 }
 
@@ -487,6 +490,9 @@ export const TraceEvent: MessageFns<TraceEvent> = {
     }
     for (const v of message.votes) {
       TraceVotes.encode(v!, writer.uint32(162).fork()).join();
+    }
+    if (message.outcome !== 0) {
+      writer.uint32(168).int32(message.outcome);
     }
     return writer;
   },
@@ -662,6 +668,14 @@ export const TraceEvent: MessageFns<TraceEvent> = {
             }
 
             message.votes.push(TraceVotes.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.outcome = reader.int32() as any;
             continue;
           }
         }
