@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { clientHeader } from '../client/client.ts';
 import type { TlsFiles } from '../client/index.ts';
 import { START, USUAL } from '../client/local-ports.ts';
@@ -18,9 +19,6 @@ export interface SecretOptions {
   readonly secret?: string;
   readonly data?: string;
 }
-
-/** How long a learner may take to name its stores. Milliseconds. */
-const ANSWER_MS = 2_000;
 
 /** By address. */
 const secrets = new Map<string, string | undefined>();
@@ -76,7 +74,8 @@ function clusterAt(addresses: readonly string[], clusters: readonly LocalCluster
 async function withAllStores(cluster: LocalCluster): Promise<LocalCluster> {
   const request = { header: clientHeader() };
   const asked = cluster.learners.map((at) =>
-    ask(cluster, 'learner', at, LearnerServiceService.status, request, ANSWER_MS).then(
+    // How long a learner may take to name its stores.
+    ask(cluster, 'learner', at, LearnerServiceService.status, request, 2 * DEFAULT_TIMING.tickMs).then(
       ({ stores }) => stores.flatMap(({ url }) => (url === '' ? [] : url.replace(/^https?:\/\//, ''))),
       () => [],
     ),

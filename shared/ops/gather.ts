@@ -3,6 +3,7 @@ import { clientHeader } from '../client/client.ts';
 import { ClientError } from '../client/index.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import type { Connection } from '../rpc/connection.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
@@ -25,8 +26,8 @@ export interface Wanted {
   readonly logsMax: number;
 }
 
-/** For questions that a command can do without. Milliseconds. */
-const BRIEF_MS = 2_000;
+/** For questions that a command can do without. */
+const BRIEF_MS = 2 * DEFAULT_TIMING.tickMs;
 /** What a member puts on one page, if it has so many. */
 const PAGE_LOGS = 1_000;
 

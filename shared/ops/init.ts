@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { SynodError } from '../base/errors.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { clientHeader } from '../client/client.ts';
 import { errorReader } from '../client/errors.ts';
 import type { TlsFiles } from '../client/index.ts';
@@ -38,11 +39,8 @@ export interface InitOptions {
   readonly say?: (line: string) => void;
 }
 
-/** All in milliseconds. A pause is a tenth of the wait so far, within these bounds. */
-const PAUSE_MS = { min: 10, max: 1_000 };
-const CALL_MS = 10_000;
 /** A shorter wait is no news. */
-const QUIET_MS = 2_000;
+const QUIET_MS = 2 * DEFAULT_TIMING.tickMs;
 
 /**
  * Resolves when the record is finished, at once if it was. It waits for the acceptors as long as it takes, and may be cut off at any
@@ -66,8 +64,8 @@ export async function initialise(begun: InitRecord, options: InitOptions): Promi
     const waitedMs = performance.now() - beganAt;
     if (waitedMs > QUIET_MS && step.waitsFor !== said) say?.(`Waiting: ${step.waitsFor}`);
     if (waitedMs > QUIET_MS) said = step.waitsFor;
-    const ms = Math.min(Math.max(waitedMs / 10, PAUSE_MS.min), PAUSE_MS.max);
-    await sleep(ms, undefined, { signal }).catch(() => undefined); // the next turn sees the signal
+    const ms = Math.min(Math.max(waitedMs / 10, DEFAULT_TIMING.backoffMsMin), DEFAULT_TIMING.backoffMsMax);
+    await sleep(ms, undefined, { signal }).catch(() => undefined); // the next round sees the signal
   }
 }
 
@@ -86,7 +84,7 @@ async function call(
   });
   try {
     const request = { header: clientHeader(cluster), roster: writeDisks(roster) };
-    const patience = { timeoutMs: CALL_MS, ...(signal && { signal }) };
+    const patience = { timeoutMs: 2 * DEFAULT_TIMING.callMs, ...(signal && { signal }) };
     const answer = await connection.unary(AcceptorServiceService.initialise, request, patience);
     if (answer.acceptor !== id)
       throw new SynodError('UNAVAILABLE', `acceptor ${answer.acceptor} answers at ${address}`);

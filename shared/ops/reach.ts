@@ -1,6 +1,7 @@
 /** Requests to single members, as an operator's tools make them. */
 import { addAbortListener } from 'node:events';
 import { messageOf } from '../base/errors.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 import { errorReader, isOtherRole } from '../client/errors.ts';
 import { ClientError } from '../client/index.ts';
 import type { TlsFiles } from '../client/index.ts';
@@ -18,9 +19,6 @@ export interface Reach {
   /** Undefined: no TLS. */
   readonly tls?: TlsFiles | undefined;
 }
-
-/** How long an address may take to accept a connection where another one can be asked instead. Milliseconds. */
-const CONNECT_MS = 2_000;
 
 /**
  * A connection to an address where a member of this role should be. Rejects with a ClientError, outcome none, where it does not stand
@@ -82,7 +80,8 @@ export async function askAny<Req, Res>(
   const addresses = reach.endpoints.reachable(role);
   let last: unknown;
   for (const address of addresses) {
-    const connectMs = address === addresses.at(-1) ? timeoutMs : Math.min(CONNECT_MS, timeoutMs);
+    // How long an address may take to accept a connection where another one can be asked instead.
+    const connectMs = address === addresses.at(-1) ? timeoutMs : Math.min(2 * DEFAULT_TIMING.tickMs, timeoutMs);
     try {
       return await ask(reach, role, address, method, request, timeoutMs, connectMs);
     } catch (error) {

@@ -12,6 +12,7 @@ import type { HttpHandler } from '../../../shared/rpc/http.ts';
 import { realClock, within } from '../../../shared/process/clock.ts';
 import { VERSION } from '../../../shared/process/version.ts';
 import type { Log } from '../../../shared/base/log.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { findEndpoints } from '../../../shared/ops/endpoints.ts';
 import { readRecording } from '../../../shared/ops/trace/recording.ts';
 import type { Right } from '../api/protocol.ts';
@@ -76,10 +77,8 @@ const FILES = [
   ['/icon.svg', 'icon.svg', 'image/svg+xml'],
 ] as const;
 const PROBES = ['/healthz', '/livez', '/readyz'];
-/** How long a stop waits for acts under way, whose faults must be there before they can be undone. Milliseconds. */
-const ACTS_MS = 2_500;
 /** `Setting.patienceMs`. It is long, because an acceptor asks the others before it answers about a change. */
-const PATIENCE_MS = 15_000;
+const PATIENCE_MS = 3 * DEFAULT_TIMING.callMs;
 
 /** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
@@ -119,7 +118,8 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const close = async (): Promise<void> => {
     stop.abort();
     server.close();
-    await within(realClock, ACTS_MS, answers.actsEnded());
+    // How long a stop waits for acts under way, whose faults must be there before they can be undone.
+    await within(realClock, DEFAULT_TIMING.callMs / 2, answers.actsEnded());
     for (const result of await Promise.allSettled(undos.map(async (undo) => undo())))
       if (result.status === 'rejected') log.error({ error: messageOf(result.reason) }, 'a fault could not be undone');
   };

@@ -1,6 +1,7 @@
 /** The view "members": configurations, quorums, every member, and the acts of an operator. */
 import { z } from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { parseHostPort } from '../../../shared/process/config/values.ts';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors } from '../../../shared/ops/configuration/acceptors.ts';
@@ -19,11 +20,9 @@ import { LOGS_MAX } from './members/rows.ts';
 import { changes, shared } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 
-/** Between two values of a feed, and between two questions for what the overview does not have. Milliseconds. */
-const FEED_MS = 1_000;
-const FACTS_MS = 2_000;
-/** How long feeds share a picture. Milliseconds. */
-const PICTURE_MS = 200;
+/** Between two values of a feed, and between two questions for what the overview does not have. */
+const FEED_MS = DEFAULT_TIMING.tickMs;
+const FACTS_MS = 2 * DEFAULT_TIMING.tickMs;
 
 const ID = z.int().min(1).max(65_535);
 const CONFIGURATION = z.string().max(64);
@@ -52,7 +51,7 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
   const facts = shared(FACTS_MS, looker(setting));
   const look = async (): Promise<Look> => ({ ...(await facts()), overview: await setting.overview() });
   // Every feed begins with a picture, and anybody who may look can begin hundreds in a second.
-  const picture = shared(PICTURE_MS, async () => pictureOf(await look()));
+  const picture = shared(2 * DEFAULT_TIMING.heartbeatMs, async () => pictureOf(await look()));
   return {
     'members.all': {
       kind: 'feed',

@@ -1,6 +1,7 @@
 /** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else disrupts. */
 import { z } from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { checkCluster, DEMOS } from '../../../shared/ops/demo/demos.ts';
 import type { Demo } from '../../../shared/ops/demo/demos.ts';
 import { withPresentAcceptors } from '../../../shared/ops/gather.ts';
@@ -15,10 +16,8 @@ import { RunningTour } from './play/tour.ts';
 import { changes, shared } from './polled.ts';
 import type { Call, Routes, Setting } from './route.ts';
 
-/** How often a page is told what is new. Members are asked less often. */
-const TELL_MS = 200;
 /** How long the probe and a tour go on without a page. */
-const GRACE_MS = 30_000;
+const GRACE_MS = DEFAULT_TIMING.idleMs / 2;
 
 const NOTHING = z.strictObject({});
 const WHO = z.strictObject({ role: z.enum(['proposer', 'acceptor', 'learner']), id: z.int().min(1).max(1_000) });
@@ -52,7 +51,8 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
   const follow = <T>(audience: Audience, look: () => Promise<T>) => ({
     kind: 'feed' as const,
     input: NOTHING,
-    run: (_: Nothing, { signal }: Call) => audience.of(changes(TELL_MS, look, signal)),
+    // How often a page is told what is new. Members are asked less often.
+    run: (_: Nothing, { signal }: Call) => audience.of(changes(2 * DEFAULT_TIMING.heartbeatMs, look, signal)),
   });
   return {
     play: follow(players, () => ground.show(tour?.isRunning === true)),

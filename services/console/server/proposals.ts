@@ -1,6 +1,7 @@
 /** The view "Proposals": the members' events, joined into the story of each proposal. */
 import { z } from 'zod';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { connect } from '../../../shared/client/index.ts';
 import { OUTCOMES } from '../api/proposals.ts';
 import type { Filter, Listing, ProposalsApi } from '../api/proposals.ts';
@@ -12,8 +13,7 @@ import type { Source } from './proposals/source.ts';
 import type { Routes, Setting } from './route.ts';
 
 const TEST_LOG = 'console-test';
-/** All in milliseconds. */
-const SEND_MS = 500;
+const SEND_MS = DEFAULT_TIMING.roundMs;
 /** How long one proposal stays in the large picture, so that it can be read. */
 const FEATURE_MS = 2_500;
 

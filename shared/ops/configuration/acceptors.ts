@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import { isTransient } from '../../base/retry.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { errorReader } from '../../client/errors.ts';
 import { clientHeader } from '../../client/client.ts';
 import { ClientError } from '../../client/index.ts';
@@ -84,14 +85,8 @@ export interface Seen extends View {
 
 export type OnProgress = (progress: Progress, view: View) => void;
 
-/** All in milliseconds. How often progress is asked for. */
-const POLL_MS = 250;
-/** An acceptor waits a second for the others before it answers. Once one has answered, no other is waited for longer than this. */
-const STRAGGLER_MS = 1_500;
-/** For a change, the new members write the first segments of their journals, and ballots may be repeated. */
-const CHANGE_MS = 90_000;
 /** A change that takes longer than this waits for somebody. */
-const SLOW_MS = 3_000;
+const SLOW_MS = 3 * DEFAULT_TIMING.tickMs;
 
 export class Acceptors {
   readonly #options: AcceptorsOptions;
@@ -151,7 +146,8 @@ export class Acceptors {
     const request = { header: clientHeader(), successor: writeConfiguration(successor), ifReached: false };
     const timer = setTimeout(() => onSlow?.(), SLOW_MS);
     try {
-      return readConfiguration((await this.#askMember(Service.change, request, CHANGE_MS)).chosen);
+      // For a change, the new members write the first segments of their journals, and ballots may be repeated.
+      return readConfiguration((await this.#askMember(Service.change, request, 1.5 * DEFAULT_TIMING.idleMs)).chosen);
     } finally {
       clearTimeout(timer);
     }
@@ -234,7 +230,8 @@ export class Acceptors {
         // Anybody may listen at a guessed address. After the first acceptors were removed, all members are at such addresses.
         hasMember ||= answer.standing.isMember;
         hasNamed ||= this.#options.guessed?.includes(address) !== true;
-        if (hasMember && hasNamed) timer ??= setTimeout(() => late.abort(), STRAGGLER_MS);
+        // An acceptor waits a second for the others before it answers. Once one has answered, no other is waited for longer than this.
+        if (hasMember && hasNamed) timer ??= setTimeout(() => late.abort(), 1.5 * DEFAULT_TIMING.tickMs);
         return answer;
       }),
     );
@@ -281,7 +278,8 @@ export class Acceptors {
   }
 
   async #pause(): Promise<void> {
-    await sleep(POLL_MS);
+    // How often progress is asked for.
+    await sleep(DEFAULT_TIMING.roundMs / 2);
     if (this.#options.signal?.aborted === true) throw new SynodError('CANCELLED', 'the wait was given up');
   }
 }

@@ -7,15 +7,14 @@ import type { Reach } from '../reach.ts';
 import { maskOf, Voters } from '../diagnosis/voters.ts';
 import { idsOf, newcomersOf, quorumOf } from '../../membership/configuration.ts';
 import type { Configuration } from '../../membership/configuration.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import type { Plan } from './acceptors.ts';
 import { checkNewcomers, reachAsker } from './newcomers.ts';
 
-/** A member that hangs must not hold the change up that replaces it. Milliseconds. */
-const STATUS_MS = 3_000;
-
 /** The plan, with what the members say to it. Never fails. */
 export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
-  const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, STATUS_MS) };
+  // A member that hangs must not hold the change up that replaces it.
+  const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, 3 * DEFAULT_TIMING.tickMs) };
   const members = await gather(brief, { all: false, logsMax: 0 });
   const checked = await checkNewcomers(plan, members, reachAsker(reach));
   const heard = (role: RoleName): number[][] => answering(role, members).map(({ said }) => heardBy(said, 'acceptor'));

@@ -5,13 +5,14 @@ import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../membership/co
 import type { Configuration } from '../../membership/configuration.ts';
 import { changeText, differencesOf } from '../../membership/differences.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { table } from '../table.ts';
 import type { Plan } from './acceptors.ts';
 import { previousOf } from './progress.ts';
 import type { MemberProgress, Progress, View } from './progress.ts';
 
-/** After so long without progress, the reasons are shown. Milliseconds. */
-const STALLED_MS = 5_000;
+/** After so long without progress, the reasons are shown. */
+const STALLED_MS = DEFAULT_TIMING.callMs;
 
 /** How many acceptors can be lost, whichever they are, besides the silent ones, with elections and writes going on. −1: no quorum. */
 export function lossesOf(configuration: Configuration, silent: readonly number[] = []): number {

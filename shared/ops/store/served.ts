@@ -8,6 +8,7 @@ import { storeLog } from '../../kv/log.ts';
 import type { Header } from '../../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
 import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 import { ask, untilInterrupted } from '../reach.ts';
 import type { Reach } from '../reach.ts';
 
@@ -27,8 +28,6 @@ export interface Learner {
   /** It is of another cluster than the one that was asked about, so its stores are other ones. */
   readonly isOther?: boolean;
 }
-
-const LOOK_MS = 50;
 
 /** The created stores, and the id of the cluster that has answered: the addresses of a client may lead to several. */
 export async function listedBy(client: SynodClient, options: { signal?: AbortSignal } = {}): Promise<Listed> {
@@ -59,7 +58,7 @@ export async function askLearners(
       const isOther = isOtherId(cluster, header);
       if (isTried || isOther || performance.now() >= end || signal.aborted)
         return { address, stores, stopped, lacking, isOther };
-      await sleep(LOOK_MS);
+      await sleep(DEFAULT_TIMING.heartbeatMs / 2);
     }
   });
   const answers = await Promise.allSettled(asked.map((answer) => untilInterrupted(answer, signal)));

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { connect, isIP } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import { shortened } from '../../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import type { TlsFiles } from '../../../../shared/client/index.ts';
 import { parseHostPort } from '../../../../shared/process/config/values.ts';
 import { SOON_DAYS } from '../../../../shared/rpc/tls/chain.ts';
@@ -15,8 +16,6 @@ import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 
 const DAY_MS = 86_400_000;
-/** A member is asked no more often, once it has shown a certificate. */
-const KEPT_MS = 60_000;
 
 /** Gives the certificates at these addresses; none without TLS. It remembers only the addresses of the last call. */
 export function certificateReader(): (reach: Reach, addresses: readonly string[]) => Promise<Map<string, Certificate>> {
@@ -25,7 +24,9 @@ export function certificateReader(): (reach: Reach, addresses: readonly string[]
     if (tls === undefined) return new Map();
     const read = addresses.map(async (address) => {
       const kept = known.get(address);
-      if (kept !== undefined && performance.now() - kept.atMs < KEPT_MS) return [[address, kept] as const];
+      // A member is asked no more often, once it has shown a certificate.
+      if (kept !== undefined && performance.now() - kept.atMs < DEFAULT_TIMING.idleMs)
+        return [[address, kept] as const];
       // The status of the member says why it cannot be reached.
       const shown = await shownAt(address, tls, timeoutMs).catch(() => undefined);
       return shown === undefined ? [] : [[address, { atMs: performance.now(), certificate: factsOf(shown) }] as const];

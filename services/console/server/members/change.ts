@@ -1,5 +1,6 @@
 /** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { idsOf } from '../../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../../shared/membership/configuration.ts';
 import { changeText, differencesOf } from '../../../../shared/membership/differences.ts';
@@ -17,8 +18,6 @@ import { verdict } from './quorums.ts';
 import { shellText } from '../../../../shared/ops/text.ts';
 import { text } from '../../../../shared/ops/language.ts';
 
-/** For a whole change, which may have to wait for the one before. */
-const CHANGE_MS = 120_000;
 /** `synodctl` makes a change with one of these only with --force. */
 const FORCED: readonly Risk[] = ['stops', 'unlearned', 'unreached'];
 const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', ...FORCED];
@@ -35,7 +34,11 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
   const acceptors = operated(
     reach,
     setting,
-    AbortSignal.any([setting.stopping, AbortSignal.timeout(Math.max(CHANGE_MS, 2 * setting.patienceMs))]),
+    // For a whole change, which may have to wait for the one before.
+    AbortSignal.any([
+      setting.stopping,
+      AbortSignal.timeout(Math.max(2 * DEFAULT_TIMING.idleMs, 2 * setting.patienceMs)),
+    ]),
   );
   const { present, history } = await acceptors.look();
   if (present.id !== previewed.present)

@@ -1,5 +1,6 @@
 /** The one playground that all pages share: the probe, the task, and the story of what was done and what came of it. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { withPresentAcceptors } from '../../../../shared/ops/gather.ts';
 import { nameOf, text } from '../../../../shared/ops/language.ts';
 import { BEATS_MAX } from '../../api/play.ts';
@@ -15,9 +16,7 @@ import { hintOf, outcomeOf, seatsOf, stepAfter } from './task.ts';
 import type { Seats } from './task.ts';
 import { healedText, hurtOf, hurtText } from './words.ts';
 
-const LOOK_MS = 1_000;
-/** A member that hangs delays the list of faults. The overview beside it goes on with a list up to this old. */
-const KEPT_MS = 5_000;
+const LOOK_MS = DEFAULT_TIMING.tickMs;
 const STORY_MAX = 30;
 const FAULTS_MAX = 100;
 
@@ -176,7 +175,8 @@ export class Ground {
 
   #newLook(): () => Promise<Look> {
     return lastKnown(
-      KEPT_MS,
+      // A member that hangs delays the list of faults. The overview beside it goes on with a list up to this old.
+      DEFAULT_TIMING.callMs,
       shared(LOOK_MS, () => this.#hurts.look()),
     );
   }

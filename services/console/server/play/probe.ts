@@ -3,6 +3,7 @@ import { messageOf } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
 import type { Progress, SynodClient } from '../../../../shared/client/index.ts';
 import { sleep } from '../../../../shared/base/retry.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { mergeTraces } from '../../../../shared/client/trace.ts';
 import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
 import type { RetentionCommand, RetentionResult } from '../../../../shared/machine/retention.ts';
@@ -12,8 +13,6 @@ import { FAULT_MINUTES, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
 import type { Beat } from '../../api/play.ts';
 
 const BEAT_MS = 1_000;
-/** The answer comes with the vote that completes a quorum. The other votes get this long to be seen. */
-const LATE_VOTES_MS = 200;
 /** Slots whose votes are remembered. */
 const SLOTS_MAX = 16;
 /** A value outwaits the faults that hold it up. */
@@ -66,7 +65,8 @@ async function proposeOne(client: SynodClient, value: number, votes: Votes, opti
     .propose(PROBE_LOG, `probe ${value}`, { signal, onProgress, timeoutMs: PROPOSE_MS })
     .finally(() => clearInterval(stuck));
   const waitedMs = performance.now() - began;
-  await sleep(realClock, LATE_VOTES_MS, signal);
+  // The answer comes with the vote that completes a quorum. The other votes get this long to be seen.
+  await sleep(realClock, 2 * DEFAULT_TIMING.heartbeatMs, signal);
   for (const acceptor of votes.get(slot) ?? []) voters.add(acceptor);
   beat(slot, waitedMs);
 }

@@ -5,6 +5,7 @@
  */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { BoundedMap } from '../../../../shared/base/bounded-map.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
@@ -22,14 +23,14 @@ import { noticeOf } from './words.ts';
 const WAITING_MAX = 256;
 const NOTICES_MAX = 500;
 const RECORDS_MAX = 16;
-/** Milliseconds around a gap in which stories may lack steps. */
-const GAP_MS = 1_000;
-/** Milliseconds until a proposal without a slot gets a story of its own. */
-const STUCK_MS = 1_000;
+/** The time around a gap in which stories may lack steps. */
+const GAP_MS = DEFAULT_TIMING.tickMs;
+/** The wait until a proposal without a slot gets a story of its own. */
+const STUCK_MS = DEFAULT_TIMING.tickMs;
 /** An Accept that follows phase 1 within so many milliseconds has waited for it. */
 const ROUND_MS = 50;
-/** The same notice within so many milliseconds is counted, not repeated. */
-const REPEAT_MS = 10_000;
+/** The same notice within so long is counted, not repeated. */
+const REPEAT_MS = 2 * DEFAULT_TIMING.callMs;
 
 const PHASE_1: ReadonlySet<StepKind> = new Set(['ask', 'willing', 'prepare', 'promise', 'leads'] as const);
 /** Steps that begin a story. A learner that catches up, or an acceptor that tells it old votes, begins none. */

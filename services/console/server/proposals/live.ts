@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../../shared/base/errors.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import { clientHeader } from '../../../../shared/client/client.ts';
 import { parseProposalId } from '../../../../shared/client/proposal-id.ts';
 import { TraceMerger, followTrace } from '../../../../shared/client/trace.ts';
@@ -32,15 +33,11 @@ const WAITING_MAX = 20_000;
 const SENT_MAX = 2_000;
 /** All in milliseconds. */
 const SETTLE_MS = 150;
-const JOIN_MS = 100;
-const POLL_MS = 1_000;
-const ACCEPTORS_MS = 10_000;
-/** A page that changes its filter closes one feed and opens the next. */
-const LINGER_MS = 3_000;
+const POLL_MS = DEFAULT_TIMING.tickMs;
 /** How long a page waits for members that do not answer. */
 const START_MS_MAX = 2_000;
 /** Drops are reported for this long after the last one. */
-const BUSY_MS = 10_000;
+const BUSY_MS = 2 * DEFAULT_TIMING.callMs;
 
 export class LiveSource implements Source {
   readonly joiner = new Joiner(STORIES_MAX);
@@ -83,7 +80,8 @@ export class LiveSource implements Source {
     this.#pages++;
     clearTimeout(this.#linger);
     const leave = (): void => {
-      if (--this.#pages === 0) this.#linger = setTimeout(this.#stop, LINGER_MS).unref();
+      // A page that changes its filter closes one feed and opens the next.
+      if (--this.#pages === 0) this.#linger = setTimeout(this.#stop, 3 * DEFAULT_TIMING.tickMs).unref();
     };
     signal.addEventListener('abort', leave, { once: true });
     this.#following ??= new Following(this.#setting, this.joiner);
@@ -140,7 +138,7 @@ class Following {
     this.#joiner = joiner;
     setMaxListeners(0, this.#stop.signal);
     this.roster = new Roster(joiner);
-    this.#timer = setInterval(() => this.#join(performance.now()), JOIN_MS);
+    this.#timer = setInterval(() => this.#join(performance.now()), DEFAULT_TIMING.heartbeatMs);
     this.started = new Promise((resolve) => void this.#poll(resolve));
   }
 
@@ -162,7 +160,7 @@ class Following {
   async #poll(onStarted: (value: unknown) => void): Promise<void> {
     const { signal } = this.#stop;
     // Undefined until the acceptors have been changed.
-    const current = shared(ACCEPTORS_MS, async () => {
+    const current = shared(2 * DEFAULT_TIMING.callMs, async () => {
       const reach = await this.#setting.reach();
       const changed = await withPresentAcceptors(reach, { spares: false });
       return changed === reach ? undefined : changed;

@@ -3,11 +3,12 @@ import { memberShort } from '../../../../shared/client/trace.ts';
 import type { TraceMember } from '../../../../shared/client/trace.ts';
 import type { Place } from '../../../../shared/ops/endpoints.ts';
 import { sentence } from '../../../../shared/ops/language.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 import type { Joiner } from './joiner.ts';
 import { memberNameOf } from './words.ts';
 
-/** A clock's lead is forgotten after one to two of these. Milliseconds. */
-const WINDOW_MS = 5_000;
+/** A clock's lead is forgotten after one to two of these. */
+const WINDOW_MS = DEFAULT_TIMING.callMs;
 
 /** Keeps the members of a joiner, and tells it who is lost or back. It goes by address: the id is a guess until a member has answered. */
 export class Roster {

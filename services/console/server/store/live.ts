@@ -4,8 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
 import { read } from '../../../../shared/client/store/store.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 
-export const LOOK_MS = 400;
+export const LOOK_MS = 4 * DEFAULT_TIMING.heartbeatMs;
 /** A feed rests so many times as long as it has worked, so that a costly page cannot keep a learner busy. */
 const REST = 4;
 const REST_MS_MAX = 10_000;

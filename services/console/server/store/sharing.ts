@@ -1,9 +1,10 @@
 /** Requests that come together share their connections. With TLS, a handshake for each would keep the console from all else. */
 import { realClock } from '../../../../shared/process/clock.ts';
 import type { Clock } from '../../../../shared/base/clock.ts';
+import { DEFAULT_TIMING } from '../../../../shared/base/timing.ts';
 
-/** Short, because the port of a deleted store can be given to a new one. Milliseconds. */
-export const OFFERED_MS = 1_000;
+/** Short, because the port of a deleted store can be given to a new one. */
+export const OFFERED_MS = DEFAULT_TIMING.tickMs;
 /** So many feeds share a client at most. Each may have 25 calls under way, and a connection takes 1,024. */
 export const FEEDS_MAX = 16;
 
