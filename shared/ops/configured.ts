@@ -38,13 +38,13 @@ export function withConfigured(
       endpoints.portBase !== undefined ||
       ofRole.some(({ place }) => place.lasting !== undefined);
     const seen = { source: endpoints.source, isTold: isSearched || hasHearer(members) };
-    const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ spare: 'unlisted' } as const) : {};
+    const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ standby: 'unlisted' } as const) : {};
     if (later === undefined) return known === undefined ? ofRole : matched(role, ofRole, known, seen, stray);
     // R17: the settings, and members that are behind, may name acceptors that were removed.
     const present = later.members.map(
       ({ acceptor, address }) => [acceptor, known?.get(acceptor) ?? { address, heardBy: undefined }] as const,
     );
-    return matched(role, ofRole, new Map(present), seen, { spare: 'unlisted' });
+    return matched(role, ofRole, new Map(present), seen, { standby: 'unlisted' });
   });
 }
 
@@ -69,9 +69,9 @@ function hasHearer(members: readonly Member[]): boolean {
 }
 
 /** An acceptor in another language may name none. */
-function namesAcceptors({ said, spare }: Member): boolean {
+function namesAcceptors({ said, standby }: Member): boolean {
   return (
-    typeof said !== 'string' && spare === undefined && said.status.links.some(({ role }) => role === ON_WIRE.acceptor)
+    typeof said !== 'string' && standby === undefined && said.status.links.some(({ role }) => role === ON_WIRE.acceptor)
   );
 }
 
@@ -81,24 +81,24 @@ function matched(
   members: readonly Member[],
   known: ReadonlyMap<number, Known>,
   { source, isTold }: { readonly source: string; readonly isTold: boolean },
-  stray: Pick<Member, 'spare'> = {},
+  stray: Pick<Member, 'standby'> = {},
 ): Member[] {
   const left = new Map(known);
-  const isSilentAtHome = (id: number): boolean =>
+  const isDownAtHome = (id: number): boolean =>
     members.some(({ place, said }) => typeof said === 'string' && place.address === known.get(id)?.address);
-  const isElsewhere = (id: number): boolean => known.get(id)?.heardBy !== undefined || isSilentAtHome(id);
-  // A spare under a member's id does not stand for that member while others hear the member, or its own address is silent.
-  for (const { id, said, spare } of members)
-    if (typeof said !== 'string' && (spare === undefined || (spare === 'lost' && !isElsewhere(id)))) left.delete(id);
+  const isElsewhere = (id: number): boolean => known.get(id)?.heardBy !== undefined || isDownAtHome(id);
+  // A standby under a member's id does not stand for that member while others hear the member, or its own address does not answer.
+  for (const { id, said, standby } of members)
+    if (typeof said !== 'string' && (standby === undefined || (standby === 'lost' && !isElsewhere(id))))
+      left.delete(id);
   const found = members.flatMap((member): Member[] => {
     if (typeof member.said !== 'string') return [member];
     const { address, listening, lasting } = member.place;
     const named = [...left].find(([, each]) => each.address === address)?.[0];
     // DNS gives a place its number. If that member has answered elsewhere, the address is an old one.
     if (named === undefined && lasting !== undefined && known.has(member.id) && !left.has(member.id)) return [];
-    const free = listening && lasting === undefined ? [...left.keys()].find((id) => !isSilentAtHome(id)) : undefined;
-    const id =
-      named ?? (left.has(member.id) && (lasting !== undefined || !isSilentAtHome(member.id)) ? member.id : free);
+    const free = listening && lasting === undefined ? [...left.keys()].find((id) => !isDownAtHome(id)) : undefined;
+    const id = named ?? (left.has(member.id) && (lasting !== undefined || !isDownAtHome(member.id)) ? member.id : free);
     // Nobody knows of a member there: `npm start` was told to run fewer.
     if (id === undefined) return listening ? [{ ...member, ...stray }] : [];
     left.delete(id);
@@ -119,8 +119,8 @@ function matched(
 function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known> | undefined {
   const known = new Map<number, Known>();
   let isKnown = false;
-  for (const { place, id: teller, said, spare } of members) {
-    if (typeof said === 'string' || spare !== undefined || !TELLERS[role].includes(said.role)) continue;
+  for (const { place, id: teller, said, standby } of members) {
+    if (typeof said === 'string' || standby !== undefined || !TELLERS[role].includes(said.role)) continue;
     const links = said.status.links.filter((link) => link.role === ON_WIRE[role]);
     if (links.length === 0 && said.role !== role) continue;
     isKnown = true;

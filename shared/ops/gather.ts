@@ -58,24 +58,28 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
 
 /**
  * The same, with the acceptors as they are after changes (R17): under their own ids, with those that were added, and without those that
- * were removed and are gone. `spares`: also with those that run and are no members.
+ * were removed and are gone. `standbys`: also with those that run and are no members.
  */
-export async function withPresentAcceptors<R extends Reach>(reach: R, { spares }: { spares: boolean }): Promise<R> {
+export async function withPresentAcceptors<R extends Reach>(reach: R, { standbys }: { standbys: boolean }): Promise<R> {
   const { places, source, notFound, portBase } = reach.endpoints;
   const endpoints = new Endpoints(reach.endpoints.of('acceptor'), source);
   const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
   const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
-  if (laterOf(members) === undefined && members.every(({ spare }) => spare === undefined)) return reach;
+  if (laterOf(members) === undefined && members.every(({ standby }) => standby === undefined)) return reach;
   const acceptors = members
-    .filter(({ spare, said }) => spare !== 'unlisted' || (spares && typeof said !== 'string'))
-    .map(({ place, id, spare }) => ({ ...place, id, listening: place.listening && (spares || spare === undefined) }));
+    .filter(({ standby, said }) => standby !== 'unlisted' || (standbys && typeof said !== 'string'))
+    .map(({ place, id, standby }) => ({
+      ...place,
+      id,
+      listening: place.listening && (standbys || standby === undefined),
+    }));
   const all = [...acceptors, ...places.filter(({ role }) => role !== 'acceptor')];
   return { ...reach, endpoints: new Endpoints(all, source, notFound, portBase) };
 }
 
 /**
- * `reach` with one address for each process of these roles that answers, and with the ids that they tell in place of their positions. A silent
- * address stays, with the id that the others have for it, or else a guess.
+ * `reach` with one address for each process of these roles that answers, and with the ids that they tell in place of their positions. An
+ * unreachable address stays, with the id that the others have for it, or else a guess.
  */
 export async function withOwnIds<R extends Reach>(reach: R, roles: readonly Place['role'][]): Promise<R> {
   const { places, source, notFound, portBase } = reach.endpoints;
@@ -99,8 +103,8 @@ function diskOf({ said }: Member): string | undefined {
   return disk === undefined || disk.length === 0 ? undefined : Buffer.from(disk).toString('hex');
 }
 
-function isMember({ place, id, said, spare }: Member, acceptor: number): boolean {
-  return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && spare === undefined;
+function isMember({ place, id, said, standby }: Member, acceptor: number): boolean {
+  return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && standby === undefined;
 }
 
 /** What one member says, or why it says nothing; never fails. */

@@ -4,7 +4,6 @@ import type { Configuration } from '../membership/configuration.ts';
 import { standbyKind } from '../membership/refusals.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
-import { believed } from './believed.ts';
 import type { Member, Said } from './member.ts';
 
 /** The newest that a member names which is believed; undefined while that is the first. */
@@ -24,7 +23,7 @@ export function numberOf({ status }: Said): number {
   return status.process?.configuration?.number ?? 1;
 }
 
-/** The member, marked if it is a spare. */
+/** The member, marked if it is a standby. */
 export function marked(member: Member, later: Configuration | undefined): Member {
   const { said, id } = member;
   if (typeof said === 'string' || said.role !== 'acceptor') return member;
@@ -36,27 +35,27 @@ export function marked(member: Member, later: Configuration | undefined): Member
     const silentBecause = `it is no member: acceptor ${id} has moved to ${known.address}`;
     return {
       ...member,
-      spare: 'unlisted',
+      standby: 'unlisted',
       said: { ...said, status: { ...said.status, silentBecause, refusal: undefined } },
     };
   }
-  const spare = later !== undefined ? byDisk : said.status.speaks ? undefined : standbyKind(said.status.refusal);
-  return spare === undefined ? member : { ...member, spare };
+  const standby = later !== undefined ? byDisk : said.status.speaks ? undefined : standbyKind(said.status.refusal);
+  return standby === undefined ? member : { ...member, standby };
 }
 
-/** The spares that say so themselves, unless another process takes part under the same id: then nothing is to be done for them. */
-export function waitingSpares(members: readonly Member[]): Member[] {
+/** The standbys that say so themselves, unless another process takes part under the same id: then nothing is to be done for them. */
+export function waitingStandbys(members: readonly Member[]): Member[] {
   const isTaken = (id: number): boolean =>
     members.some(
       (each) =>
-        each.id === id && each.spare === undefined && typeof each.said !== 'string' && each.said.role === 'acceptor',
+        each.id === id && each.standby === undefined && typeof each.said !== 'string' && each.said.role === 'acceptor',
     );
   return members.filter(
-    ({ id, said, spare }) =>
-      spare !== undefined &&
+    ({ id, said, standby }) =>
+      standby !== undefined &&
       typeof said !== 'string' &&
       said.role === 'acceptor' &&
-      standbyKind(said.status.refusal) === spare &&
+      standbyKind(said.status.refusal) === standby &&
       !isTaken(id),
   );
 }
@@ -78,4 +77,23 @@ export function unlessMalformed<T>(read: () => T): T | undefined {
     if (error instanceof SynodError) return undefined;
     throw error;
   }
+}
+
+/** One who tells of the configuration. Any process of the machine can listen on a free port of a local cluster. */
+export interface Teller {
+  readonly address: string;
+  /** Nobody named the address: something was found to listen there. */
+  readonly isGuessed: boolean;
+  /** The addresses that it gives for acceptors. */
+  readonly names: readonly string[];
+}
+
+/** The answers from addresses that were not guessed, and from those that a believed answer names. All, if all were guessed. */
+export function believed<T>(answers: readonly T[], tellerOf: (answer: T) => Teller): T[] {
+  const tellers = answers.map(tellerOf);
+  const known = new Set(tellers.filter(({ isGuessed }) => !isGuessed));
+  if (known.size === 0) return [...answers];
+  // The loop also visits what it adds.
+  for (const { names } of known) for (const each of tellers) if (names.includes(each.address)) known.add(each);
+  return answers.filter((_, at) => known.has(tellers[at] as Teller));
 }

@@ -34,7 +34,7 @@ export interface Member {
    */
   readonly absent?: 'missing' | 'not asked';
   /** An acceptor that is no member (R17): `lost` runs under a member's id on another disk, `unlisted` is new or was removed. */
-  readonly spare?: 'lost' | 'unlisted';
+  readonly standby?: 'lost' | 'unlisted';
   /** What answers there is no member of this role. */
   readonly isOther?: boolean;
   /** It answers, but not to this caller: the certificate or the secret is missing or wrong. */

@@ -6,9 +6,12 @@ import { errorReader, isOtherRole } from '../client/errors.ts';
 import { ClientError } from '../client/index.ts';
 import type { TlsFiles } from '../client/index.ts';
 import { securedBy } from '../client/tls.ts';
+import { clientHeader } from '../client/client.ts';
 import { connect as connectTo } from '../rpc/connection.ts';
 import type { Connection } from '../rpc/connection.ts';
 import type { Method } from '../rpc/methods.ts';
+import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import type { MoveLeaderResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
 
 /** How a cluster is reached. */
@@ -107,5 +110,16 @@ export function untilInterrupted<T>(answer: Promise<T>, signal: AbortSignal): Pr
     void answer.then(resolve, reject).finally(() => {
       listener[Symbol.dispose]();
     });
+  });
+}
+
+/** Resolves once proposer `to` leads the log; 0: any but the one that leads it now. Rejects with a ClientError. */
+export function askToLead(reach: Reach, log: string, to: number): Promise<MoveLeaderResponse> {
+  const request = { header: clientHeader(), log, to };
+  const { moveLeader: method } = ProposerServiceService;
+  return askAny(reach, 'proposer', method, request, { repeatable: to !== 0 }).catch((error: unknown) => {
+    // Only who leads can move a log, and whoever refused for that names it.
+    if (!(error instanceof ClientError) || error.leader === undefined || error.outcome !== 'none') throw error;
+    return ask(reach, 'proposer', error.leader, method, request, reach.timeoutMs);
   });
 }

@@ -5,7 +5,7 @@ import type { Io } from '../../services/cli/io.ts';
 import { spanOf } from '../../shared/client/store/keys.ts';
 import { parseStore, parseUser } from '../../shared/ops/store/place.ts';
 import { storeContextOf } from '../../services/cli/store/place.ts';
-import { leaseText, readLease } from '../../shared/ops/store/lease.ts';
+import { leaseText, readLease } from '../../shared/ops/values.ts';
 import { readBytes, readKey } from '../../services/cli/store/shown.ts';
 import { readCondition, readOperation } from '../../services/cli/store/transaction.ts';
 import { text, utf8 } from '../support/store.ts';

@@ -25,7 +25,7 @@ export async function demo(name: string, options: DemoOptions, given: Context, k
   const found = Object.hasOwn(DEMOS, name) ? DEMOS[name] : undefined;
   if (found === undefined)
     throw new UsageError(`there is no demonstration ${showName(name)}; there are ${Object.keys(DEMOS).join(', ')}`);
-  const context = await withPresentAcceptors(given, { spares: false });
+  const context = await withPresentAcceptors(given, { standbys: false });
   await checkCluster(name, found, context);
   const { io, json } = context;
   const { fast = false, svg } = options;

@@ -88,7 +88,7 @@ async function onTheWay(
 
 /** All addresses, also of acceptors that were added. */
 async function placesOf(context: Context): Promise<readonly Place[]> {
-  return (await withPresentAcceptors(context, { spares: true })).endpoints.places;
+  return (await withPresentAcceptors(context, { standbys: true })).endpoints.places;
 }
 
 /**

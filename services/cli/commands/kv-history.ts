@@ -11,13 +11,12 @@ import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';
-import { leaseText } from '../../../shared/ops/store/lease.ts';
 import { formOf, jsonBytes, jsonKey, jsonKeyValue, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
 import { showLine } from '../../../shared/ops/text.ts';
-import { textOf } from '../../../shared/ops/values.ts';
+import { leaseText, textOf } from '../../../shared/ops/values.ts';
 import { requireKey } from './kv.ts';
 
 /** A key after one change. */

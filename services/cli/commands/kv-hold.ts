@@ -16,7 +16,7 @@ import type { Acquired } from '../../../shared/client/store/lock-queue.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { leaseText, readLease } from '../../../shared/ops/store/lease.ts';
+import { leaseText, readLease } from '../../../shared/ops/values.ts';
 import { formOf, jsonBytes, jsonKey, readBytes, showBytes, showKey } from '../store/shown.ts';
 import type { FormOptions } from '../store/shown.ts';
 import { requireKey } from './kv.ts';

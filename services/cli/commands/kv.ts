@@ -22,7 +22,7 @@ import { withStore } from '../../../shared/client/store/client.ts';
 import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
-import { readLease } from '../../../shared/ops/store/lease.ts';
+import { readLease } from '../../../shared/ops/values.ts';
 import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { readCondition, readOperation } from '../store/transaction.ts';

@@ -18,7 +18,7 @@ import { ageText, bytesText, showLine } from '../../../shared/ops/text.ts';
 import { guessedAmong } from '../../../shared/ops/endpoints.ts';
 import { gather } from '../../../shared/ops/gather.ts';
 import type { Member, Said } from '../../../shared/ops/gather.ts';
-import { laterOf, numberOf, waitingSpares } from '../../../shared/ops/later.ts';
+import { laterOf, numberOf, waitingStandbys } from '../../../shared/ops/later.ts';
 import { logRows } from '../../../shared/ops/log-rows.ts';
 import { diagnose } from '../../../shared/ops/diagnosis/diagnose.ts';
 import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
@@ -26,7 +26,7 @@ import { lineOf, summaryOf } from '../../../shared/ops/diagnosis/render.ts';
 import { whyNotReady } from '../../../shared/ops/diagnosis/members.ts';
 import { answering, isReady, isSame, whoOf } from '../../../shared/ops/member.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
-import { prospectOfSpares, SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
+import { prospectOfStandbys, STANDBY_WITHOUT_QUORUM, standbyAdvice, standbyNote } from './standbys.ts';
 
 export interface StatusOptions extends CommonOptions {
   readonly log?: string;
@@ -43,7 +43,7 @@ interface MemberRow {
   readonly state: 'ready' | 'not ready' | 'down' | 'missing' | 'not asked' | 'spare' | 'no member';
   readonly uptimeMs: number | null;
   readonly version: string | null;
-  /** Its quorum system; null also for a spare, for a member of another cluster, and for a member that has not moved to the last configuration. */
+  /** Its quorum system; null also for a standby, for a member of another cluster, and for a member that has not moved to the last configuration. */
   readonly quorum: string | null;
   readonly logs: number | null;
   /** Logs that a proposer leads. */
@@ -62,11 +62,16 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const diagnosis = diagnose({ members, notFound: context.endpoints.notFound, logsMax });
   const { canDecide } = diagnosis;
   const { summary } = summaryOf(diagnosis);
-  const prospect = prospectOfSpares(diagnosis);
-  const spares = prospect === 'can join' && !context.json ? waitingSpares(members) : [];
+  const prospect = prospectOfStandbys(diagnosis);
+  const standbys = prospect === 'can join' && !context.json ? waitingStandbys(members) : [];
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
   const rows = members.map((member) =>
-    inConfiguration(memberRow(member, diagnosis, options.all ?? false), member, configuration, spares.includes(member)),
+    inConfiguration(
+      memberRow(member, diagnosis, options.all ?? false),
+      member,
+      configuration,
+      standbys.includes(member),
+    ),
   );
   const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
@@ -82,8 +87,8 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [...quorumLines(rows), ...configurationLines(configuration), ...faultLines(rows)])
       sheet.say(line);
-    if (prospect === 'no quorum' && waitingSpares(members).length > 0) sheet.say(SPARE_WITHOUT_QUORUM);
-    for (const { advice, command } of spares.map((spare) => spareAdvice(spare, options, context))) {
+    if (prospect === 'no quorum' && waitingStandbys(members).length > 0) sheet.say(STANDBY_WITHOUT_QUORUM);
+    for (const { advice, command } of standbys.map((standby) => standbyAdvice(standby, options, context))) {
       sheet.say('');
       sheet.say(advice);
       // On one line, to be copied.
@@ -128,8 +133,8 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   }
   if (unseen !== undefined && context.json) context.io.err(unseen);
   if (isCut) context.io.err(`… the first ${logsMax}; more with --limit N`);
-  for (const { place, id, said, spare } of members)
-    if (typeof said === 'string' && spare === undefined)
+  for (const { place, id, said, standby } of members)
+    if (typeof said === 'string' && standby === undefined)
       context.io.err(showLine(`without ${place.role} ${id}: ${said}`));
   // A script must not take an outage for an empty cluster.
   return rows.length === 0 && isUnhealthy ? EXIT.refused : OK;
@@ -206,28 +211,28 @@ function memberRow(member: Member, diagnosis: Diagnosis, all: boolean): MemberRo
   };
 }
 
-/** Spares are no trouble, unless they stand in for a lost disk; what they are to do is all that they have to say. */
+/** Standbys are no trouble, unless they stand in for a lost disk; what they are to do is all that they have to say. */
 function inConfiguration(
   row: MemberRow,
   member: Member,
   later: ConfigurationRow | null,
   isAdvised: boolean,
 ): MemberRow {
-  const { said, spare } = member;
+  const { said, standby } = member;
   const number = String(later?.number ?? 1);
   const needed =
     later === null || later.done === true
       ? undefined
       : 'if it was a member, its disk is needed until the change is done';
   if (typeof said === 'string')
-    return spare === undefined
+    return standby === undefined
       ? row
       : { ...row, state: 'no member', notes: [needed ?? `not in configuration ${number}`] };
-  if (spare !== undefined && said.role === 'acceptor') {
+  if (standby !== undefined && said.role === 'acceptor') {
     const why = isAdvised
-      ? spareNote(member)
+      ? standbyNote(member)
       : said.status.silentBecause || `it has not heard of configuration ${number} yet`;
-    const keep = spare === 'lost' || needed === undefined ? [] : [needed];
+    const keep = standby === 'lost' || needed === undefined ? [] : [needed];
     return {
       ...row,
       state: 'spare',

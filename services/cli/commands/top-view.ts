@@ -57,7 +57,7 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   const overMs = before === undefined ? null : now.at - before.at;
   const rows = (role: Said['role']): Row[] =>
     now.members
-      .filter(({ place, said, spare }) => place.role === role && (spare === undefined || typeof said !== 'string'))
+      .filter(({ place, said, standby }) => place.role === role && (standby === undefined || typeof said !== 'string'))
       .map((member) => {
         const earlier = before?.members.find((each) => each.place.address === member.place.address);
         return rowOf(member, earlier);
@@ -81,7 +81,7 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   };
 }
 
-function rowOf({ id, said, spare, absent }: Member, before: Member | undefined): Row {
+function rowOf({ id, said, standby, absent }: Member, before: Member | undefined): Row {
   if (typeof said === 'string')
     return { id, state: absent === 'not asked' ? absent : 'down', why: said, perSecond: {}, ms: {}, now: {} };
   const past = before === undefined || typeof before.said === 'string' ? undefined : before.said;
@@ -99,7 +99,7 @@ function rowOf({ id, said, spare, absent }: Member, before: Member | undefined):
   return {
     id,
     why: whyNotReady(said),
-    state: spare !== undefined ? 'spare' : isReady(said) ? 'ready' : 'not ready',
+    state: standby !== undefined ? 'spare' : isReady(said) ? 'ready' : 'not ready',
     perSecond: said.role === 'proposer' ? { ...rates, ...endsOf(rates) } : rates,
     ms: Object.fromEntries(
       times.map(({ name, boundsUs, counts }) => {

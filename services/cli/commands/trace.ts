@@ -50,7 +50,7 @@ export async function trace(options: TraceOptions, context: Context): Promise<nu
     throw new UsageError('--json prints events; give it without --chart and --svg');
   if (value !== undefined && proposal !== undefined) throw new UsageError('give --propose or --id, not both');
   const log = options.log ?? (value === undefined ? undefined : 'default');
-  const addresses = await addressesOf(await withOwnIds(await withPresentAcceptors(context, { spares: true }), ROLES));
+  const addresses = await addressesOf(await withOwnIds(await withPresentAcceptors(context, { standbys: true }), ROLES));
   if (options.svg !== undefined) requireSvgFile(options.svg);
 
   const stop = new AbortController();

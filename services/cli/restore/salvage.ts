@@ -17,8 +17,8 @@ import { readRights, ROOT } from '../../../shared/kv/rights.ts';
 import { idIn, KIND, readEvent, readKey, readMark, rowKeys } from '../../../shared/kv/rows.ts';
 import type { KeyState, Mark, Place } from '../../../shared/kv/rows.ts';
 import type { Recorded } from '../../../shared/kv/snapshot.ts';
-import { leaseText } from '../../../shared/ops/store/lease.ts';
 import { showName } from '../../../shared/ops/text.ts';
+import { leaseText } from '../../../shared/ops/values.ts';
 import { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import { showKey } from '../store/shown.ts';
 

@@ -2,9 +2,8 @@
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { signalsHeard } from '../io.ts';
 import type { Io } from '../io.ts';
-import { bytesOfFile, jsonValue, parseValue, showValue, textOf } from '../../../shared/ops/values.ts';
+import { bytesOfFile, jsonValue, leaseText, parseValue, showValue, textOf } from '../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { leaseText } from '../../../shared/ops/store/lease.ts';
 import { showLine, showName } from '../../../shared/ops/text.ts';
 
 export interface FormOptions {

@@ -10,7 +10,7 @@ import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc
 import { parseNumber } from '../context.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
-import { readLease } from '../../../shared/ops/store/lease.ts';
+import { readLease } from '../../../shared/ops/values.ts';
 import { readBytes, readKey } from './shown.ts';
 import type { Form } from './shown.ts';
 

@@ -64,14 +64,14 @@ export interface MemberRow {
   readonly address: string;
   /** Its name in DNS, with the port. Unlike `address`, it outlasts a restart of its pod. */
   readonly lasting?: string | undefined;
-  /** As in the overview, except for spares. */
+  /** As in the overview, except for standbys. */
   readonly state: Told;
   /** In English, as the member says them. */
   readonly notes: readonly string[];
   /** Those that were injected; in English. */
   readonly faults: readonly string[];
   /** `lost`: it runs under a member's id on another disk. `unlisted`: it is new, or was removed. */
-  readonly spare?: 'lost' | 'unlisted' | undefined;
+  readonly standby?: 'lost' | 'unlisted' | undefined;
   readonly version?: string | undefined;
   readonly uptimeMs?: number | undefined;
   readonly disk?: string | undefined;
@@ -201,7 +201,7 @@ export interface MovePreview extends Preview {
 
 export interface MembersApi {
   readonly 'members.all': Feed<Nothing, Members>;
-  /** Null: there is no such member. `at`: the address of a spare, which may run under the id of a member. */
+  /** Null: there is no such member. `at`: the address of a standby, which may run under the id of a member. */
   readonly 'members.one': Feed<{ readonly name: string; readonly at?: string | undefined }, MemberDetail | null>;
   readonly 'members.whatIf': Query<{ readonly lost: readonly number[] }, Quorums>;
   /** Changes nothing. It is an act all the same: it uses the operator's credentials, and an acceptor calls the new one's address with its own. */

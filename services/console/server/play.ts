@@ -118,7 +118,7 @@ function inTurns(stopping: AbortSignal) {
 
 /** A member that is slow must not fail a tour. */
 async function stageOf(setting: Setting) {
-  return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: setting.patienceMs }, { spares: false });
+  return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: setting.patienceMs }, { standbys: false });
 }
 
 async function offersOf(setting: Setting): Promise<TourOffer[]> {

@@ -21,10 +21,10 @@ import { readConfiguration, readHistory, writeConfiguration } from '../../wire/c
 import { readStanding } from '../../wire/codec/succession.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
-import { believed } from '../believed.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 import { shellText } from '../text.ts';
+import { believed } from '../later.ts';
 
 export type { Wish } from '../../reconfiguration/plan.ts';
 

@@ -25,8 +25,8 @@ export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
 /** The acceptors that answer and cannot vote. Of those that do not answer here, the plan knows more. */
 export function cutOffAmong(members: readonly Member[]): number[] {
   const { voting } = new Voters(members);
-  return members.flatMap(({ id, said, spare }) =>
-    typeof said !== 'string' && said.role === 'acceptor' && spare === undefined && !voting.includes(id) ? id : [],
+  return members.flatMap(({ id, said, standby }) =>
+    typeof said !== 'string' && said.role === 'acceptor' && standby === undefined && !voting.includes(id) ? id : [],
   );
 }
 

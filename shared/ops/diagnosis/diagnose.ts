@@ -46,7 +46,7 @@ const ORDER = Object.keys(POLICIES);
 
 export function diagnose({ members: all, notFound = new Map(), logsMax = Infinity, past }: Snapshot): Diagnosis {
   const voters = new Voters(all);
-  const listed = all.filter(({ spare }) => spare !== 'unlisted');
+  const listed = all.filter(({ standby }) => standby !== 'unlisted');
   const [canDecide, reason] = judge(all, voters, notFound);
   const members = oneForEachId(listed);
   const hearings = hearingsOf(members);
@@ -72,7 +72,7 @@ export function diagnose({ members: all, notFound = new Map(), logsMax = Infinit
 
 /** A member that answers goes first. A standby under its id stands for it only if its own address is not known. */
 function oneForEachId(members: readonly Member[]): Member[] {
-  const rank = ({ said, spare }: Member): number => (spare !== undefined ? 0 : typeof said === 'string' ? 1 : 2);
+  const rank = ({ said, standby }: Member): number => (standby !== undefined ? 0 : typeof said === 'string' ? 1 : 2);
   const byId = new Map<string, Member>();
   for (const member of members) {
     const key = `${member.place.role} ${member.id}`;
@@ -99,8 +99,8 @@ function unheardAcceptors(members: readonly Member[], { ids, up }: Voters): Find
 function duplicates(members: readonly Member[]): Finding[] {
   const byId = new Map<string, { readonly who: Who; readonly addresses: Map<string, string> }>();
   for (const member of members) {
-    const { place, id, said, spare } = member;
-    const process = typeof said === 'string' || spare !== undefined ? undefined : processOf(said);
+    const { place, id, said, standby } = member;
+    const process = typeof said === 'string' || standby !== undefined ? undefined : processOf(said);
     if (process === undefined) continue;
     const known = byId.get(`${place.role} ${id}`) ?? { who: whoOf(member), addresses: new Map<string, string>() };
     known.addresses.set(process, place.address);
@@ -135,9 +135,9 @@ function* clusterProblems(members: readonly Member[], voters: Voters): Generator
 
 /** Whether no quorum of acceptors hears as many listed learners as `trim.holders`. Nothing else notices one that DNS has dropped. */
 function lacksHolders(members: readonly Member[], voters: Voters): boolean {
-  const lacking = answering('acceptor', members).flatMap(({ id, said, spare }) => {
+  const lacking = answering('acceptor', members).flatMap(({ id, said, standby }) => {
     const holders = heardBy(said, 'learner').filter((each) => linkOf(said, 'learner', each)?.doubt === undefined);
-    return spare === undefined && said.status.speaks && new Set(holders).size < (said.status.journal?.holders ?? 0)
+    return standby === undefined && said.status.speaks && new Set(holders).size < (said.status.journal?.holders ?? 0)
       ? id
       : [];
   });

@@ -16,14 +16,14 @@ const SLOW_SYNC_MS = 100;
 export const NEARLY_FULL = 0.8;
 
 export function* problemsOf(member: Member, voters: Voters): Generator<Problem> {
-  const { said, spare, deniesCaller } = member;
+  const { said, standby, deniesCaller } = member;
   if (typeof said === 'string') {
     if (isUnreachable(member)) yield { code: deniesCaller === true ? 'access-denied' : 'unreachable', why: said };
     return;
   }
   if (said.role === 'acceptor') {
     const why = whyNotReady(said);
-    if (spare === 'lost') return yield { code: 'disk-lost', why };
+    if (standby === 'lost') return yield { code: 'disk-lost', why };
     if (isRefusal(said.status.refusal, 'empty-disk', 'all-disks-empty')) return yield { code: 'disk-empty', why };
     yield* ofAcceptor(said);
   } else {

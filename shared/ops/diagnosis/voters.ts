@@ -38,7 +38,7 @@ export class Voters {
   readonly #members: readonly Member[];
 
   constructor(all: readonly Member[]) {
-    const members = all.filter(({ spare }) => spare !== 'unlisted');
+    const members = all.filter(({ standby }) => standby !== 'unlisted');
     const answers = members.flatMap(({ said }) => (typeof said === 'string' ? [] : said));
     const asked = ofRole('acceptor', members);
     // R17: members that have not heard of a change yet follow it by themselves.
@@ -153,8 +153,8 @@ function proposerOf(
   return { id, said, reached, voting: able.filter((each) => reached.includes(each)), lacksLearner };
 }
 
-function takesPart({ said, absent, spare }: Member): boolean {
-  if (spare !== undefined) return false;
+function takesPart({ said, absent, standby }: Member): boolean {
+  if (standby !== undefined) return false;
   return typeof said === 'string' ? absent === 'not asked' : said.role === 'acceptor' && said.status.speaks;
 }
 

@@ -1,6 +1,6 @@
 /** Goal: the commands that synodctl advises for a spare give it an address that lasts. Method: the answers of DNS are given. */
 import { expect, test } from '@jest/globals';
-import { spareAdvice } from '../../../services/cli/commands/spares.ts';
+import { standbyAdvice } from '../../../services/cli/commands/standbys.ts';
 import type { Context } from '../../../services/cli/context.ts';
 import { findEndpoints } from '../../../shared/ops/endpoints.ts';
 
@@ -11,8 +11,8 @@ test.each([
   const env = { SYNOD_ENDPOINTS: 'acceptor=dns:synod-acceptors:7101' };
   const lookup = { find: () => Promise.resolve([{ target, addresses: ['[fd00::4]:7101'] }]) };
   const endpoints = await findEndpoints({}, { env, lookup, listens: () => Promise.resolve(true) });
-  const spare = { id: 4, place: endpoints.places[0]!, said: '', spare: 'unlisted' as const };
-  const { advice, command } = spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
+  const spare = { id: 4, place: endpoints.places[0]!, said: '', standby: 'unlisted' as const };
+  const { advice, command } = standbyAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
   expect(command).toBe(`synodctl acceptor add 4 --address ${address}`);
   // It may have been removed on purpose.
   expect(advice).toBe('If acceptor 4 is meant to be a member:');
@@ -21,6 +21,6 @@ test.each([
 test('a spare under the id of a member may run elsewhere, and the advice says what to add then', async () => {
   const env = { SYNOD_ENDPOINTS: 'acceptor=new-host:7101' };
   const endpoints = await findEndpoints({}, { env, listens: () => Promise.resolve(true) });
-  const spare = { id: 3, place: endpoints.places[0]!, said: '', spare: 'lost' as const };
-  expect(spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context).advice).toContain('add --address');
+  const spare = { id: 3, place: endpoints.places[0]!, said: '', standby: 'lost' as const };
+  expect(standbyAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context).advice).toContain('add --address');
 });

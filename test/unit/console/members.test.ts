@@ -219,8 +219,8 @@ test('a learner does not lag in a log that has ended, and that a proposer still 
 
 test('a spare under the id of a member has a page of its own', () => {
   const own = acceptor(1, true);
-  const look = lookAt({ ...own, place: { ...own.place, address: 'new:1' }, spare: 'lost' }, own);
-  expect([memberIn(look, 'acceptor-1')?.spare, memberIn(look, 'acceptor-1', 'new:1')?.spare]).toEqual([
+  const look = lookAt({ ...own, place: { ...own.place, address: 'new:1' }, standby: 'lost' }, own);
+  expect([memberIn(look, 'acceptor-1')?.standby, memberIn(look, 'acceptor-1', 'new:1')?.standby]).toEqual([
     undefined,
     'lost',
   ]);

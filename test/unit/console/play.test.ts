@@ -141,13 +141,13 @@ describe('healing', () => {
     jest.restoreAllMocks();
   });
 
-  test('has an unknown outcome at a silent member, whose fault stays listed and is undone later', async () => {
+  test('has an unknown outcome at an unreachable member, whose fault stays listed and is undone later', async () => {
     const { first, heal, hurts } = played();
     await hurts.make(ISOLATE);
     first.error = SILENT;
     await expect(hurts.heal()).rejects.toMatchObject({ outcome: 'unknown' });
     await expect(hurts.heal([idOf(ISOLATE)])).rejects.toThrow('acceptor 1');
-    expect(await hurts.look()).toMatchObject({ faults: [{ id: idOf(ISOLATE) }], silent: [acceptor(1)] });
+    expect(await hurts.look()).toMatchObject({ faults: [{ id: idOf(ISOLATE) }], unreachable: [acceptor(1)] });
     first.error = undefined;
     heal.mockClear();
     await hurts.undo();
@@ -158,14 +158,14 @@ describe('healing', () => {
     const { first, hurts } = played();
     await hurts.make(ISOLATE);
     first.error = REFUSED;
-    expect(await hurts.look()).toMatchObject({ faults: [], silent: [] });
+    expect(await hurts.look()).toMatchObject({ faults: [], unreachable: [] });
     expect(await hurts.heal()).toBe(false);
   });
 
   test('is not switched off by an acceptor that has no faults at all', async () => {
     const { hurts } = played();
     const list = jest.spyOn(faults, 'list').mockRejectedValue(new ClientError('UNIMPLEMENTED', 'no method', 'none'));
-    expect(await hurts.look()).toMatchObject({ unwilling: [], silent: [] });
+    expect(await hurts.look()).toMatchObject({ unwilling: [], unreachable: [] });
     await expect(hurts.make(ISOLATE)).rejects.toThrow('acceptor 1 does not support faults');
     list.mockRejectedValue(new ClientError('FAILED_PRECONDITION', 'switched off', 'none'));
     expect((await hurts.look()).unwilling).toHaveLength(2);
@@ -179,7 +179,7 @@ describe('healing', () => {
 
   test('of everything reaches an acceptor that was removed', async () => {
     const { first, heal, hurts } = played();
-    first.marks = { spare: 'unlisted' };
+    first.marks = { standby: 'unlisted' };
     await expect(hurts.make(ISOLATE)).rejects.toThrow('not a member');
     await hurts.heal();
     expect(heal.mock.calls.map(([address]) => address)).toEqual(['one:1', 'two:1']);

@@ -3,7 +3,7 @@
  * member has a row. Method: what members say is given, as pure data.
  */
 import { describe, expect, test } from '@jest/globals';
-import { prospectOfSpares } from '../../../services/cli/commands/spares.ts';
+import { prospectOfStandbys } from '../../../services/cli/commands/standbys.ts';
 import { namedInStatus } from '../../../services/learner/grpc/status.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
 import { gather } from '../../../shared/ops/gather.ts';
@@ -392,7 +392,7 @@ describe('the first line of status', () => {
           const said = member.said as Said;
           return {
             ...member,
-            spare: 'lost',
+            standby: 'lost',
             said: { ...said, status: { ...said.status, refusal: 'lost-disk' } } as Said,
           };
         }),
@@ -447,7 +447,7 @@ describe('the first line of status', () => {
       '--endpoints',
     );
     const all = await gather({ endpoints, timeoutMs: 1 }, { all: false, logsMax: 0 }, ask);
-    expect(all.filter(({ id }) => id === 3)).toMatchObject([{ place: { address: 'its-name:7000' }, spare: 'lost' }]);
+    expect(all.filter(({ id }) => id === 3)).toMatchObject([{ place: { address: 'its-name:7000' }, standby: 'lost' }]);
   });
 
   test('an acceptor that is added between two rounds of questions has one row', async () => {
@@ -468,7 +468,7 @@ describe('the first line of status', () => {
       { all: false, logsMax: 0 },
       ask,
     );
-    expect(all.filter(({ id }) => id === 4).map(({ spare, absent }) => spare ?? absent)).toEqual([undefined]);
+    expect(all.filter(({ id }) => id === 4).map(({ standby, absent }) => standby ?? absent)).toEqual([undefined]);
   });
 
   test('says that it is not known where nobody tells of quorums', () => {
@@ -508,8 +508,8 @@ describe('members that others are configured with', () => {
       ...(lasting && { lasting }),
     } as const;
     const all = withConfigured([{ place, id: 2, said: 'down' }, ...members], { roles: ['acceptor'], source: '' });
-    const rows = all.flatMap(({ place: { role }, id, said, spare }) =>
-      role === 'acceptor' ? `${id} ${spare ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
+    const rows = all.flatMap(({ place: { role }, id, said, standby }) =>
+      role === 'acceptor' ? `${id} ${standby ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
     );
     expect(rows.sort()).toEqual(expected);
   });
@@ -601,13 +601,16 @@ describe('a member that does not answer', () => {
   test.each<[World, string[]]>([
     [{ down: ['a3'] }, ['ok', 'unreachable a3']],
     [{ unnamed: ['a3'] }, ['ok']],
-  ])('has not lost its disk just because a spare with its id runs at another address: %j', (world, codes) => {
+  ])('has not lost its disk just because a standby with its id runs at another address: %j', (world, codes) => {
     const members = cluster(world).filter(({ absent }) => absent === undefined);
     const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
     const sound = members[0]!.said as Said;
     const status = { ...sound.status, speaks: false, refusal: 'lost-disk' };
-    const all = withConfigured([...members, { place, id: 3, said: { ...sound, status } as Said, spare: 'lost' }], ALL);
-    expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.spare).toBeUndefined();
+    const all = withConfigured(
+      [...members, { place, id: 3, said: { ...sound, status } as Said, standby: 'lost' }],
+      ALL,
+    );
+    expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.standby).toBeUndefined();
     expect(codesOf(all)).toEqual(codes);
   });
 
@@ -659,8 +662,8 @@ test.each<[string, World, string, string | undefined]>([
     'no quorum',
   ],
   ['journals are full', { waiting: ['a1', 'a2'] }, 'NO ROOM', undefined],
-])('what status says of spares if %s', (_, world, code, prospect) => {
+])('what status says of standbys if %s', (_, world, code, prospect) => {
   const members = cluster(world);
   const diagnosis = diagnose({ members });
-  expect([summaryOf(diagnosis).code, prospectOfSpares(diagnosis)]).toEqual([code, prospect]);
+  expect([summaryOf(diagnosis).code, prospectOfStandbys(diagnosis)]).toEqual([code, prospect]);
 });

@@ -58,7 +58,7 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
   const wish = (verb === 'quorum' ? quorum : id) === undefined ? undefined : given;
   const preview = usePreview(wish, (wished) => request('members.preview', wished));
   const { value } = preview;
-  const spares = cluster.members.filter((row) => row.spare !== undefined && String(row.id) === id);
+  const standbys = cluster.members.filter((row) => row.standby !== undefined && String(row.id) === id);
   // A link must not put words into the console's mouth.
   const [title, hint] = wordsOf(verb, /^\d{1,9}$/.exec(id ?? '')?.[0] ?? '');
   const stays = t('as it is', '保持不变');
@@ -97,8 +97,8 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
             onChoose={(system) => set({ quorum: system }, { replace: true })}
           />
         )}
-        {hasAddress && spares.length > 0 && (
-          <Choices of={spares.map((row) => row.lasting ?? row.address)} chosen={address} onChoose={setTyped}>
+        {hasAddress && standbys.length > 0 && (
+          <Choices of={standbys.map((row) => row.lasting ?? row.address)} chosen={address} onChoose={setTyped}>
             <span class="hint">{t('The console found it at', '控制台找到它的地址')}</span>
           </Choices>
         )}

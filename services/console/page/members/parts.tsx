@@ -33,7 +33,7 @@ export function notesOf({ notes, faults }: Pick<MemberRow, 'notes' | 'faults'>):
   ];
 }
 
-/** `at`: the address of a spare. */
+/** `at`: the address of a standby. */
 export function MemberLink({
   role,
   id,

@@ -125,7 +125,7 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
           <Fragment key={`${row.name} ${row.address}`}>
             <tr>
               <th scope="row">
-                <MemberLink role={row.role} id={row.id} at={row.spare === undefined ? undefined : row.address} />
+                <MemberLink role={row.role} id={row.id} at={row.standby === undefined ? undefined : row.address} />
               </th>
               {columns.map(([head, cell]) => (
                 <td key={head}>{cell(row)}</td>
@@ -145,16 +145,16 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
   );
 }
 
-function AcceptorActs({ row: { id, spare } }: { readonly row: MemberRow }): VNode {
+function AcceptorActs({ row: { id, standby } }: { readonly row: MemberRow }): VNode {
   const { set } = useAddress();
-  const verbs: Verb[] = spare === 'unlisted' ? ['add'] : ['replace', 'remove'];
+  const verbs: Verb[] = standby === 'unlisted' ? ['add'] : ['replace', 'remove'];
   return (
     <>
       {verbs.map((act) => (
         <ActButton
           key={act}
           right="operate"
-          class={act === 'replace' && spare === 'lost' ? 'members-small primary' : 'members-small'}
+          class={act === 'replace' && standby === 'lost' ? 'members-small primary' : 'members-small'}
           label={verbName(act) + t(` acceptor ${id}`, `接受者 ${id}`)}
           onClick={() => set({ act, id: String(id) })}
         >

@@ -88,13 +88,13 @@ function pastOf(history: View['history']): PastConfiguration[] {
     .reverse();
 }
 
-/** `at`: the address of a spare. Without it, a member goes before a spare that runs under its id. */
+/** `at`: the address of a standby. Without it, a member goes before a standby that runs under its id. */
 export function memberIn(look: Look, name: string, at?: string): MemberDetail | null {
   const named = look.members.filter(({ place: { role }, id }) => keyOf({ role, id }) === name);
   const member =
-    named.find(({ place }) => place.address === at) ?? named.find(({ spare }) => spare === undefined) ?? named[0];
+    named.find(({ place }) => place.address === at) ?? named.find(({ standby }) => standby === undefined) ?? named[0];
   if (member === undefined) return null;
-  const problems = member.spare === 'unlisted' ? [] : problemsOf(look);
+  const problems = member.standby === 'unlisted' ? [] : problemsOf(look);
   return {
     ...detailOf(rowOf(member, look, look.certificates?.get(member.place.address)), member),
     problems: problems.filter((each) => each.member !== undefined && keyOf(each.member) === name),

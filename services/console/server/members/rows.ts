@@ -29,9 +29,9 @@ export interface Heard {
 }
 
 export function rowOf(member: Member, heard: Heard, certificate?: Certificate): MemberRow {
-  const { place, id, said, spare } = member;
+  const { place, id, said, standby } = member;
   const { role, address, lasting } = place;
-  const own = { name: `${role}-${id}`, role, id, address, lasting, spare, state: stateOf(member, heard) };
+  const own = { name: `${role}-${id}`, role, id, address, lasting, standby, state: stateOf(member, heard) };
   if (typeof said === 'string') return { ...own, notes: [shortened(said)], faults: [] };
   const { process, logs } = said.status;
   const facts = factsOf(said, heard.members);
@@ -85,13 +85,13 @@ export function ledUnseen(members: readonly Member[]): number {
     .reduce((sum, unseen) => sum + Math.max(0, unseen), 0);
 }
 
-/** The overview has one state for each id, and none for spares. */
-function stateOf({ place: { role }, id, said, spare }: Member, { members, overview }: Heard): Told {
+/** The overview has one state for each id, and none for standbys. */
+function stateOf({ place: { role }, id, said, standby }: Member, { members, overview }: Heard): Told {
   const isDown = typeof said === 'string';
-  if (spare !== undefined && isDown) return verdict('unknown', 'not a member', '不是成员');
-  if (spare === 'lost') return verdict('bad', 'lost its disk', '磁盘已丢失');
-  if (spare === 'unlisted') return verdict('unknown', 'spare', '备用');
-  if (isDown && members.some((other) => other.place.role === role && other.id === id && other.spare === 'lost'))
+  if (standby !== undefined && isDown) return verdict('unknown', 'not a member', '不是成员');
+  if (standby === 'lost') return verdict('bad', 'lost its disk', '磁盘已丢失');
+  if (standby === 'unlisted') return verdict('unknown', 'spare', '备用');
+  if (isDown && members.some((other) => other.place.role === role && other.id === id && other.standby === 'lost'))
     return verdict('bad', 'does not answer', '没有应答');
   const state = overview.members.find((each) => each.role === role && each.id === id);
   return state === undefined ? verdict('unknown', 'not known', '未知') : { health: state.health, text: state.word };

@@ -29,13 +29,13 @@ export interface Look {
   /** The members that run without the setting `faults`. */
   readonly unwilling: readonly string[];
   /** The members that may run, and did not list their faults. Of these, `faults` has only what this console injected. */
-  readonly silent: readonly Who[];
+  readonly unreachable: readonly Who[];
 }
 
-/** `isSpare`: it answers, and is not a member. One that was removed keeps its faults. */
-type Runner = Place & { readonly isSpare: boolean };
+/** `isStandby`: it answers, and is not a member. One that was removed keeps its faults. */
+type Runner = Place & { readonly isStandby: boolean };
 
-type Listed = readonly Fault[] | 'unwilling' | 'silent';
+type Listed = readonly Fault[] | 'unwilling' | 'unreachable';
 
 export class Hurts {
   readonly #setting: Setting;
@@ -59,26 +59,26 @@ export class Hurts {
     });
     const lines = new Map(signalled.map((line) => [line.id, line]));
     const unwilling: string[] = [];
-    const silent: Place[] = [];
+    const unreachable: Place[] = [];
     for (const place of members) {
-      const listed = lists.get(place.address) ?? (has(signalled, 'pause', place) ? 'silent' : []);
-      if (place.isSpare && typeof listed === 'string') continue;
+      const listed = lists.get(place.address) ?? (has(signalled, 'pause', place) ? 'unreachable' : []);
+      if (place.isStandby && typeof listed === 'string') continue;
       if (listed === 'unwilling') unwilling.push(keyOf(place));
-      else if (listed === 'silent') silent.push(place);
+      else if (listed === 'unreachable') unreachable.push(place);
       else for (const fault of listed) if (!lines.has(fault.id)) lines.set(fault.id, lineOf(fault, place));
     }
     for (const [id, { hurt, place, endsAtMs }] of this.#made)
       if (endsAtMs < Date.now()) this.#made.delete(id);
-      else if (silent.some(({ address }) => address === place.address))
+      else if (unreachable.some(({ address }) => address === place.address))
         lines.set(id, lineOfHurt(hurt, secondsUntil(endsAtMs)));
-    return { faults: [...lines.values()], unwilling: unwilling.sort(), silent };
+    return { faults: [...lines.values()], unwilling: unwilling.sort(), unreachable };
   }
 
   async make(hurt: Hurt): Promise<void> {
     const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
     const members = await this.#members(reach, signalled);
     const placeOf = (who: Who): Place => {
-      const place = members.find((each) => !each.isSpare && keyOf(each) === keyOf(who));
+      const place = members.find((each) => !each.isStandby && keyOf(each) === keyOf(who));
       if (place !== undefined) return place;
       throw new SynodError('FAILED_PRECONDITION', `${nameOf(who).en} is not a member`);
     };
@@ -198,7 +198,7 @@ export class Hurts {
     });
   }
 
-  /** All members under their own ids, also those that do not answer, and the spares that do. `meanwhile` runs for each one that is asked. */
+  /** All members under their own ids, also those that do not answer, and the standbys that do. `meanwhile` runs for each one that is asked. */
   async #members(
     reach: Reach,
     signalled: readonly FaultLine[],
@@ -209,8 +209,8 @@ export class Hurts {
       const [member] = await Promise.all([this.#asked(place, within, signalled), beside]);
       return member;
     });
-    return all.flatMap(({ place, id, said, spare }) =>
-      spare === undefined || typeof said !== 'string' ? [{ ...place, id, isSpare: spare !== undefined }] : [],
+    return all.flatMap(({ place, id, said, standby }) =>
+      standby === undefined || typeof said !== 'string' ? [{ ...place, id, isStandby: standby !== undefined }] : [],
     );
   }
 
@@ -240,7 +240,7 @@ async function listOf({ address }: Place, timeoutMs: number, { tls }: Reach): Pr
   } catch (error) {
     if (isUnwilling(error)) return 'unwilling';
     if (lacksFaults(error) || isDown(error)) return [];
-    if (error instanceof ClientError && isTransient(error)) return 'silent';
+    if (error instanceof ClientError && isTransient(error)) return 'unreachable';
     throw error;
   }
 }

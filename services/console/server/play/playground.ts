@@ -45,14 +45,14 @@ export class Ground {
   /** `isTouring`: a tour has the cluster to itself. */
   async show(isTouring: boolean): Promise<Playground> {
     const look = this.#look;
-    const { faults, unwilling, silent } = await look();
+    const { faults, unwilling, unreachable } = await look();
     const overview = await this.#setting.overview();
     const seats = seatsOf(overview, faults);
     if (look === this.#look) {
       this.#seats = seats;
       if (this.#seen === 'stale') this.#seen = 'fresh';
     }
-    const names = nameOf(...silent);
+    const names = nameOf(...unreachable);
     return {
       overview: forPage(overview),
       refusal: refusalOf(unwilling, isTouring),
@@ -60,7 +60,7 @@ export class Ground {
       faults: faults.slice(0, FAULTS_MAX),
       faultsOmitted: Math.max(0, faults.length - FAULTS_MAX),
       faultsUnknown:
-        silent.length === 0
+        unreachable.length === 0
           ? null
           : text(
               `No answer from ${names.en}: faults there are not known.`,
@@ -78,16 +78,16 @@ export class Ground {
 
   /** Throws unless all members say that they have no fault. */
   async requireNoFault(): Promise<void> {
-    const { faults, silent } = await this.#hurts.look(this.#setting.patienceMs);
+    const { faults, unreachable } = await this.#hurts.look(this.#setting.patienceMs);
     const [fault] = faults;
     if (fault !== undefined)
       throw new SynodError('FAILED_PRECONDITION', `a fault is in force (${fault.text.en}): heal all faults first`);
-    if (silent.length > 0)
-      throw new SynodError('UNAVAILABLE', `no answer from ${nameOf(...silent).en}, so faults there are not known`);
+    if (unreachable.length > 0)
+      throw new SynodError('UNAVAILABLE', `no answer from ${nameOf(...unreachable).en}, so faults there are not known`);
   }
 
   async start(): Promise<void> {
-    const reach = await withPresentAcceptors(await this.#setting.reach(), { spares: false });
+    const reach = await withPresentAcceptors(await this.#setting.reach(), { standbys: false });
     this.#step = 'spare';
     if (this.#probing !== undefined) return;
     const probing = new AbortController();

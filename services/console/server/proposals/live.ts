@@ -162,7 +162,7 @@ class Following {
     // Undefined until the acceptors have been changed.
     const current = shared(2 * DEFAULT_TIMING.callMs, async () => {
       const reach = await this.#setting.reach();
-      const changed = await withPresentAcceptors(reach, { spares: false });
+      const changed = await withPresentAcceptors(reach, { standbys: false });
       return changed === reach ? undefined : changed;
     });
     while (!signal.aborted) {

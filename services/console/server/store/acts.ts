@@ -2,7 +2,7 @@
 import { SynodError } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { compareOf, foundBy, operationOf, readOf } from '../../../../shared/client/store/requests.ts';
-import { readLease } from '../../../../shared/ops/store/lease.ts';
+import { readLease } from '../../../../shared/ops/values.ts';
 import { KVService, LeaseService, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Draft, Guarded, Written } from '../../api/store.ts';

@@ -4,13 +4,12 @@ import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { isTooLarge } from '../../../../shared/client/store/keys.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/lock-queue.ts';
 import { read } from '../../../../shared/client/store/store.ts';
-import { leaseText, readLease } from '../../../../shared/ops/store/lease.ts';
+import { leaseText, readLease } from '../../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseTimeToLiveResponse, RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { InStore, Leases, Line, Lines } from '../../api/store.ts';
 import { keyBytes, keyText, previewOf } from './bytes.ts';
-import type { LeaseIds } from './lease-ids.ts';
 import { live } from './live.ts';
 
 const LEASE_ROWS = 25;
@@ -183,4 +182,24 @@ function lineWith(name: string, kvs: readonly KeyValue[], length: number): Line 
   // The two differ only in that candidates say who they are.
   const kind = kvs.some(({ value }) => value.length > 0) ? 'election' : 'lock';
   return { name, kind, places, length, waiting: Math.max(0, length - 1) };
+}
+
+/** A list is kept for 1 ms per this many leases: a few are always fresh, and 5,000 are a second old. */
+const LEASES_PER_MS = 5;
+const KEPT_MS_MAX = 60_000;
+
+/** The API of etcd lists all leases of a store only in one piece. So all pages share a list, and a long one is asked for seldom. */
+export class LeaseIds {
+  readonly #lists = new Map<string, Promise<BigUint64Array>>();
+
+  /** Sorted, and without a sign. `ask` belongs to one page, and fails when that goes: the others then ask for themselves. */
+  of(store: string, ask: () => Promise<readonly { readonly ID: bigint }[]>): Promise<BigUint64Array> {
+    const kept = this.#lists.get(store);
+    if (kept !== undefined) return kept.catch(() => this.of(store, ask));
+    const list = ask().then((leases) => BigUint64Array.from(leases, ({ ID }) => ID).sort());
+    const forget = (): boolean => this.#lists.delete(store);
+    list.then(({ length }) => setTimeout(forget, Math.min(length / LEASES_PER_MS, KEPT_MS_MAX)).unref(), forget);
+    this.#lists.set(store, list);
+    return list;
+  }
 }

@@ -1,8 +1,8 @@
 /** A value in the forms that suit it. */
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { leaseText } from '../../../../shared/ops/store/lease.ts';
 import { showLine } from '../../../../shared/ops/text.ts';
+import { leaseText } from '../../../../shared/ops/values.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { DRAFT_MAX } from '../../api/store.ts';
 import type { Draft, Field, Form, Version } from '../../api/store.ts';

@@ -1,4 +1,4 @@
-/** What `synodctl status` tells a person to do about a spare (R17). */
+/** What `synodctl status` tells a person to do about a standby (R17). */
 import type { Context } from '../context.ts';
 import type { EndpointOptions } from '../../../shared/ops/endpoints.ts';
 import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
@@ -8,24 +8,24 @@ import type { Diagnosis } from '../../../shared/ops/diagnosis/diagnose.ts';
 import { STATUS_WORDS } from '../../../shared/ops/diagnosis/findings.ts';
 
 /** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
-export function spareNote({ spare }: Member): string {
-  return spare === 'lost' ? 'it runs on another disk than it had; see below' : 'it is no member; see below';
+export function standbyNote({ standby }: Member): string {
+  return standby === 'lost' ? 'it runs on another disk than it had; see below' : 'it is no member; see below';
 }
 
-/** A spare's own words advise a change of the acceptors, but it does not know whether one is possible. */
-export const SPARE_WITHOUT_QUORUM =
+/** A standby's own words advise a change of the acceptors, but it does not know whether one is possible. */
+export const STANDBY_WITHOUT_QUORUM =
   'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "Losing a majority" in docs/operations.md.';
 
-/** Whether spares can be made members. Undefined: something else is wrong, and all that a spare says may matter. */
-export function prospectOfSpares({ canDecide, verdict, voters }: Diagnosis): 'can join' | 'no quorum' | undefined {
+/** Whether standbys can be made members. Undefined: something else is wrong, and all that a standby says may matter. */
+export function prospectOfStandbys({ canDecide, verdict, voters }: Diagnosis): 'can join' | 'no quorum' | undefined {
   const word = STATUS_WORDS[verdict.reason.code];
   if (canDecide !== true && word !== 'NO QUORUM' && word !== 'NO PROPOSER') return undefined;
   return voters.canReconfigure ? 'can join' : 'no quorum';
 }
 
 /** What to do, and the command, with the flags that lead to this cluster. */
-export function spareAdvice(
-  { id, place, spare }: Member,
+export function standbyAdvice(
+  { id, place, standby }: Member,
   options: EndpointOptions,
   context: Context,
 ): { advice: string; command: string } {
@@ -33,13 +33,13 @@ export function spareAdvice(
   const isLocal = portBase !== undefined;
   const command = [
     isLocal && 'npx',
-    `synodctl acceptor ${spare === 'lost' ? 'replace' : 'add'} ${id}`,
-    spare !== 'lost' && !isLocal && `--address ${shellText(place.lasting ?? place.address)}`,
+    `synodctl acceptor ${standby === 'lost' ? 'replace' : 'add'} ${id}`,
+    standby !== 'lost' && !isLocal && `--address ${shellText(place.lasting ?? place.address)}`,
     options.endpoints !== undefined && `--endpoints ${shellText(options.endpoints)}`,
     isLocal && (portBase !== DEFAULT_PORT_BASE || options.portBase !== undefined) && `--port-base ${portBase}`,
   ].filter((part) => part !== false);
   const what =
-    spare === 'lost'
+    standby === 'lost'
       ? `Start acceptor ${id} with the data that it had. If that is gone, make it a member again${isLocal ? '' : ' (add --address HOST:PORT if it runs elsewhere now)'}`
       : `If acceptor ${id} is meant to be a member`;
   return {
