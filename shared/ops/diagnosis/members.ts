@@ -42,8 +42,11 @@ export function* problemsOf(member: Member, voters: Voters): Generator<Problem> 
 export function whyNotReady(said: Said): string {
   const { notReady = [], failedChecks = [] } = said.status.process ?? {};
   if (said.role !== 'acceptor' || said.status.speaks) return notReady.join('; ');
-  // That check says the same again, cut short.
-  return [said.status.silentBecause, ...notReady.filter((_, at) => failedChecks[at] !== 'member')].join('; ');
+  // These checks say the same again, cut short.
+  return [
+    said.status.silentBecause,
+    ...notReady.filter((_, at) => !['member', 'disk'].includes(failedChecks[at] ?? '')),
+  ].join('; ');
 }
 
 function* ofAcceptor(said: SaidBy<'acceptor'>): Generator<Problem> {

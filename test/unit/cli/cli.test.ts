@@ -803,23 +803,25 @@ describe('operating', () => {
   });
 
   test.each([
-    [2, 'its journal is full (journal.bytes.max)'],
-    [1, 'its journal cannot grow: its disk is full'],
+    [2, 'raise journal.bytes.max'],
+    [1, 'Its disk is full'],
   ])('status says what a journal of %i of 2 bytes without room needs', async (bytes, why) => {
     const acceptor = await fakeAcceptor('', { bytes, hasRoom: false });
     cleanups.push(acceptor.stop);
-    expect((await synodctl(['status', '--endpoints', `acceptor=${acceptor.address}`])).out.join()).toContain(why);
+    const { out } = await synodctl(['status', '--json', '--endpoints', `acceptor=${acceptor.address}`]);
+    expect(out.join()).toContain(why);
   });
 
-  test('status says once why an acceptor is silent, and still what else is not ready', async () => {
+  test('status says once why an acceptor does not take part, and still what else is not ready', async () => {
     const process = {
       ...Process.decode(new Uint8Array(0)),
       notReady: ['disk: a sync hangs', 'event-loop: 900 ms late'],
+      failedChecks: ['disk', 'event-loop'],
     };
     const acceptor = await fakeAcceptor('', undefined, { process, speaks: false, silentBecause: 'a sync hangs' });
     cleanups.push(acceptor.stop);
     const { out } = await synodctl(['status', '--json', '--endpoints', `acceptor=${acceptor.address}`]);
-    expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes: ['event-loop: 900 ms late', 'a sync hangs'] }] });
+    expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes: ['a sync hangs; event-loop: 900 ms late'] }] });
   });
 
   test('status tells of stores that do not go on or are full, although it hides the logs of stores', async () => {

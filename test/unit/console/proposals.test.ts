@@ -94,7 +94,7 @@ test('an fsync that did not release the vote is not drawn', () => {
   expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, vote 4');
 });
 
-test('a damaged event that is not a step is left out', () => {
+test('the kind of an event decides its step, whatever other fields a recording gives it', () => {
   const drafts = write(7).map(([ms, member, kind, fields]): Draft => {
     return [
       ms,
@@ -103,7 +103,7 @@ test('a damaged event that is not a step is left out', () => {
       kind === 'synced' && member === A1 ? { ...fields, message: 'heartbeat' } : (fields ?? {}),
     ];
   });
-  expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, vote 4');
+  expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, fsync 4, vote 4');
 });
 
 test('phase 1 belongs to the proposal that waited for it, and not to the next', () => {
@@ -211,7 +211,7 @@ test('collisions, rejects and leaders are told, and repeats are counted', () => 
   );
   expect(listingOf(source, {}).notices.map(({ told, times }) => [told.en, times])).toEqual([
     ['Proposer 1 sees a collision of fast proposals in log orders.', 1],
-    ['Acceptor 1 rejects ballot 1.p1.9f86d081: its journal is full (log orders).', 2],
+    ['Acceptor 1 rejects ballot 1.p1.9f86d081: the journal is full (log orders).', 2],
     ['Proposer 1 leads log orders now.', 1],
   ]);
 });
