@@ -6,6 +6,7 @@ import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Scheduler } from '../../shared/base/scheduler.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
+import type { SessionLimits } from '../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { createAdmission } from './admission.ts';
@@ -42,6 +43,8 @@ export interface TablePorts {
   /** For the loads under way, and for the large tables among them. */
   readonly loads: Budget;
   readonly largeTables: Budget;
+  /** Default: those of every log. */
+  readonly limits?: SessionLimits;
   readonly post: (event: ProposerEvent) => void;
   /** The table from any learner; `ended` if the log was ended. */
   readonly fetch: (request: TableRequest) => Promise<Table | 'ended'>;
@@ -59,9 +62,9 @@ export class SessionTables {
 
   /** Posts the table of a log once a learner has applied all slots below `slot`. The machine asks again while it needs the table. */
   load(log: string, slot: number): void {
-    const { post, clock, loads } = this.#ports;
+    const { post, clock, loads, limits } = this.#ports;
     // A new log has no slots below 0: its session table is empty.
-    if (slot === 0) return post({ kind: 'sessions', log, next: 0, admission: createAdmission(new Sessions()) });
+    if (slot === 0) return post({ kind: 'sessions', log, next: 0, admission: createAdmission(new Sessions(limits)) });
     const running = this.#loads.get(log);
     if (running?.slot === slot || clock.now() < (this.#failed.get(log)?.notBefore ?? -Infinity)) return;
     running?.abort.abort();
@@ -82,7 +85,7 @@ export class SessionTables {
   }
 
   async #load(log: string, slot: number, abort: AbortController): Promise<void> {
-    const { post, fetch, scheduler, largeTables } = this.#ports;
+    const { post, fetch, scheduler, largeTables, limits } = this.#ports;
     const timeoutMs = this.#failed.get(log)?.timeoutMs ?? LOAD_MS;
     const readers: TableReader[] = [];
     const newReader = (learner: number): TableReader => {
@@ -95,11 +98,13 @@ export class SessionTables {
       this.#failed.delete(log);
       if (table === 'ended') return post({ kind: 'log-ended', log });
       // A table near the limits takes seconds to read.
-      const sessions = await scheduler.run('member', log, Sessions.importInSteps(table.bytes));
+      const sessions = await scheduler.run('member', log, Sessions.importInSteps(table.bytes, limits));
       if (sessions.next !== table.next)
         throw new SynodError('DATA_LOSS', `it is at slot ${sessions.next}, and not at ${table.next} as said`);
       post({ kind: 'sessions', log, next: table.next, admission: createAdmission(sessions) });
     } catch (error) {
+      // A load for a later slot has replaced this one.
+      if (this.#loads.get(log)?.abort !== abort) return;
       this.#onFailed(log, timeoutMs, error instanceof SynodError ? error.code : undefined);
       this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the session table of a log');
     } finally {

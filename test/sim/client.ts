@@ -1,9 +1,13 @@
 /** A client that keeps its ids: it retries through any proposer, sometimes twice at once, and remembers what it was told. */
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
-import { sessionOpening } from '../../shared/machine/machines.ts';
+import { MACHINE_LOG_PREFIX, sessionOpening } from '../../shared/machine/machines.ts';
 import type { Prng } from '../support/prng.ts';
-import type { Answer, Refused } from '../../shared/paxos/peers.ts';
+import { RefusedError } from '../../services/proposer/propose.ts';
+import { PROTOCOLS } from '../../shared/wire/codec/client.ts';
+import type { ProposeRequest, ProposeResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { MemoryCall } from '../support/calls.ts';
 import { hex, type World } from './node.ts';
+import { LEARNER_HEADER } from './proposer.ts';
 import type { SimProposer } from './proposer.ts';
 
 interface Operation {
@@ -24,6 +28,8 @@ interface Operation {
   readonly begunAt: number;
   sentAt: number;
 }
+
+type Chosen = Pick<ProposeResponse, 'slot' | 'payload' | 'own'>;
 
 /** Called once; `slot` is undefined when the client gave it up. `maySucceed`: it may have had an effect, or have one yet. */
 export type Done = (slot: number | undefined, maySucceed: boolean) => void;
@@ -240,23 +246,29 @@ export class SimClient {
     // A call: it comes once or never.
     const deliver = (): void => {
       to.receive(() => {
-        to.propose(operation, retry, timeoutMs, (answer) => {
+        const lives = to.watchLife();
+        const reply = (answer: Chosen | RefusedError): void => {
+          if (!lives()) return;
           network.send(to.name, this.#host.name, () => {
             this.#host.awake(() => {
               this.#onAnswer(operation, tries, answer);
             });
           });
+        };
+        call(to, operation, retry, timeoutMs).then(reply, (error: unknown) => {
+          if (error instanceof RefusedError) reply(error);
+          else this.#world.fail(error);
         });
       });
     };
     network.send(this.#host.name, to.name, deliver, true);
   }
 
-  #onAnswer(operation: Operation, tries: number, answer: Answer): void {
-    if (answer.kind === 'chosen') {
+  #onAnswer(operation: Operation, tries: number, answer: Chosen | RefusedError): void {
+    if (!(answer instanceof RefusedError)) {
       if (operation.begunAt > this.#world.oracle.overAt(operation.log))
         this.#world.violation(`a value that was proposed to ${operation.log} after its end was acknowledged`);
-      this.#check(operation, answer.slot, answer.entry);
+      this.#check(operation, answer);
       return this.#finish(operation, answer.slot);
     }
     if (operation.isDone || operation.tries !== tries) return;
@@ -291,7 +303,7 @@ export class SimClient {
   }
 
   /** What becomes of numbers that another client uses as well. True when the operation is over. */
-  #onTwin(operation: Operation, { code, outcome }: Refused): boolean {
+  #onTwin(operation: Operation, { code, outcome }: RefusedError): boolean {
     const { log, entry, session } = operation;
     const isTaken = code === 'ALREADY_EXISTS';
     if (!isTaken && code !== 'OUT_OF_RANGE' && code !== 'FAILED_PRECONDITION') return false;
@@ -311,24 +323,33 @@ export class SimClient {
     operation.done(slot, operation.maySucceed);
   }
 
-  #check(
-    { log, entry: own, isDecree, client, session, sequence, sends, sentAt }: Operation,
-    slot: number,
-    entry: Uint8Array | undefined,
-  ): void {
+  #check({ log, entry: own, isDecree, client, session, sequence, sends, sentAt }: Operation, answer: Chosen): void {
     const { oracle } = this.#world;
-    if (isDecree) {
-      if (entry === undefined) return this.#world.violation(`a decree of ${log} was answered without its value`);
-      // The log is a sequence: the service says so.
-      if (decodeEntry(entry).kind !== 'decree') this.#world.count('a decree of a log that is none');
-      return oracle.decree(log, entry);
-    }
+    const { slot } = answer;
+    if (isDecree) return oracle.decree(log, answer.payload, own, answer.own);
     if (session < 0) return;
     oracle.answer(log, client, session, sequence, slot, own);
     const chosen = oracle.chosenAt(log, slot);
     if (sends > 1 && chosen !== undefined && chosen.at < sentAt)
       this.#world.count('retry answered from an earlier slot');
   }
+}
+
+/** Makes the call that has the proposer build the entry of the operation. */
+async function call(to: SimProposer, operation: Operation, retry: boolean, timeoutMs: number): Promise<Chosen> {
+  const entry = decodeEntry(operation.entry);
+  const origin = new MemoryCall({ source: operation.client, timeoutMs });
+  const protocol = PROTOCOLS.indexOf(operation.protocol) as ProposeRequest['protocol'];
+  const header = operation.log.startsWith(MACHINE_LOG_PREFIX) ? LEARNER_HEADER : undefined;
+  const request = { header, log: operation.log, client: Buffer.from(operation.client, 'hex'), protocol };
+  if (entry.kind !== 'command' && entry.kind !== 'decree')
+    return { slot: (await to.calls.openSession(request, origin)).session, payload: Buffer.alloc(0), own: true };
+  const { session = 0, sequence = 0, acknowledged = 0 } = entry.kind === 'command' ? entry : {};
+  const { payload } = entry;
+  return to.calls.propose(
+    { ...request, session, sequence, acknowledged, payload, retry, decree: operation.isDecree },
+    origin,
+  );
 }
 
 /** Reads through learners until it was answered. */

@@ -530,9 +530,11 @@ export class Oracle {
   }
 
   /** A client was told the value of a decree. */
-  decree(name: string, bytes: Uint8Array): void {
+  decree(name: string, payload: Uint8Array, proposed: Uint8Array, isOwn: boolean): void {
     const log = this.#log(name);
-    if (this.chosenAt(name, 0)?.value !== text(bytes))
+    const value = this.chosenAt(name, 0)?.value;
+    const chosen = value === undefined ? undefined : decodeEntry(Buffer.from(value, 'latin1'));
+    if (chosen?.kind !== 'decree' || text(chosen.payload) !== text(payload) || isOwn !== (value === text(proposed)))
       throw new Violation(`R9: a client was told a value of decree ${name} that is not chosen`);
     log.known = Math.max(log.known, 1);
     this.answered++;

@@ -4,10 +4,13 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { clientIdOf } from '../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sessionOpening } from '../../shared/machine/machines.ts';
-import type { Answer, Refused } from '../../shared/paxos/peers.ts';
+import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
+import { Protocol } from '../../shared/wire/gen/synod/v1/proposer.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { codeOf } from '../../shared/wire/status.ts';
+import { MemoryStream } from '../support/calls.ts';
 import type { SimNode } from './node.ts';
-
-const TIMEOUT_MS = 2_000;
+import { LEARNER_HEADER } from './proposer.ts';
 
 export class SimProposers implements Proposers {
   readonly #learner: SimNode;
@@ -41,38 +44,64 @@ export class SimProposers implements Proposers {
       };
       proposer.send(learner, deliver, true);
     };
-    const propose = (entry: Uint8Array, retry: boolean, onAnswer: (answer: Answer) => void): void => {
-      world.oracle.proposes(entry);
-      proposer.propose({ log, entry, protocol: 'multi', isDecree: false }, retry, TIMEOUT_MS, onAnswer);
+    /** By sequence number. */
+    const entries = new Map<number, Uint8Array>();
+    let lives = (): boolean => false;
+    const onReceived = ({ welcome, chosen, refused }: ProposeStreamResponse): void => {
+      if (!lives()) return;
+      session ??= welcome?.session;
+      if (welcome !== undefined) tell({ kind: 'welcome', session: welcome.session, leader: welcome.leader });
+      for (const { firstSequence, count, firstSlot, leader } of chosen) {
+        for (let at = 0; at < count; at++)
+          world.oracle.answer(
+            log,
+            client,
+            session!,
+            firstSequence + at,
+            firstSlot + at,
+            entries.get(firstSequence + at)!,
+          );
+        tell({ kind: 'chosen', firstSequence, count, firstSlot, leader });
+      }
+      for (const { firstSequence, count, code, message, outcome } of refused)
+        tell({
+          kind: 'refused',
+          firstSequence,
+          count,
+          error: new SynodError(codeOf(code), message, OUTCOMES[outcome]),
+        });
     };
+    const stream = new MemoryStream<ProposeStreamResponse, ProposeStreamRequest>({ source: learner.name, onReceived });
+    stream.onCancelled(() => {
+      if (stream.error instanceof SynodError) tell({ kind: 'broken', error: stream.error });
+      else if (stream.error !== undefined) world.fail(stream.error);
+    });
     toProposer(() => {
-      if (session !== undefined) return tell({ kind: 'welcome', session, leader: undefined });
-      propose(encodeEntry(sessionOpening(log, client)), false, (answer) => {
-        if (answer.kind !== 'chosen') return tell({ kind: 'broken', error: errorOf(answer) });
-        session = answer.slot;
-        tell({ kind: 'welcome', session, leader: answer.leader });
-      });
+      lives = proposer.watchLife();
+      if (session === undefined) world.oracle.proposes(encodeEntry(sessionOpening(log, client)));
+      stream.open((opened) => proposer.serve(opened));
+      const protocol = Protocol.PROTOCOL_MULTI;
+      stream.write({ hello: { header: LEARNER_HEADER, log, protocol, client: hello.key, session }, proposals: [] });
     });
     return {
-      send: ({ firstSequence, payloads, acknowledged, retry }) => {
+      send: (proposals) => {
         toProposer(() => {
+          if (!lives()) return;
+          const { firstSequence, payloads, acknowledged } = proposals;
           for (const [at, payload] of payloads.entries()) {
             const sequence = firstSequence + at;
             const entry = encodeEntry({ kind: 'command', client, session: session!, sequence, acknowledged, payload });
-            propose(entry, retry, (answer) => {
-              const which = { firstSequence: sequence, count: 1 };
-              if (answer.kind !== 'chosen') return tell({ kind: 'refused', ...which, error: errorOf(answer) });
-              world.oracle.answer(log, client, session!, sequence, answer.slot, entry);
-              tell({ kind: 'chosen', ...which, firstSlot: answer.slot, leader: answer.leader });
-            });
+            entries.set(sequence, entry);
+            world.oracle.proposes(entry);
           }
+          stream.write({ hello: undefined, proposals: [{ ...proposals, progress: false }] });
         });
       },
-      close: () => undefined,
+      close: () => {
+        toProposer(() => {
+          stream.cancel();
+        });
+      },
     };
   }
-}
-
-function errorOf({ code, message, outcome }: Refused): SynodError {
-  return new SynodError(code, message, outcome);
 }

@@ -1,16 +1,25 @@
 /** The shipped proposer, without sockets, on the simulated network. It keeps nothing: every start is a new incarnation. */
+import { memoryOf } from '../../shared/base/budget.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { Scheduler } from '../../shared/base/scheduler.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
-import { Sessions } from '../../shared/machine/sessions.ts';
-import { createAdmission } from '../../services/proposer/admission.ts';
 import { ProposerNode } from '../../services/proposer/node.ts';
 import type { ProposerNodePorts } from '../../services/proposer/node.ts';
+import { ProposeStream } from '../../services/proposer/propose-stream.ts';
+import { Propose } from '../../services/proposer/propose.ts';
+import type { ProposePorts } from '../../services/proposer/propose.ts';
+import { SessionTables } from '../../services/proposer/session-tables.ts';
+import type { Table, TableRequest } from '../../services/proposer/session-tables.ts';
 import { ProposerTrace } from '../../services/proposer/trace.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
 import { quorumOf, type Configuration } from '../../shared/membership/configuration.ts';
 import type { ToAcceptor } from '../../shared/paxos/messages.ts';
-import type { Answer, PeerMessage } from '../../shared/paxos/peers.ts';
+import type { PeerMessage } from '../../shared/paxos/peers.ts';
 import type { Proposer, ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
+import type { Listener, Stream } from '../../shared/wire/calls.ts';
+import { writeHeader } from '../../shared/wire/codec/header.ts';
+import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { silentLog } from '../support/silent-log.ts';
 import type { SimAcceptor } from './acceptor.ts';
 import { hex, SimNode, type World } from './node.ts';
@@ -18,12 +27,20 @@ import { hex, SimNode, type World } from './node.ts';
 /** How often it asks a learner for its configuration. Milliseconds. */
 const HEARSAY_MS = 1_000;
 
-/** Checks after each step what has to hold between steps. */
-function checkSteps(machine: Proposer): void {
+/** How long it waits for a session table before it asks another learner, too. Milliseconds. */
+const HEDGE_MS = 200;
+/** Whose calls it takes. */
+const EXPECTED = { cluster: 'sim', configuration: '0'.repeat(16) };
+/** Only learners propose to the logs of state machines. */
+export const LEARNER_HEADER = writeHeader({ ...EXPECTED, role: 'learner', id: 1, incarnation: '0'.repeat(16) });
+
+/** Checks after each step what has to hold between steps. Handlers wait for answers as promises. */
+function checkSteps(machine: Proposer, world: World): void {
   const step = machine.step.bind(machine);
   machine.step = (event, moment) => {
     const effects = step(event, moment);
     machine.checkInvariants();
+    if (effects.some(({ kind }) => kind === 'answer')) world.stir();
     return effects;
   };
 }
@@ -62,7 +79,7 @@ export class SimProposer extends SimNode {
       },
       this.#nodePorts(),
     );
-    checkSteps(node.machine);
+    checkSteps(node.machine, world);
     this.#node = node;
     node.start();
     // Also without a watch: a timer more would make it another run.
@@ -83,6 +100,7 @@ export class SimProposer extends SimNode {
     const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const acceptors = world.membersOf(undefined).map((a) => a.id);
     const { soon, onFatal } = this.ports();
+    const tables = this.#sessionTables();
     return {
       clock: this.clock(),
       random: { next: () => this.prng.next() },
@@ -96,7 +114,7 @@ export class SimProposer extends SimNode {
         this.#toPeer(to, message);
       },
       loadSessions: (log, slot) => {
-        this.#loadSessions(log, slot);
+        tables.load(log, slot);
       },
       readSlot: (log, slot) => {
         this.#readSlot(log, slot);
@@ -185,22 +203,35 @@ export class SimProposer extends SimNode {
     return this.#node?.machine.leaderOf(log) === this.id;
   }
 
-  propose(
-    what: {
-      readonly log: string;
-      readonly entry: Uint8Array;
-      readonly protocol: 'basic' | 'multi' | 'fast';
-      readonly isDecree: boolean;
-    },
-    retry: boolean,
-    timeoutMs: number,
-    answer: (answer: Answer) => void,
-  ): void {
+  /** The handlers of calls. Only while it is up. */
+  get calls(): Propose {
+    return new Propose(this.#node!, this.#proposePorts());
+  }
+
+  /** The handler of a stream of proposals. Only while it is up. */
+  serve(stream: Stream<ProposeStreamResponse>): Listener<ProposeStreamRequest> {
+    return new ProposeStream(this.#node!, this.#proposePorts(), stream);
+  }
+
+  /** Returns whether this start still runs. */
+  watchLife(): () => boolean {
     const start = this.startNumber;
-    const { log, entry, protocol, isDecree } = what;
-    this.#node?.intake.submit({ log, entry, protocol, decree: isDecree, retry, timeoutMs }, (given) => {
-      if (this.lives(start)) answer(given);
-    });
+    return () => this.lives(start);
+  }
+
+  #proposePorts(): ProposePorts {
+    return {
+      expected: EXPECTED,
+      self: this.id,
+      log: silentLog,
+      clock: this.clock(),
+      newId: () => hex(this.prng, 32),
+      addressOf: (id) => `proposer-${id}`,
+      leaderOf: (log) => this.#node?.machine.leaderOf(log),
+      acceptorAt: (position) => position + 1,
+      knowsLog: () => Promise.resolve(true),
+      timeoutMs: 2_000,
+    };
   }
 
   /** An operator moves a log. */
@@ -257,17 +288,45 @@ export class SimProposer extends SimNode {
     this.send(peer, deliver, message.kind === 'forward');
   }
 
-  #loadSessions(log: string, slot: number): void {
-    const { limits, learners } = this.world;
-    const learner = this.prng.pick(learners);
-    this.send(learner, () => {
-      learner.sessions(log, slot, (table) => {
-        learner.send(this, () => {
-          if (table === 'ended') return this.post({ kind: 'log-ended', log });
-          const sessions = Sessions.import(table.bytes, limits);
-          this.post({ kind: 'sessions', log, next: table.next, admission: createAdmission(sessions) });
+  #sessionTables(): SessionTables {
+    const clock = this.clock();
+    const lives = this.watchLife();
+    const { state } = memoryOf(256 * 1024 * 1024, silentLog, clock);
+    return new SessionTables({
+      clock,
+      log: silentLog,
+      scheduler: new Scheduler({ now: () => clock.now(), nextTick: (callback) => clock.after(0, callback) }),
+      largeTables: state.share('large session tables', state.max / 2),
+      loads: state,
+      limits: this.world.limits,
+      post: (event) => {
+        if (lives()) this.post(event);
+      },
+      fetch: (request) => this.#fetchTable(request),
+    });
+  }
+
+  #fetchTable({ log, slot, timeoutMs, abort }: TableRequest): Promise<Table | 'ended'> {
+    const clock = this.clock();
+    const end = clock.now() + timeoutMs;
+    return new Promise((resolve, reject) => {
+      const ask = (): void => {
+        if (abort.signal.aborted) return reject(new SynodError('CANCELLED', 'no longer wanted'));
+        if (clock.now() >= end) return reject(new SynodError('DEADLINE_EXCEEDED', 'no learner answered'));
+        const learner = this.prng.pick(this.world.learners);
+        this.send(learner, () => {
+          learner.sessions(log, slot, (table) => {
+            learner.send(this, () => {
+              this.world.stir();
+              stopAsking();
+              resolve(table);
+            });
+          });
         });
-      });
+        stopAsking = clock.after(HEDGE_MS, ask);
+      };
+      let stopAsking = (): void => undefined;
+      ask();
     });
   }
 
