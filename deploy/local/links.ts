@@ -13,7 +13,7 @@ export type Place = readonly [file: string, first: string, last?: string];
 const ACCEPTOR = 'shared/paxos/acceptor/acceptor.ts';
 
 export const PLACES: Readonly<Record<string, Place>> = {
-  R1: [ACCEPTOR, '// R1: the owner of the promised ballot', "return refuse('ballot', log)"],
+  R1: [ACCEPTOR, '// R1: the owner of the promised ballot', "return refuse('ballot')"],
   R2: [ACCEPTOR, '// R2: a vote must be at or above the promise', "'conflict'"],
   R3: ['services/acceptor/node.ts', 'this.#held.push({ position', 'this.#ports.send('],
   R4: ['shared/journal/journal.ts', '#fail(cause: unknown)'],
@@ -48,7 +48,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   floor: [ACCEPTOR, '#raiseFloor(log: LogRecord'],
   'first-value': [ACCEPTOR, 'if (!value.batch.equals('],
   'fast-open': ['shared/paxos/acceptor/log.ts', 'function notFast('],
-  any: [ACCEPTOR, '#onAny(event: AcceptorEvent'],
+  any: [ACCEPTOR, '#onAny(from: string'],
   'fast-bound': ['shared/paxos/quorum/quorum.ts', '// Any acceptor that did not reply may have voted', 'couldBeFast'],
   'fast-pick': ['shared/paxos/phase1.ts', '#pick(ballot: Ballot'],
   coordinated: ['shared/paxos/fast/opener.ts', '#recover(first: number'],

@@ -1,12 +1,13 @@
 /** Unary calls that wait for an answer of the machine. One sweep ends all calls whose deadline has passed, so no call needs a timer. */
 import { SynodError } from '../../shared/base/errors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
+import type { NotForgotten } from '../../shared/paxos/acceptor/types.ts';
 import type { Fetched, FromAcceptor } from '../../shared/paxos/messages.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 
 export interface Forgotten {
   readonly kind: 'forgotten';
-  readonly refused: string | undefined;
+  readonly refused: NotForgotten | undefined;
 }
 
 export interface Inherited {

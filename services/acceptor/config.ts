@@ -33,16 +33,6 @@ export const acceptorSettings = z
       default: mib(JOURNAL_DEFAULTS.bytesMax),
       min: 32 * MIB,
     }),
-    'journal.queue.bytes': size({
-      describe: 'the maximum size of entries that wait to be written; then Accepts are refused as busy',
-      default: '64MiB',
-      min: 4 * MIB,
-    }),
-    'stream.queue.bytes': size({
-      describe: 'the maximum size of messages that wait for a slow proposer or learner',
-      default: '16MiB',
-      min: 4 * MIB,
-    }),
     'logs.max': optional(
       integer({
         describe:

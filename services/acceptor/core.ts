@@ -1,16 +1,15 @@
 /**
- * An acceptor without sockets: the machine over its journal, its membership, the calls that wait for an answer, and the work that
- * is due from time to time.
+ * An acceptor in one configuration: the door that every event passes, its membership, the calls that wait for an answer, and the
+ * work that is due from time to time.
  *
- *   stamp ─▶ journal (verdict) ─▶ replay ─▶ roster ─▶ introductions … ─▶ ready
+ *   sessions, followers, calls ─▶ post ─▶ gate (R17) ─▶ node ─▶ acceptor ─▶ journal ─▶ send
  */
 import { assertNever } from '../../shared/base/assert.ts';
 import type { Acceptor, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import { formatBallot, isFast } from '../../shared/paxos/ballot.ts';
-import type { Owner } from '../../shared/paxos/ballot.ts';
+import { BALLOT_ZERO, formatBallot, isFast } from '../../shared/paxos/ballot.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../shared/membership/introduction.ts';
-import type { Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
-import type { Note, Phase } from '../../shared/paxos/notes.ts';
+import type { Accept, Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
+import type { Note } from '../../shared/paxos/notes.ts';
 import type { Refusal } from '../../shared/membership/refusals.ts';
 import type { Finding } from '../../shared/membership/roster.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
@@ -18,23 +17,24 @@ import type { Journal } from '../../shared/journal/port.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { disksOf } from '../../shared/membership/introduction.ts';
 import type { Welcome } from '../../shared/wire/codec/introduction.ts';
-import { encodeRecord, logOfVote, voteReader } from '../../shared/wire/codec/record.ts';
+import type { Scheduler } from '../../shared/base/scheduler.ts';
+import { Shortage } from '../../shared/base/shortage.ts';
 import { PROBE } from '../../shared/paxos/messages.ts';
 import type { AcceptorTrace } from './trace.ts';
 import { CALL, Calls } from './calls.ts';
+import { rewritesFor } from './compaction.ts';
+import type { Limits } from './limits.ts';
+import { SpaceWarnings, type JournalSpace } from './space.ts';
 import { Membership } from './membership.ts';
 import { AcceptorNode } from './node.ts';
 import type { Outgoing } from './node.ts';
 
 /** Milliseconds between looks at what time brings; how many of them until the rarer ones. */
 export const TICK_MS = 25;
-const INTRODUCE_TICKS = 4;
-const SWEEP_TICKS = 10;
-const ROOM_TICKS = 40;
+const MEMBERSHIP_TICKS = 4;
+const SPACE_TICKS = 40;
 /** Ticks without a new entry until a sync mark is written. */
 const QUIET_TICKS = 2;
-/** A proposer that calls without a session counts as gone this long after its last call. Milliseconds. */
-const CALLER_GONE_MS = 10_000;
 
 export interface CoreOptions {
   /** This acceptor's number. */
@@ -45,19 +45,17 @@ export interface CoreOptions {
   readonly disk: string;
   /** Whether a learner belongs to the cluster. One that an operator has taken off the list is not waited for (R5). Default: all do. */
   readonly isListed?: (learner: number) => boolean;
-  /** `journal.queue.bytes` */
-  readonly queueBytesMax: number;
+  readonly limits: Limits;
   readonly journal: Journal;
   /** With the state that the journal held. */
   readonly machine: Acceptor;
+  readonly space: JournalSpace;
   readonly roster: RosterState;
 }
 
 /** The streams of proposers. */
 export interface ProposerStreams {
   reply(token: string, message: FromAcceptor): void;
-  /** Whether this start of a proposer has a session. */
-  has(owner: Owner): boolean;
 }
 
 /** The streams of learners. `position`: the journal position that a message depends on; it is durable. */
@@ -77,6 +75,7 @@ export interface Gate {
 export interface CorePorts {
   readonly clock: Clock;
   readonly random: Random;
+  readonly scheduler: Scheduler;
   readonly log: Log;
   readonly proposers: ProposerStreams;
   readonly learners: LearnerStreams;
@@ -89,8 +88,8 @@ export interface CorePorts {
   readonly note: (note: Note) => void;
   /** So many journal entries became durable together. */
   readonly recorded: (count: number) => void;
-  /** An Accept was refused because too many bytes wait for the journal, or a request because its proposer has used up its share. */
-  readonly busy: (phase: Phase) => void;
+  /** An Accept was refused because too many bytes wait for the journal. */
+  readonly busy: () => void;
   /** While this is true, messages of proposers and questions of readers are lost. */
   readonly isPaused?: () => boolean;
   /** The acceptor is a member: from now on it promises and votes. */
@@ -101,54 +100,46 @@ export interface CorePorts {
 }
 
 export class Core {
+  readonly id: number;
   readonly journal: Journal;
   readonly machine: Acceptor;
+  readonly space: JournalSpace;
   readonly node: AcceptorNode;
   readonly membership: Membership;
   readonly calls: Calls;
   /** Undefined once the acceptor is complete. */
   gate: Gate | undefined;
+  /** Accepts that were refused as busy. */
+  busy = 0;
   readonly #options: CoreOptions;
   readonly #ports: CorePorts;
-  /** Proposers that call without a session, by start, with the time of the last call. */
-  readonly #callers = new Map<string, { readonly owner: Owner; at: number }>();
+  readonly #warnings: SpaceWarnings;
+  readonly #slowDisk: Shortage;
   #life: 'open' | 'closing' | 'dead' = 'open';
   #ticks = 0;
   #newest: number;
   #quietTicks = 0;
-  #busy = 0;
 
   constructor(options: CoreOptions, ports: CorePorts) {
     const { journal, machine } = options;
     this.#options = options;
     this.#ports = ports;
     this.journal = journal;
+    this.id = options.id;
     this.machine = machine;
+    this.space = options.space;
+    this.#warnings = new SpaceWarnings(options.space, machine.state, ports.log, ports.clock);
+    this.#slowDisk = new Shortage('memory for the journal queue', ports.log, ports.clock);
     this.#newest = journal.newest;
     this.node = this.#makeNode();
     this.membership = this.#makeMembership();
     this.calls = new Calls(ports.clock, this.post.bind(this));
   }
 
-  /** True while too many bytes wait for the journal (R14). */
-  get isBusy(): boolean {
-    return this.journal.queuedBytes > this.#options.queueBytesMax;
-  }
-
-  /** Accepts that were refused as busy. */
-  get busy(): number {
-    return this.#busy;
-  }
-
-  noteBusy(): void {
-    this.#busy++;
-    this.#ports.busy('accept');
-  }
-
   /** Introduces itself. To be called once the server answers introductions. */
   start(): void {
     const { roster, isListed } = this.#options;
-    const learners = this.machine.learners.filter(({ learner }) => isListed?.(learner) ?? true);
+    const learners = this.machine.state.learners.filter(({ learner }) => isListed?.(learner) ?? true);
     learners.sort((a, b) => a.learner - b.learner);
     this.membership.start(roster, this.journal.newest, learners);
   }
@@ -156,21 +147,20 @@ export class Core {
   tick(): void {
     if (this.#life === 'dead') return;
     const ticks = ++this.#ticks;
-    this.node.tick();
     this.#markWhenQuiet();
-    if (ticks % INTRODUCE_TICKS === 0) this.membership.tick();
-    if (ticks % ROOM_TICKS === 0 && !this.journal.hasRoom) this.journal.seekRoom();
-    if (ticks % SWEEP_TICKS !== 0) return;
-    this.calls.sweep();
-    this.#forgetCallers();
+    if (ticks % MEMBERSHIP_TICKS === 0) {
+      this.membership.tick();
+      this.calls.sweep();
+    }
+    if (ticks % SPACE_TICKS === 0) this.#makeRoom();
+    this.node.post({ kind: 'tick' });
   }
 
-  /** A proposer without a session called: it counts as connected for a while, like one with a session. */
-  heardCaller(owner: Owner): void {
-    const key = `${owner.proposer}.${owner.incarnation}`;
-    const known = this.#callers.get(key);
-    if (known === undefined) this.#callers.set(key, { owner, at: this.#ports.clock.now() });
-    else known.at = this.#ports.clock.now();
+  #makeRoom(): void {
+    this.#warnings.check();
+    if (this.node.queuedBytes <= this.#options.limits.queueBytes) this.#slowDisk.end();
+    if (!this.journal.hasRoom) this.journal.seekRoom();
+    for (const rewrite of rewritesFor(this.machine.state, this.journal, this.space)) this.node.post(rewrite);
   }
 
   /** Accepts no more messages, and waits until those already received are answered, or the time is over. */
@@ -185,7 +175,7 @@ export class Core {
   async answered(ms: number): Promise<void> {
     const { clock } = this.#ports;
     const end = clock.now() + ms;
-    while ((this.node.held > 0 || this.node.waiting > 0) && clock.now() < end)
+    while (!this.node.isIdle && clock.now() < end)
       await new Promise<void>((done) => {
         clock.after(5, done);
       });
@@ -215,7 +205,33 @@ export class Core {
   post(event: AcceptorEvent): void {
     const isAsked = event.kind === 'proposer' || event.kind === 'question';
     if (isAsked && this.#ports.isPaused?.() === true) return;
-    if (this.#life === 'open' && this.gate?.passes(event) !== false) this.node.post(event);
+    if (this.#life !== 'open') return;
+    if (
+      event.kind === 'proposer' &&
+      event.message.kind === 'accept' &&
+      this.node.queuedBytes > this.#options.limits.queueBytes
+    )
+      return this.#refuseAsBusy(event.from, event.message);
+    if (this.gate?.passes(event) !== false) this.node.post(event);
+  }
+
+  /** The acceptor has not looked at the log, so the answer has no facts about it, and waits for no sync. */
+  #refuseAsBusy(to: string, { log, ballot, first }: Accept): void {
+    const unknown = {
+      promised: BALLOT_ZERO,
+      state: 'open',
+      leader: undefined,
+      highest: -1,
+      watermark: 0,
+      floor: 0,
+    } as const;
+    this.busy++;
+    this.#ports.busy();
+    this.#slowDisk.begin({ queued: this.node.queuedBytes, cause: 'values come faster than the disk takes them' });
+    this.#send(
+      { kind: 'reply', to, message: { kind: 'rejected', log, ballot, first, reason: 'busy', ...unknown } },
+      -1,
+    );
   }
 
   #die(reason: string, error: unknown): void {
@@ -225,39 +241,22 @@ export class Core {
   }
 
   #makeNode(): AcceptorNode {
-    const { clock, random, soon, learners, trace, note, recorded } = this.#ports;
-    const { journal } = this;
-    const node = new AcceptorNode(this.machine, journal, {
+    const { clock, random, soon, scheduler, learners, trace, recorded } = this.#ports;
+    return new AcceptorNode(this.machine, this.journal, {
       now: () => clock.now(),
       random: () => random.next(),
       soon,
-      encode: encodeRecord,
-      voteReader,
-      logOfVote,
-      onBusy: this.#ports.busy,
-      send: (message, position) => {
-        this.#send(message, position);
-      },
+      hasTime: () => scheduler.hasTime('member'),
+      loads: this.#options.limits.loads,
+      send: (message, position) => this.#send(message, position),
       flush: () => {
         if (this.#life !== 'dead') learners.flush();
       },
-      note: (made) => {
-        note(made);
-        this.#write(made);
-      },
-      ...(trace === undefined ? {} : { trace }),
-      onFatal: (error) => {
-        this.#die('the acceptor or its journal broke', error);
-      },
+      note: (note) => this.#onNote(note),
+      recorded,
+      trace,
+      onFatal: (error) => this.#die('the acceptor or its journal broke', error),
     });
-    const release = journal.onSynced;
-    let before = journal.synced;
-    journal.onSynced = (synced) => {
-      recorded(synced - before);
-      before = synced;
-      release(synced);
-    };
-    return node;
   }
 
   #makeMembership(): Membership {
@@ -313,13 +312,15 @@ export class Core {
     }
   }
 
-  /** Writes rare events to the process's log. */
-  #write(note: Note): void {
+  /** Rare events also go to the process's log. */
+  #onNote(note: Note): void {
+    this.#ports.note(note);
     const { log } = this.#ports;
     if (note.kind === 'promised')
       log.info({ log: note.log, ballot: formatBallot(note.ballot), purpose: note.purpose }, 'promised');
     else if (note.kind === 'trimmed') log.debug({ log: note.log, floor: note.floor }, 'trimmed');
     else if (note.kind === 'rejected') {
+      this.#warnings.onRejected(note);
       const { phase } = note;
       const reason = reasonOf(note);
       const level = reason === 'conflict' ? 'error' : 'debug';
@@ -333,15 +334,6 @@ export class Core {
     this.#quietTicks = newest === this.#newest && synced === newest ? this.#quietTicks + 1 : 0;
     this.#newest = newest;
     if (this.#quietTicks === QUIET_TICKS) this.journal.idle();
-  }
-
-  #forgetCallers(): void {
-    const now = this.#ports.clock.now();
-    for (const [key, { owner, at }] of this.#callers) {
-      if (now - at < CALLER_GONE_MS) continue;
-      this.#callers.delete(key);
-      if (!this.#ports.proposers.has(owner)) this.post({ kind: 'proposer-gone', owner });
-    }
   }
 }
 

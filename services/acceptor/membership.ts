@@ -27,6 +27,7 @@ import type {
 import type { RecordedLearner } from '../../shared/paxos/messages.ts';
 import type { Clock, Random } from '../../shared/base/clock.ts';
 import { isShortage } from '../../shared/base/disk.ts';
+import { Shortage } from '../../shared/base/shortage.ts';
 import type { Log } from '../../shared/base/log.ts';
 
 export interface MembershipPorts {
@@ -61,6 +62,7 @@ export class Membership {
   readonly #settings: RosterSettings;
   readonly #ports: MembershipPorts;
   readonly #keeper: RosterKeeper;
+  readonly #shortage: Shortage;
   readonly #asked = new Map<number, Waiter>();
   readonly #asking = new Set<Promise<void>>();
   /** Why the last question to an acceptor failed. */
@@ -80,6 +82,7 @@ export class Membership {
     this.#settings = settings;
     this.#ports = ports;
     this.#keeper = new RosterKeeper(settings);
+    this.#shortage = new Shortage('disk space or descriptors for the roster', ports.log, ports.clock);
   }
 
   get standing(): Standing {
@@ -237,21 +240,18 @@ export class Membership {
   }
 
   /** Without space nothing is lost but time: the old state stands, nothing that depends on the new one was said, and the next waits. */
-  #save(effect: RosterEffect & { kind: 'persist' }, tries = 1): void {
-    const { save, clock, log, onFatal } = this.#ports;
+  #save(effect: RosterEffect & { kind: 'persist' }): void {
+    const { save, clock, onFatal } = this.#ports;
     this.#saving = save(effect.state).then(
       () => {
+        this.#shortage.end();
         this.#step({ kind: 'persisted', token: effect.token });
       },
       (error: unknown) => {
         if (!isShortage(error)) return onFatal(error);
-        if (tries === 1)
-          log.warn(
-            { error: messageOf(error) },
-            'the roster cannot be written now; it is tried again, and acceptors that introduce themselves wait',
-          );
+        this.#shortage.begin({ cause: messageOf(error) });
         clock.after(SAVE_AGAIN_MS, () => {
-          if (!this.#isClosed) this.#save(effect, tries + 1);
+          if (!this.#isClosed) this.#save(effect);
         });
       },
     );

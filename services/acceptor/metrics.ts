@@ -62,11 +62,6 @@ export function acceptorMetrics(metrics: Metrics) {
     'Messages that a learner was too slow to receive, and reads again from the journal',
     {},
   );
-  const refused = metrics.counter(
-    'synod_acceptor_fetches_refused_total',
-    'Fetches refused because of the limit per learner',
-    {},
-  );
   return {
     gauges: (of: Gauges): void => {
       metrics.gauges(GAUGES, of);
@@ -80,11 +75,8 @@ export function acceptorMetrics(metrics: Metrics) {
     dropped: (count: number): void => {
       dropped.inc({}, count);
     },
-    fetchRefused: (): void => {
-      refused.inc({});
-    },
-    busy: (phase: Phase): void => {
-      rejects.inc({ phase, reason: 'busy' });
+    busy: (): void => {
+      rejects.inc({ phase: 'accept', reason: 'busy' });
     },
     note: (note: Note): void => {
       if (note.kind === 'promised') promises.inc({ purpose: note.purpose });

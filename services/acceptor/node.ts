@@ -6,33 +6,30 @@
  */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { Fifo } from '../../shared/base/fifo.ts';
-import type { Acceptor, AcceptorEffect, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
-import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
-import type { Note, Phase } from '../../shared/paxos/notes.ts';
-import type { Journal } from '../../shared/journal/port.ts';
-import type { Moment } from '../../shared/base/step.ts';
 import { Inbox, type InboxPorts } from '../../shared/base/inbox.ts';
-import { LoadQueue } from './load-queue.ts';
-import { ClosedLoads, readLoads } from './loads.ts';
-import type { LoadPorts } from './loads.ts';
-import type { Outgoing } from './outgoing.ts';
-import { TurnTime } from '../../shared/base/turn-time.ts';
-import { UnsentPages } from './unsent-pages.ts';
+import type { Moment } from '../../shared/base/step.ts';
+import type { Journal } from '../../shared/journal/port.ts';
+import type { Acceptor, AcceptorEffect, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
+import { valueBytesOf, type Outgoing } from '../../shared/paxos/acceptor/types.ts';
+import type { AcceptorRecord } from '../../shared/paxos/messages.ts';
+import type { Note } from '../../shared/paxos/notes.ts';
+import { encodeRecord } from '../../shared/wire/codec/record.ts';
+import { Loads, type LoadLimits } from './loads.ts';
 import type { AcceptorTrace } from './trace.ts';
 
-export type { Outgoing } from './outgoing.ts';
+export type { Outgoing };
 
-export interface AcceptorPorts extends InboxPorts, LoadPorts {
-  readonly encode: (record: AcceptorRecord) => Uint8Array;
+export interface AcceptorPorts extends InboxPorts {
+  readonly loads: LoadLimits;
   /** `position` is the journal position that the message depended on, durable when this is called. */
   readonly send: (message: Outgoing, position: number) => void;
   /** All that was held for one sync has been sent: frames can be closed. */
   readonly flush: () => void;
   readonly note: (note: Note) => void;
-  /** A request was dropped, because its proposer has used up its time in this turn, or has too many pages waiting. */
-  readonly onBusy?: (phase: Phase) => void;
+  /** So many journal entries became durable together. */
+  readonly recorded?: (count: number) => void;
   /** Told of all that comes in, happens and leaves, while somebody follows it. */
-  readonly trace?: AcceptorTrace;
+  readonly trace?: AcceptorTrace | undefined;
 }
 
 interface Held {
@@ -42,36 +39,16 @@ interface Held {
   readonly cause: number;
 }
 
-/** A Prepare or an Accept. */
-interface Request {
-  readonly proposer: number;
-  readonly phase: 'prepare' | 'accept';
-  /** Its answer is a page of a promise. */
-  readonly getsPage: boolean;
-}
-
-/** How often what pins a journal that fills is moved on. Milliseconds. */
-const COMPACT_MS = 1_000;
-
 export class AcceptorNode {
+  readonly #machine: Acceptor;
   readonly #journal: Journal;
   readonly #ports: AcceptorPorts;
-  readonly #inbox: Inbox<AcceptorEvent, AcceptorEffect>;
-  readonly #held = new Fifo<Held>();
-  readonly #machine: Acceptor;
   readonly #trace: AcceptorTrace | undefined;
-  readonly #loads: LoadQueue;
-  readonly #time = new TurnTime();
-  readonly #pages = new UnsentPages();
-  /** From when the configuration closes. */
-  #closed: ClosedLoads | undefined;
+  readonly #inbox: Inbox<AcceptorEvent, AcceptorEffect>;
+  readonly #loads: Loads;
+  readonly #held = new Fifo<Held>();
+  #inboxBytes = 0;
   #synced: number;
-  #told = { hasRoom: true, room: Infinity };
-  /** The requests that wait for loads, by the ids of these. The work after a load counts as theirs. */
-  readonly #waitingFor = new Map<number, Request>();
-  /** The request whose effects are being carried out. */
-  #request: Request | undefined;
-  #compactAt = -Infinity;
 
   constructor(machine: Acceptor, journal: Journal, ports: AcceptorPorts) {
     this.#machine = machine;
@@ -79,39 +56,21 @@ export class AcceptorNode {
     this.#ports = ports;
     this.#trace = ports.trace;
     this.#synced = journal.synced;
-    this.#loads = new LoadQueue({
-      now: () => ports.now(),
-      fetchedWith: (position) => journal.fetchedWith(position),
-      read: (loads) => this.#closed?.read(loads) ?? readLoads(journal, loads, ports),
-      onLoaded: (id, votes) => {
-        this.#inbox.post({ kind: 'loaded', id, votes });
-      },
-      onFatal: (error) => {
-        ports.onFatal(error);
-      },
-    });
+    this.#loads = new Loads(journal, ports.loads, ports, (id, votes) => this.post({ kind: 'loaded', id, votes }));
     this.#inbox = new Inbox(
       { step: (event, moment) => this.#step(event, moment) },
       ports,
-      (effect) => {
-        this.#perform(effect);
-      },
+      (effect) => this.#perform(effect),
       () => {
-        this.#time.endTurn();
-        this.#pages.release(this.#journal.synced);
         this.#loads.goOn();
-        this.#ports.flush();
+        ports.flush();
       },
     );
-    journal.onSynced = (synced) => {
-      if (this.#trace?.isOn === true) this.#trace.synced(synced, synced - this.#synced);
-      this.#synced = synced;
-      this.#pages.release(synced);
-      this.#release(synced);
-    };
+    journal.onSynced = (synced) => this.#onSynced(synced);
   }
 
   post(event: AcceptorEvent): void {
+    this.#inboxBytes += valueBytesOf(event);
     this.#inbox.post(event);
   }
 
@@ -120,43 +79,24 @@ export class AcceptorNode {
     return this.#held.length;
   }
 
-  get waiting(): number {
-    return this.#inbox.waiting;
+  get isIdle(): boolean {
+    return this.#held.length === 0 && this.#inbox.waiting === 0;
+  }
+
+  /** Bytes of the values that were taken and are not written yet, wherever they wait. */
+  get queuedBytes(): number {
+    return this.#inboxBytes + this.#loads.waitingBytes + this.#journal.queuedBytes;
   }
 
   stop(): void {
     this.#inbox.stop();
+    this.#loads.stop();
   }
 
-  /** Call now and then: time passes. */
-  tick(): void {
-    const now = this.#ports.now();
-    if (this.#journal.wantsTrim && now - this.#compactAt >= COMPACT_MS) {
-      this.#compactAt = now;
-      // What is moved frees nothing until it is synced. More than half a segment could wait for room that only its own trim would make.
-      const bytes = this.#journal.entryBytesMax - this.#journal.queuedBytes;
-      this.post({ kind: 'compact', below: this.#journal.pinnedBelow, bytes });
-    }
-    this.post({ kind: 'tick' });
-  }
-
-  /** The machine always knows what the journal takes, so that it refuses what `append` would. */
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
-    const request = event.kind === 'loaded' ? this.#waitingFor.get(event.id) : requestOf(event);
-    if (event.kind === 'loaded') this.#waitingFor.delete(event.id);
-    this.#request = request;
-    const hasTime = this.#time.admits(request?.proposer, moment.now);
-    if (request !== undefined && (!hasTime || (request.getsPage && this.#pages.isFull(request.proposer)))) {
-      if (event.kind === 'loaded') return this.#machine.step({ ...event, votes: undefined }, moment);
-      this.#ports.onBusy?.(request.phase);
-      return [];
-    }
-    const { hasRoom, room } = this.#journal;
-    if (hasRoom !== this.#told.hasRoom || room !== this.#told.room) {
-      this.#told = { hasRoom, room };
-      this.#machine.step({ kind: 'room', hasRoom, bytes: room }, moment);
-    }
-    if (event.kind === 'close') this.#closed ??= new ClosedLoads(this.#journal, this.#ports);
+    this.#inboxBytes -= valueBytesOf(event);
+    if (event.kind === 'loaded') this.#loads.onHandled(event.id);
+    if (event.kind === 'close') this.#loads.onClosed();
     if (this.#trace?.isOn === true) this.#trace.event(event);
     return this.#machine.step(event, moment);
   }
@@ -164,50 +104,38 @@ export class AcceptorNode {
   #perform(effect: AcceptorEffect): void {
     switch (effect.kind) {
       case 'persist':
-        this.#journal.append(this.#ports.encode(effect.record));
-        return;
+        return void this.#journal.append(encodeRecord(effect.record));
       case 'note':
         if (this.#trace?.isOn === true) this.#trace.note(effect.note);
         return this.#ports.note(effect.note);
       case 'load':
-        if (this.#request !== undefined) this.#waitingFor.set(effect.id, this.#request);
-        this.#loads.push(effect);
-        return;
+        return this.#loads.push(effect);
       default:
-        if (this.#request !== undefined && effect.kind === 'reply' && effect.message.kind === 'promised')
-          this.#pages.add(this.#request.proposer, effect.message, this.#journal.newest);
         this.#held.push({ position: this.#journal.newest, effect, cause: this.#trace?.cause ?? 0 });
-        this.#release(this.#journal.synced, false);
+        this.#release(this.#journal.synced);
     }
   }
 
-  #release(synced: number, flush = true): void {
-    let released = 0;
+  #onSynced(synced: number): void {
+    this.#ports.recorded?.(synced - this.#synced);
+    if (this.#trace?.isOn === true) this.#trace.synced(synced, synced - this.#synced);
+    this.#synced = synced;
+    const before = this.#held.length;
+    this.#release(synced);
+    if (this.#held.length < before) this.#ports.flush();
+  }
+
+  #release(synced: number): void {
     for (let held = this.#held.peek(); held !== undefined && held.position <= synced; held = this.#held.peek()) {
       this.#held.shift();
-      released++;
-      if (held.effect.kind === 'trim') this.#trim(held.effect.below);
+      if (held.effect.kind === 'trim')
+        this.#journal.trim(held.effect.below).catch((error: unknown) => this.#ports.onFatal(error));
       else {
         if (this.#trace?.isOn === true) this.#trace.sent(held.effect, held.cause);
         this.#ports.send(held.effect, held.position);
       }
     }
-    if (flush && released > 0) this.#ports.flush();
   }
-
-  #trim(below: number): void {
-    this.#journal.trim(below).catch((error: unknown) => {
-      this.#ports.onFatal(error);
-    });
-  }
-}
-
-/** The other messages of a proposer cost little, and some are sent only once. */
-function requestOf(event: AcceptorEvent): Request | undefined {
-  if (event.kind !== 'proposer') return undefined;
-  const { message, owner } = event;
-  if (message.kind !== 'prepare' && message.kind !== 'accept') return undefined;
-  return { proposer: owner.proposer, phase: message.kind, getsPage: message.kind === 'prepare' && !message.ask };
 }
 
 /** Rebuilds an acceptor from its journal. `heads` are the entries at the head of the oldest segment. */
@@ -217,11 +145,11 @@ export async function replay(
   heads: readonly Uint8Array[],
   decode: (bytes: Uint8Array) => AcceptorRecord,
 ): Promise<void> {
-  for (const entry of heads) machine.restore(decode(entry), undefined);
+  for (const entry of heads) machine.state.restore(decode(entry), undefined);
   let failure: unknown;
   await journal.read(journal.first, journal.newest, (position, entry) => {
     try {
-      machine.restore(decode(entry), position);
+      machine.state.restore(decode(entry), position);
       return true;
     } catch (error) {
       failure = error;

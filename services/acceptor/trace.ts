@@ -3,7 +3,7 @@ import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import { BALLOT_ZERO, isFast } from '../../shared/paxos/ballot.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
 import type { TraceMember } from '../../shared/wire/codec/trace.ts';
-import type { Outgoing } from './outgoing.ts';
+import type { Outgoing } from '../../shared/paxos/acceptor/types.ts';
 import { firstValue, recordMessage } from '../../shared/trace/messages.ts';
 import { LEARNERS, proposer, recordNote } from '../../shared/trace/role-trace.ts';
 import type { TraceDraft, Tracer } from '../../shared/trace/tracer.ts';

@@ -11,9 +11,14 @@ export interface InboxPorts {
   random(): number;
   /** Runs the callback once, after the current event. */
   soon(callback: () => void): void;
+  /** Whether a long turn may go on. Otherwise its other events wait for the next one. Default: it may. */
+  hasTime?(): boolean;
   /** An invariant is broken, or an effect could not be carried out. The owner must end the process. */
   onFatal(error: unknown): void;
 }
+
+/** Between two questions for the time. */
+const EVENTS_A_LOOK = 64;
 
 export class Inbox<Event, Effect> {
   readonly #machine: Machine<Event, Effect>;
@@ -40,6 +45,10 @@ export class Inbox<Event, Effect> {
   post(event: Event): void {
     if (this.#isStopped) return;
     this.#events.push(event);
+    this.#schedule();
+  }
+
+  #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#ports.soon(() => {
@@ -70,7 +79,14 @@ export class Inbox<Event, Effect> {
       // Limited to the events that are queued now: events that arrive while effects are carried out wait for the next turn.
       const events = this.#events;
       this.#events = [];
-      for (const event of events) this.handleNow(event);
+      for (const [at, event] of events.entries()) {
+        if (at > 0 && at % EVENTS_A_LOOK === 0 && !this.#isStopped && this.#ports.hasTime?.() === false) {
+          this.#events = events.slice(at).concat(this.#events);
+          this.#schedule();
+          break;
+        }
+        this.handleNow(event);
+      }
       if (!this.#isStopped) this.#endTurn();
     } catch (error) {
       // An invariant is broken: the machine's output can no longer be trusted.

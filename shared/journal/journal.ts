@@ -139,6 +139,10 @@ export class SegmentedJournal implements Journal {
     return this.#used() <= this.#options.bytesMax;
   }
 
+  get lack(): string | undefined {
+    return this.#spare.kind === 'no-space' ? this.#spare.why : undefined;
+  }
+
   get room(): number {
     const { kind } = this.#spare;
     return roomIn(this.#options, this.#used(), this.#placeLeft(), kind === 'no-space' || kind === 'at-limit');

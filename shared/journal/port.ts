@@ -36,6 +36,8 @@ export interface Journal {
   readonly entryBytesMax: number;
   /** False while the next segment cannot be preallocated (no space) or `bytes` is at its limit. New work is refused then (R4). */
   readonly hasRoom: boolean;
+  /** The error of the system, if that is why it has no room: a full disk, or no file descriptor. */
+  readonly lack?: string | undefined;
   /**
    * The largest entry that `append` accepts now, in bytes; Infinity while the next segment exists or is being created. Once even the
    * reserve is used up, the owner must refuse work before it appends.

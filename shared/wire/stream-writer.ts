@@ -36,6 +36,7 @@ export class StreamWriter<Message, Frame> {
   /** What the next frame waits for. */
   #next: 'message' | 'tick' | 'drain' = 'message';
   #hasOverflowed = false;
+  #last: Frame | undefined;
   #state: 'open' | 'ending' | 'closed' = 'open';
 
   constructor(stream: FrameSink<Frame>, options: StreamWriterOptions<Message, Frame>) {
@@ -69,9 +70,10 @@ export class StreamWriter<Message, Frame> {
     return true;
   }
 
-  /** Sends what waits, then ends the stream. */
-  end(): void {
+  /** Sends what waits, and `last` if there is one, then ends the stream. */
+  end(last?: Frame): void {
     if (this.#state !== 'open') return;
+    this.#last = last;
     this.#state = 'ending';
     this.#flushUnlessFull();
   }
@@ -97,6 +99,7 @@ export class StreamWriter<Message, Frame> {
     if (this.#state === 'open') this.#options.onDrained?.();
     else if (this.#state === 'ending') {
       this.#state = 'closed';
+      if (this.#last !== undefined) this.#stream.send(this.#last);
       this.#stream.end();
     }
   };

@@ -25,7 +25,7 @@ const IGNORED = new Set([
   'chosenAt',
   // What a proposal carries for people.
   ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', 'watched', '$preparedAt'],
-  ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', '$trimmedBelow'],
+  ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', 'trimmedBelow', 'totals'],
 ]);
 
 /**

@@ -15,8 +15,9 @@ import type { Note } from '../../shared/paxos/notes.ts';
 import { Proposer, type ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { Admission, ProposerEffect, ProposerOptions } from '../../shared/paxos/proposer/context.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import { acceptorLimits } from '../support/acceptor.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../services/acceptor/node.ts';
-import { decodeRecord, encodeRecord, voteReader } from '../../shared/wire/codec/record.ts';
+import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 import { canonical, TIME_BEGIN, TIME_JUMP } from './canonical.ts';
 import type { Claim, Deed, Out, Outcome } from './deeds.ts';
 import { ModelJournal } from './journal.ts';
@@ -98,8 +99,7 @@ export class AcceptorInWorld extends ModelNode {
       onFatal: (error) => {
         this.complaint = error instanceof Error ? error.message : String(error);
       },
-      encode: encodeRecord,
-      voteReader,
+      loads: acceptorLimits().loads,
       send: (message) => {
         this.#send(message);
       },
@@ -190,7 +190,7 @@ export class AcceptorInWorld extends ModelNode {
     const machine = new Acceptor(entries.length, ACCEPTOR_OPTIONS);
     entries.forEach((entry, position) => {
       const record = decodeRecord(entry);
-      machine.restore(whole && record.kind === 'vote' ? { ...record, watermark: 0 } : record, position);
+      machine.state.restore(whole && record.kind === 'vote' ? { ...record, watermark: 0 } : record, position);
     });
     return canonical(machine);
   }

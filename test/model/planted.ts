@@ -9,7 +9,7 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a promise is not durable',
     world: 'acceptor-crash',
-    find: "this.#persist({ kind: 'promise', log: log.name, ballot, lead });",
+    find: "this.#out.persist({ kind: 'promise', log: log.name, ballot, lead });",
     replace: '',
   },
   {
@@ -28,13 +28,13 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a vote below the promise',
     world: 'basic',
-    find: "if (compareBallots(ballot, log.promised) < 0) return refuse('ballot', log);",
+    find: "if (compareBallots(ballot, log.promised) < 0) return refuse('ballot');",
     replace: '',
   },
   {
     name: 'a vote below the vote of the slot',
     world: 'basic',
-    find: "if (order < 0) return refuse('ballot', log);",
+    find: "if (order < 0) return refuse('ballot');",
     replace: '',
   },
   {
@@ -119,7 +119,7 @@ export const PLANTED_IN_MODEL: readonly ModelFault[] = [
   {
     name: 'a start forgets that it voted: the votes are not taken back from the journal',
     world: 'acceptor-crash',
-    find: 'this.#remember(log, position, record.ballot, record.first, record.batch);\n        return',
+    find: 'this.addVote(log, record, position);\n        return',
     replace: 'return',
   },
   {

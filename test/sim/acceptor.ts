@@ -5,7 +5,20 @@ import { openStamp, writeRoster } from '../../shared/journal/index.ts';
 import type { OpenedJournal } from '../../shared/journal/index.ts';
 import { TICK_MS } from '../../services/acceptor/core.ts';
 import type { Core, CorePorts } from '../../services/acceptor/core.ts';
-import type { Outgoing } from '../../services/acceptor/outgoing.ts';
+import { Followers, type FollowerPorts } from '../../services/acceptor/followers.ts';
+import type { Limits } from '../../services/acceptor/limits.ts';
+import { ListedLearners } from '../../services/acceptor/listed-learners.ts';
+import type { Outgoing } from '../../services/acceptor/node.ts';
+import { Sessions } from '../../services/acceptor/sessions.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
+import type { Owner } from '../../shared/paxos/ballot.ts';
+import type { Tracer } from '../../shared/trace/tracer.ts';
+import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '../../shared/wire/codec/acceptor.ts';
+import type { Expected, Header } from '../../shared/wire/codec/header.ts';
+import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../../shared/wire/codec/learner.ts';
+import { acceptorLimits, schedulerOn } from '../support/acceptor.ts';
+import { MemoryStream } from '../support/calls.ts';
 import { Configurations, type ConfigurationsPorts } from '../../services/acceptor/reconfiguration/configurations.ts';
 import type { Folder } from '../../services/acceptor/reconfiguration/parts.ts';
 import type { Peer } from '../../shared/reconfiguration/peer.ts';
@@ -16,7 +29,7 @@ import { disksOf, EMPTY_ROSTER_STATE, type Remembered } from '../../shared/membe
 import { ENDED_TIP } from '../../shared/paxos/messages.ts';
 import type { Journal } from '../../shared/journal/port.ts';
 import type { Log } from '../../shared/base/log.ts';
-import type { FollowFrame, FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
+import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { FIRST } from './changes/chain.ts';
 import { peerOf, watchAnswers, type Caller } from './changes/peer.ts';
@@ -29,12 +42,8 @@ export const CLUSTER = 'c1'.repeat(16);
 /** Milliseconds between two starts of a process that could not start for want of space. */
 const RESTART_MS = 300;
 
-interface Follower {
-  readonly learner: SimLearner;
-  readonly core: Core;
-  /** It wants values with its votes. */
-  values: boolean;
-}
+/** A member's stream. Its frames cross the simulated network, which loses, repeats and reorders them. */
+type Link = MemoryStream<Buffer, Buffer>;
 
 export function addressOf(acceptor: number): string {
   return `acceptor-${acceptor}:7000`;
@@ -54,8 +63,13 @@ export class SimAcceptor extends SimNode {
   #spokeIn = 0;
   /** What the answers of others to this start remembered of it, in the first configuration. */
   #told: Remembered[] = [];
-  /** The learners that follow this start, by name. */
-  readonly #followers = new Map<string, Follower>();
+  #sessions: Sessions | undefined;
+  #followers: Followers | undefined;
+  /** By the start of a proposer, and by the name of a learner. */
+  readonly #proposerLinks = new Map<string, Link>();
+  readonly #learnerLinks = new Map<string, { readonly link: Link; readonly disk: string; isWelcome: boolean }>();
+  /** For the watch: the proposer behind each session. */
+  readonly #askers = new Map<string, string>();
   #positionAtStart = -1;
 
   constructor(world: World, position: number) {
@@ -73,7 +87,7 @@ export class SimAcceptor extends SimNode {
   }
 
   get isSpeaking(): boolean {
-    return this.isUp && this.#core !== undefined && this.#core.membership.silentBecause === undefined;
+    return this.isUp && this.#core !== undefined && this.#core.membership.refusal === undefined;
   }
 
   get journal(): Journal | undefined {
@@ -88,7 +102,7 @@ export class SimAcceptor extends SimNode {
 
   /** Whether it has anything of a log. */
   knows(log: string): boolean {
-    return [...(this.#core?.machine.status() ?? [])].some((each) => each.log === log);
+    return [...(this.#core?.machine.state.status() ?? [])].some((each) => each.log === log);
   }
 
   /** Why it does not take part, for a run that does not end. */
@@ -116,7 +130,8 @@ export class SimAcceptor extends SimNode {
     const start = this.startNumber;
     const { world, disk } = this;
     this.#told = [];
-    this.#followers.clear();
+    for (const links of [this.#proposerLinks, this.#learnerLinks, this.#askers]) links.clear();
+    this.#sessions = this.#followers = undefined;
     disk.attach({
       later: (ms, run) => {
         this.later(ms, () => {
@@ -161,10 +176,15 @@ export class SimAcceptor extends SimNode {
     });
   }
 
-  post(event: AcceptorEvent): void {
+  /** From a proposer, over its session. One that has none opens it first, as it would have. */
+  post(event: AcceptorEvent & { kind: 'proposer' | 'proposer-gone' }): void {
+    const { owner } = event;
+    const key = `${owner.proposer}.${owner.incarnation}`;
     this.world.stir();
-    // R5: promises, votes and reads only while it speaks.
-    if (this.isSpeaking) this.#core?.post(event);
+    if (event.kind === 'proposer-gone') return this.#proposerLinks.get(key)?.cancel();
+    if (!this.isSpeaking) return;
+    if (this.#proposerLinks.get(key)?.isCancelled !== false) this.#proposerLinks.set(key, this.#openSession(owner));
+    this.#write(this.#proposerLinks.get(key) as Link, encodeToAcceptor([event.message]));
   }
 
   /** An operator has a learner's disk forgotten. */
@@ -218,6 +238,7 @@ export class SimAcceptor extends SimNode {
     if (!this.lives(start)) return;
     disk.id = folder.disk;
     this.#showState();
+    const limits = acceptorLimits();
     const own = new Configurations(
       this.#watched(folder, start),
       {
@@ -229,9 +250,9 @@ export class SimAcceptor extends SimNode {
         },
         incarnation: hex(world.stream(`${this.name} start ${start}`), 16),
         replaceAfterMs: world.setup.changes?.replaceAfterMs,
-        queueBytesMax: Infinity,
+        limits,
       },
-      this.#ports(start),
+      this.#ports(start, limits),
     );
     await own.open();
     if (this.lives(start)) this.#run(own);
@@ -247,7 +268,7 @@ export class SimAcceptor extends SimNode {
         const seat = world.chain.seat(number, { acceptor: this.id, disk: folder.disk });
         if (this.lives(start) && disk.damage === undefined && seat !== undefined)
           this.#judging(() => {
-            world.oracle.recovered(seat, opened.machine.status(), disk.viewOf(number));
+            world.oracle.recovered(seat, opened.machine.state.status(), disk.viewOf(number));
           });
         return opened;
       },
@@ -291,19 +312,19 @@ export class SimAcceptor extends SimNode {
     });
   }
 
-  #ports(start: number): ConfigurationsPorts {
+  #ports(start: number, limits: Limits): ConfigurationsPorts {
     const { world } = this;
     const tracer = world.watch?.begin(this.name, () => world.schedule.now);
-    const learnerOf = (name: string): number | undefined => world.learners.find((l) => l.name === name)?.id;
     const prng = world.stream(`${this.name} calls ${start}`);
     const caller = { acceptor: this, clock: this.clock(), lives: () => this.lives(start), prng };
     return {
-      ...(tracer === undefined ? {} : { trace: new AcceptorTrace(tracer, learnerOf) }),
+      ...(tracer === undefined ? {} : { trace: this.#trace(tracer) }),
       clock: this.clock(),
       random: { next: () => this.prng.next() },
       wallNow: () => world.schedule.now,
       log: this.#log(),
-      ...this.#streams(start),
+      ...this.#streams(start, limits),
+      scheduler: schedulerOn(this.clock()),
       soon: (callback) => {
         this.later(0, () => {
           world.stir();
@@ -311,8 +332,8 @@ export class SimAcceptor extends SimNode {
         });
       },
       peer: (id) => this.#peer(caller, id),
-      onChanged: ({ number }) => {
-        if (this.lives(start)) this.#endStreams(number);
+      onChanged: (newest) => {
+        if (this.lives(start)) this.#endStreams(newest);
       },
       note: (note) => {
         if (note.kind === 'trimmed') world.floors.set(note.log, Math.max(note.floor, world.floors.get(note.log) ?? 0));
@@ -340,30 +361,60 @@ export class SimAcceptor extends SimNode {
     return { ...silentLog, warn: say, error: say };
   }
 
-  #streams(start: number): Pick<CorePorts, 'proposers' | 'learners'> {
-    const send = (message: Outgoing): void => {
-      if (this.lives(start))
-        this.#judging(() => {
-          this.#deliver(message);
-        });
+  /** The shipped sessions and followers. The oracle sees every message that is given to them. */
+  #streams(start: number, limits: Limits): Pick<CorePorts, 'proposers' | 'learners'> {
+    const expected = (): Expected => this.#expected;
+    const ports: FollowerPorts = {
+      get expected() {
+        return expected();
+      },
+      later: () => this.own?.later,
+      core: () => {
+        if (this.#core === undefined) throw new SynodError('UNAVAILABLE', 'it is no member');
+        return this.#core;
+      },
+      windowBytes: limits.windowBytes,
+      timing: DEFAULT_TIMING,
+      clock: this.clock(),
+      log: this.#log(),
+      defer: (flush) => flush(),
+      onOvertaken: (hello) => this.own?.heardLearner(hello),
+      dropped: () => undefined,
+    };
+    const sessions = (this.#sessions = new Sessions(ports));
+    const followers = (this.#followers = new Followers(ports, new ListedLearners()));
+    const leaves = (effect: Outgoing): boolean => {
+      if (this.lives(start)) this.#judging(() => this.#judgeLeaving(effect));
+      return this.lives(start);
     };
     return {
       proposers: {
         reply: (to, message) => {
-          send({ kind: 'reply', to, message });
+          if (leaves({ kind: 'reply', to: this.#askers.get(to) ?? to, message })) sessions.reply(to, message);
         },
-        has: () => true,
       },
       learners: {
-        reply: (to, message) => {
-          send(message.kind === 'tip' ? { kind: 'reply-tip', to, message } : { kind: 'reply-learner', to, message });
+        reply: (to, message, position) => {
+          const effect: Outgoing =
+            message.kind === 'tip' ? { kind: 'reply-tip', to, message } : { kind: 'reply-learner', to, message };
+          if (leaves(effect)) followers.reply(to, message, position);
         },
-        publish: (votes) => {
-          send({ kind: 'publish', votes });
+        publish: (votes, position) => {
+          if (leaves({ kind: 'publish', votes })) followers.publish(votes, position);
         },
-        flush: () => undefined,
+        flush: () => followers.flush(),
       },
     };
+  }
+
+  #trace(tracer: Tracer): AcceptorTrace {
+    const trace = new AcceptorTrace(tracer, (token) => this.#followers?.learnerOf(token));
+    const onEvent = trace.event.bind(trace);
+    trace.event = (event) => {
+      if (event.kind === 'proposer') this.#askers.set(event.from, `proposer-${event.owner.proposer}`);
+      onEvent(event);
+    };
+    return trace;
   }
 
   /** A disk that fails ends the process, and so does a journal without any space left, even in its reserve. All else is our mistake. */
@@ -467,11 +518,40 @@ export class SimAcceptor extends SimNode {
       });
   }
 
-  #endStreams(number: number): void {
-    const learners = [...this.#followers.values()].map(({ learner }) => learner);
-    this.#streamsOf = number;
-    this.#followers.clear();
-    for (const to of [...this.world.proposers, ...learners]) this.tellNewest(to);
+  #endStreams(newest: Configuration): void {
+    this.#sessions?.endAll(newest);
+    this.#followers?.endAll(newest);
+    this.#streamsOf = newest.number;
+  }
+
+  get #expected(): Expected {
+    return { cluster: CLUSTER, configuration: this.own?.later?.id ?? FIRST };
+  }
+
+  #header(role: 'proposer' | 'learner', id: number, incarnation?: string): Header {
+    return { ...this.#expected, configurationNumber: this.number, role, id, incarnation };
+  }
+
+  /** Members may be refused, but what they send is never malformed, and breaks nothing. */
+  #write(link: Link, frame: Buffer): void {
+    link.write(frame);
+    const { error } = link;
+    if (error !== undefined && (!(error instanceof SynodError) || error.code === 'INVALID_ARGUMENT'))
+      this.world.fail(error);
+  }
+
+  #openSession({ proposer: id, incarnation }: Owner): Link {
+    const [number, sessions] = [this.number, this.#sessions as Sessions];
+    const from = this.#positionIn(number);
+    const to = this.world.proposers.find((each) => each.id === id) as SimProposer;
+    const onReceived = (bytes: Buffer): void => {
+      const { messages, configuration } = decodeSessionResponse(bytes);
+      for (const message of messages) this.send(to, () => to.hear(number, { kind: 'acceptor', from, message }));
+      if (configuration !== undefined) this.send(to, () => to.reconfigure(configuration));
+    };
+    const link = new MemoryStream<Buffer, Buffer>({ onReceived }).open((stream) => sessions.open(stream));
+    this.#write(link, encodeSessionHello(this.#header('proposer', id, incarnation)));
+    return link;
   }
 
   /** A proposer's session in a configuration begins. */
@@ -493,76 +573,47 @@ export class SimAcceptor extends SimNode {
     { values, remembered, roster }: Pick<FollowHello, 'values' | 'remembered' | 'roster'>,
     answer: (start: number, frame: FollowFrame) => void,
   ): void {
-    const core = this.#core;
-    if (core === undefined) return;
+    const [followers, number, start] = [this.#followers, this.number, this.startNumber];
+    if (followers === undefined || this.#core === undefined) return;
     this.world.stir();
-    try {
-      core.membership.admitLearner({ learner: learner.id, remembered, roster });
-    } catch (error) {
-      if (error instanceof SynodError) return;
-      throw error;
-    }
-    if (!this.isSpeaking) return;
-    const welcome = core.welcome();
-    this.#followers.set(learner.name, { learner, values, core });
-    const process = this.startNumber;
-    this.send(learner, () => {
-      answer(process, { welcome, position: -1, messages: [] });
-    });
-    this.post({ kind: 'learner-joined', from: learner.name, disk: learner.disk, learner: learner.id });
-  }
-
-  /** A message of a learner. */
-  hear(learner: string, number: number, disk: string, message: FromLearner): void {
-    const follower = this.#followers.get(learner);
-    // Without its hello nothing that a learner sends is heard.
-    if (follower === undefined || number !== this.number) return;
-    if (message.kind === 'wish') follower.values = message.values;
-    else if (message.kind === 'tip?') this.post({ kind: 'question', from: learner, message });
-    else this.post({ kind: 'learner', from: learner, disk, message });
-  }
-
-  #tell({ learner, core }: Follower, message: ToLearnerOrTip): void {
-    const [start, number] = [this.startNumber, this.#streamsOf];
-    const position = core.journal.synced;
     const from = this.#positionIn(number);
-    this.send(learner, () => {
-      learner.hear(number, from, start, { welcome: undefined, position, messages: [message] });
-    });
+    const onReceived = (bytes: Buffer): void => {
+      const frame = decodeFollowResponse(bytes);
+      own.isWelcome ||= frame.welcome !== undefined;
+      this.send(learner, () => {
+        if (frame.welcome !== undefined) answer(start, frame);
+        else if (frame.configuration !== undefined) learner.reconfigure(frame.configuration);
+        else learner.hear(number, from, start, frame);
+      });
+    };
+    const link = new MemoryStream<Buffer, Buffer>({ onReceived }).open((stream) => followers.open(stream));
+    const own = { link, disk: learner.disk, isWelcome: false };
+    this.#learnerLinks.get(learner.name)?.link.cancel();
+    this.#learnerLinks.set(learner.name, own);
+    const header = this.#header('learner', learner.id);
+    this.#write(
+      link,
+      encodeFollowHello({ header, learnerDisk: own.disk, acceptor: this.id, values, remembered, roster }),
+    );
+  }
+
+  /** A message of a learner. It is lost unless it is for the stream that the learner has now. */
+  hear(learner: string, number: number, disk: string, message: FromLearner): void {
+    const own = this.#learnerLinks.get(learner);
+    if (own?.isWelcome !== true || own.disk !== disk || number !== this.number) return;
+    this.world.stir();
+    this.#write(own.link, encodeFromLearner([message]));
   }
 
   // ── what leaves ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #deliver(effect: Outgoing): void {
+  #judgeLeaving(effect: Outgoing): void {
     const { world } = this;
     world.watch?.left(this.name, effect);
     const number = this.#streamsOf;
     const seat = world.chain.says(number, { acceptor: this.id, disk: this.disk.id ?? '' });
     if (isOfLog(effect)) world.chain.inUse(number);
     world.oracle.left(seat, effect, this.disk.viewOf(number));
-    switch (effect.kind) {
-      case 'reply': {
-        const to = world.proposers.find((p) => p.name === effect.to);
-        const from = this.#positionIn(number);
-        if (to !== undefined)
-          this.send(to, () => {
-            to.hear(number, { kind: 'acceptor', from, message: effect.message });
-          });
-        return;
-      }
-      case 'publish':
-        for (const follower of this.#followers.values())
-          this.#tell(follower, follower.values ? effect.votes : { ...effect.votes, batch: undefined });
-        return;
-      case 'reply-learner':
-      case 'reply-tip': {
-        const to = this.#followers.get(effect.to);
-        if (to !== undefined) this.#tell(to, effect.message);
-        return;
-      }
-      case 'reply-inherit':
-      case 'reply-forget': // both answer calls
-    }
   }
 }
 

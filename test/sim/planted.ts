@@ -16,7 +16,7 @@ export interface PlantedFault extends Fault {
 export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a promise is not durable',
-    find: "this.#persist({ kind: 'promise', log: log.name, ballot, lead });",
+    find: "this.#out.persist({ kind: 'promise', log: log.name, ballot, lead });",
     replace: '',
   },
   {
@@ -37,7 +37,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a vote below the promise',
-    find: "if (compareBallots(ballot, log.promised) < 0) return refuse('ballot', log);",
+    find: "if (compareBallots(ballot, log.promised) < 0) return refuse('ballot');",
     replace: '',
   },
   {
@@ -127,8 +127,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a promise does not carry the floor and the watermark',
-    find: 'highest: log.highest,\n        watermark: log.watermark,\n        floor: log.floor,\n      },\n    });\n  }\n\n  #onAccept',
-    replace: 'highest: log.highest,\n        watermark: 0,\n        floor: 0,\n      },\n    });\n  }\n\n  #onAccept',
+    find: '...value })),\n      highest: log.highest,\n      watermark: log.watermark,\n      floor: log.floor,',
+    replace: '...value })),\n      highest: log.highest,\n      watermark: 0,\n      floor: 0,',
   },
   {
     name: 'a new leader’s session table lacks what it proposed again',
@@ -174,12 +174,12 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a floor is not durable before votes are dropped',
-    find: "this.#persist({ kind: 'floor', log: log.name, floor });\n    setFloor(log, floor);",
-    replace: 'setFloor(log, floor);',
+    find: "this.#out.persist({ kind: 'floor', log: log.name, floor });\n    this.#state.setFloor(log, floor);",
+    replace: 'this.#state.setFloor(log, floor);',
   },
   {
     name: 'an ended log is forgotten with the segments that spoke of it',
-    find: 'yield* this.#ended.head();',
+    find: "for (const tombstones of tombstonePages(this.tombstones)) yield { kind: 'tombstones', tombstones };",
     replace: '',
   },
   {

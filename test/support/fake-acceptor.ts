@@ -1,4 +1,5 @@
 /** An acceptor for tests of learners: the real machine behind a real gRPC server, over a journal in memory, with faults to plant. */
+import { JournalSpace } from '../../services/acceptor/space.ts';
 import { logsResponse } from '../../services/acceptor/grpc/status.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorEffect, AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
@@ -171,7 +172,13 @@ export class FakeAcceptor {
       initialise: refuse,
       introduce: refuse,
       status: refuse,
-      logs: (request) => logsResponse(this.#machine, request, 2, []),
+      logs: (request) =>
+        logsResponse(
+          { machine: this.#machine, space: new JournalSpace({ hasRoom: true, room: Infinity }) },
+          request,
+          2,
+          [],
+        ),
       excuse: () => ({ learnerDisk: new Uint8Array(0) }),
       forget: (request) => {
         if (this.forgetRefusal !== undefined) throw this.forgetRefusal;

@@ -99,7 +99,7 @@ const JOURNAL: Row = {
     }),
     lines({
       title: 'Waiting for the disk',
-      help: 'Bytes of entries that wait to be written. Above journal.queue.bytes, Accepts are refused as busy.',
+      help: 'Bytes of entries that wait to be written. Above 64 MiB, or less in a small memory budget, Accepts are refused as busy.',
       queries: [[`synod_acceptor_journal_queued_bytes{${MEMBER}}`, '{{id}}']],
       unit: 'bytes',
     }),
@@ -149,11 +149,8 @@ const FOLLOWERS: Row = {
     }),
     lines({
       title: 'Votes that learners were too slow for',
-      help: 'Messages that a learner did not receive in time and reads again from the journal, and fetches beyond the limit per learner.',
-      queries: [
-        [rate('synod_acceptor_follow_dropped_total', 'id'), '{{id}} dropped'],
-        [rate('synod_acceptor_fetches_refused_total', 'id'), '{{id}} fetches refused'],
-      ],
+      help: 'Messages that a learner did not receive in time and reads again from the journal.',
+      queries: [[rate('synod_acceptor_follow_dropped_total', 'id'), '{{id}} dropped']],
     }),
     lines({
       title: 'Unary calls',

@@ -21,6 +21,7 @@ import {
   writeRoster,
 } from '../../../shared/journal/index.ts';
 import type { JournalOptions, OpenedJournal, Stamp } from '../../../shared/journal/index.ts';
+import { JournalSpace, type SpaceLimits } from '../space.ts';
 import { replay } from '../node.ts';
 import type { Folder, Opened } from '../reconfiguration/parts.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
@@ -40,6 +41,7 @@ export interface RestoreOptions {
   readonly bytesMax: number;
   readonly reserveBytes: number;
   readonly machine: Partial<AcceptorOptions>;
+  readonly space?: Partial<SpaceLimits>;
 }
 
 export interface RestorePorts {
@@ -136,21 +138,22 @@ async function openPart(
   const opened = await openJournal(partOf(disk, options.number), {
     ...options,
     // The journal asks for the state when it begins a segment.
-    head: () => (machine === undefined ? [] : Array.from(machine.head(), encodeRecord)),
+    head: () => (machine === undefined ? [] : Array.from(machine.state.head(), encodeRecord)),
     onFatal: ports.onJournalFailed,
   });
   const { journal, heads } = opened;
   try {
     ports.onOpened(opened);
     await onBegun(opened);
-    machine = new Acceptor(journal.newest + 1, { journalBytes: options.bytesMax, ...options.machine });
+    const space = new JournalSpace(journal, { journalBytes: options.bytesMax, ...options.space });
+    machine = new Acceptor(journal.newest + 1, { ...options.machine, space });
     let tookPart = false;
     await replay(machine, journal, heads, (bytes) => {
       const record = decodeRecord(bytes);
       tookPart ||= provesTakingPart(record);
       return record;
     });
-    return { journal, machine, roster: await readRoster(disk, options.number, tookPart) };
+    return { journal, machine, space, roster: await readRoster(disk, options.number, tookPart) };
   } catch (error) {
     await journal.close();
     throw error;

@@ -42,11 +42,12 @@ import type {
 } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Header as WireHeader } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { raw, served } from '../../../shared/wire/raw.ts';
-import type { Followers } from './followers.ts';
+import type { Followers } from '../followers.ts';
 import type { ListedAcceptors } from './listed-acceptors.ts';
 import type { Peers } from './peers.ts';
-import { busy, checkOwner, ownerOf } from './sessions.ts';
-import type { Sessions, StreamPorts } from './sessions.ts';
+import { checkOwner, ownerOf } from '../sessions.ts';
+import type { StreamPorts } from '../member-stream.ts';
+import type { Sessions } from '../sessions.ts';
 import { logsResponse, lostWith } from './status.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
@@ -117,7 +118,7 @@ export function acceptorService(parts: ServiceParts): ServedService {
       const core = present.core();
       // The answer must not say that a log does not exist, only because it is not inherited yet.
       if (core.gate !== undefined && request.log !== '') await onTip(core, request, call);
-      return logsResponse(core.machine, request, parts.holders, [...followers.status()], names);
+      return logsResponse(core, request, parts.holders, [...followers.status()], names);
     },
   };
   return service(DEFINITION, handlers);
@@ -132,11 +133,6 @@ async function onPrepare(parts: ServiceParts, request: PrepareRequest, call: Cal
 
 async function onAccept(parts: ServiceParts, request: AcceptRequest, call: Call): Promise<AcceptResponse> {
   const message: Accept = readAccept(need(request.accept, 'accept'));
-  const core = parts.present.core();
-  if (core.isBusy) {
-    core.noteBusy();
-    return writeAcceptResponse(busy(message));
-  }
   const answer = await propose(parts, request.header, message, call);
   assert(isPhase2(answer), 'R9', () => `an Accept was answered by ${answer.kind}`);
   return writeAcceptResponse(answer);
@@ -149,11 +145,10 @@ function propose(
   message: Prepare | Accept,
   call: Call,
 ): Promise<CallAnswer> {
-  const owner: Owner = ownerOf(readHeader(header), present.expected, call);
+  const owner: Owner = ownerOf(checkHeader(readHeader(header), present.expected, ['proposer'], call));
   checkOwner(message, owner);
   const core = present.core();
   core.membership.admit();
-  core.heardCaller(owner);
   return core.calls.ask(call.timeoutMs, (from) => ({ kind: 'proposer', from, owner, message }));
 }
 
@@ -208,7 +203,7 @@ function namedBy({ configuration: id, configurationNumber: number = 1 }: Header)
 }
 
 async function onForget(
-  { present, followers }: ServiceParts,
+  { present, followers, holders }: ServiceParts,
   request: ForgetRequest,
   call: Call,
 ): Promise<ForgetResponse> {
@@ -217,7 +212,7 @@ async function onForget(
   core.membership.admit();
   if (core.gate !== undefined)
     throw new SynodError('UNAVAILABLE', 'it is still inheriting logs, so it does not know yet what the disk holds');
-  const before = lostWith(core.machine, disk);
+  const before = lostWith(core.machine.state, disk);
   // R14: each forgotten disk takes a record in the journal, so only a disk that it counted on can be forgotten.
   if (!before.known) return before;
   // It would be shut out, and report its disk again.
@@ -229,6 +224,13 @@ async function onForget(
   const { force } = request;
   const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'forget', from, disk, force }));
   assert(answer.kind === 'forgotten', 'R15', () => `a Forget was answered by ${answer.kind}`);
-  if (answer.refused !== undefined) throw new SynodError('FAILED_PRECONDITION', answer.refused);
-  return before;
+  const { refused } = answer;
+  if (refused === undefined) return before;
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    refused.kind === 'space'
+      ? `learner disk ${disk} is not forgotten: the journal is full (journal.bytes.max, or no space on the disk); free space first`
+      : `forgetting learner disk ${disk} would leave fewer than ${holders} learner disks (trim.holders) known to hold log ` +
+          `"${refused.log}" below its floor, slot ${refused.floor}, which acceptors no longer keep; use --force only if that may be lost`,
+  );
 }

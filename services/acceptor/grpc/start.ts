@@ -29,18 +29,20 @@ import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { logsMaxOf, type AcceptorConfig } from '../config.ts';
 import { configurationService } from './configuration-service.ts';
-import { Followers } from './followers.ts';
+import { Followers } from '../followers.ts';
 import { ListedAcceptors } from './listed-acceptors.ts';
-import { ListedLearners } from './listed-learners.ts';
+import { ListedLearners } from '../listed-learners.ts';
 import { ListedProposers } from './listed-proposers.ts';
 import { acceptorActivity, acceptorMetrics, callMetrics } from '../metrics.ts';
 import type { AcceptorMetrics } from '../metrics.ts';
 import { Peers } from './peers.ts';
 import { openFolderOf } from './restore.ts';
 import { acceptorService } from './service.ts';
-import { Sessions } from './sessions.ts';
-import type { StreamPorts } from './sessions.ts';
-import { refusedAmong, statusResponse } from './status.ts';
+import { Sessions } from '../sessions.ts';
+import type { FollowerPorts } from '../followers.ts';
+import { limitsOf, type Limits } from '../limits.ts';
+import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import { overQuota, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
 import { objectionsTo } from './unreached.ts';
@@ -115,7 +117,9 @@ class AcceptorProcess implements RunningAcceptor {
   readonly #host: Host;
   readonly #metrics: AcceptorMetrics;
   readonly #peers: Peers;
-  readonly #streams: StreamPorts;
+  readonly #streams: FollowerPorts;
+  readonly #limits: Limits;
+  readonly #learnerList: Directory | undefined;
   readonly #learners: ListedLearners;
   readonly #proposers: ListedProposers;
   readonly sessions: Sessions;
@@ -137,25 +141,26 @@ class AcceptorProcess implements RunningAcceptor {
     this.#metrics = acceptorMetrics(this.#host.metrics);
     this.#peers = new Peers(this.#host);
     const later = (): Configurations['later'] => this.#own?.later;
-    const streams: StreamPorts = {
+    this.#limits = limitsOf(this.#host.memory, this.#host.timing);
+    const streams: FollowerPorts = {
       get expected() {
         return { cluster, configuration: later()?.id ?? configuration };
       },
       later,
       onOvertaken: (hello) => this.#own?.heardLearner(hello),
-      isAtAddress: (owner) => this.#proposers.isAtAddress(owner),
       core: () => this.core,
-      metrics: this.#metrics,
-      queueBytesMax: config['stream.queue.bytes'],
+      dropped: this.#metrics.dropped,
+      windowBytes: this.#limits.windowBytes,
+      timing: this.#host.timing,
       log: ports.log,
       clock: this.#host.clock,
     };
     this.#streams = streams;
     const proposers = config.proposers && directoryOf(config.proposers, 'proposer', config, ports.log);
     this.#proposers = new ListedProposers(proposers, this.#host);
-    this.sessions = new Sessions(streams);
-    const directory = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
-    this.#learners = new ListedLearners(directory);
+    this.sessions = new Sessions(streams, (owner) => this.#proposers.isAtAddress(owner));
+    this.#learnerList = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
+    this.#learners = new ListedLearners(this.#learnerList);
     this.followers = new Followers(streams, this.#learners);
   }
 
@@ -191,7 +196,7 @@ class AcceptorProcess implements RunningAcceptor {
     const own = await this.#restore(disk);
     this.#watchSpace(disk);
     if (own.later !== undefined) host.adopt(own.later);
-    this.#learners.start();
+    this.#learnerList?.watch({ onMember: () => undefined, answers: () => false });
     await host.serve({
       services: [
         acceptorService({
@@ -244,7 +249,7 @@ class AcceptorProcess implements RunningAcceptor {
   }
 
   async #close(): Promise<void> {
-    this.#learners.close();
+    this.#learnerList?.stop();
     this.#proposers.close();
     await this.#own?.close();
     this.#peers.close();
@@ -280,13 +285,12 @@ class AcceptorProcess implements RunningAcceptor {
         segmentBytes,
         bytesMax: config['journal.bytes.max'],
         // What waits for a slow disk may still have to be written above the limit, before a trim can free anything.
-        reserveBytes: segmentBytes + Math.max(segmentBytes, config['journal.queue.bytes']),
+        reserveBytes: segmentBytes + Math.max(segmentBytes, this.#limits.queueBytes),
         machine: {
           graceMs: config['leader.grace'],
           holders: config['trim.holders'],
-          logsMax: logsMaxOf(config),
-          relief: RETENTION_LOG,
         },
+        space: { logsMax: logsMaxOf(config), relief: RETENTION_LOG },
       },
       {
         newId,
@@ -318,7 +322,7 @@ class AcceptorProcess implements RunningAcceptor {
         first: { id: configuration, quorum: quorumOf(config).setting, addresses: config.acceptors },
         incarnation: newIncarnation(),
         replaceAfterMs: config['replace.after'],
-        queueBytesMax: config['journal.queue.bytes'],
+        limits: this.#limits,
         isListed: (learner) => this.#learners.doubt(learner) === undefined,
       },
       this.#ownPorts(),
@@ -326,7 +330,7 @@ class AcceptorProcess implements RunningAcceptor {
     this.#own = own;
     await own.open();
     this.#isRead = true;
-    log.info({ logs: own.core?.machine.logs ?? 0 }, 'the journal is replayed');
+    log.info({ logs: own.core?.machine.state.logCount ?? 0 }, 'the journal is replayed');
     return own;
   }
 
@@ -349,6 +353,7 @@ class AcceptorProcess implements RunningAcceptor {
     const { log, onFatal, random = realRandom } = this.#ports;
     return {
       clock: this.#host.clock,
+      scheduler: this.#host.scheduler,
       wallNow: Date.now,
       lacksSpace: () => this.#lacksSpace,
       random,
@@ -359,7 +364,7 @@ class AcceptorProcess implements RunningAcceptor {
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
       unreached: (change) =>
-        objectionsTo(change, { proposer: this.#proposers.watched(), learner: this.#learners.directory }, this.#host),
+        objectionsTo(change, { proposer: this.#proposers.watched(), learner: this.#learnerList }, this.#host),
       note: this.#metrics.note,
       recorded: this.#metrics.recorded,
       busy: this.#metrics.busy,
@@ -459,15 +464,15 @@ class AcceptorProcess implements RunningAcceptor {
     return [
       {
         name: 'journal.queue.bytes',
-        length: core?.journal.queuedBytes ?? 0,
-        limit: this.#config['journal.queue.bytes'],
+        length: core?.node.queuedBytes ?? 0,
+        limit: this.#limits.queueBytes,
         refused: core?.busy ?? 0,
       },
       // Each stream has such a queue; this is the longest.
       {
         name: 'stream.queue.bytes',
         length: Math.max(0, ...streams),
-        limit: this.#config['stream.queue.bytes'],
+        limit: this.#limits.windowBytes,
         refused: 0,
       },
     ];
@@ -493,9 +498,9 @@ class AcceptorProcess implements RunningAcceptor {
       journal_queued_bytes: () => own.core?.journal.queuedBytes ?? 0,
       journal_has_room: () => Number(own.core?.journal.hasRoom ?? true),
       // A full journal refuses all logs, and has a gauge of its own.
-      refused_logs: () => (own.core?.journal.hasRoom === true ? refusedAmong(own.core.machine.keepers()).length : 0),
+      refused_logs: () => (own.core?.journal.hasRoom === true ? overQuota(own.core).length : 0),
       held_messages: () => own.core?.node.held ?? 0,
-      logs: () => own.core?.machine.logs ?? 0,
+      logs: () => own.core?.machine.state.logCount ?? 0,
       logs_max: () => logsMaxOf(this.#config),
       speaks: () => Number(own.silentBecause === undefined),
       spare: () => Number(own.core === undefined && !own.standing.isMember),

@@ -1,5 +1,8 @@
 /** What an acceptor says of itself to people and tools: Status, Logs, and `/status.json`. */
-import type { Acceptor, AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
+import type { AcceptorLogStatus } from '../../../shared/paxos/acceptor/acceptor.ts';
+import type { LogRecord } from '../../../shared/paxos/acceptor/log.ts';
+import type { AcceptorState } from '../../../shared/paxos/acceptor/state.ts';
+import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Host } from '../../../shared/host/host.ts';
@@ -17,10 +20,12 @@ import type {
   AcceptorServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link, Queue } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { FollowerStatus } from './followers.ts';
+import type { FollowerStatus } from '../followers.ts';
 
 const LOGS_A_PAGE = 1_000;
 const REFUSED_MAX = 100;
+
+type Journaled = Pick<Core, 'machine' | 'space'>;
 
 export interface StatusParts {
   readonly journalBytesMax: number;
@@ -53,10 +58,10 @@ export function statusResponse(
       bytesMax: journalBytesMax,
       holders,
       hasRoom: core.journal.hasRoom,
-      ...keptFor(core.machine, core.journal.hasRoom),
+      ...keptFor(core, holders),
       syncUs: syncMs === undefined ? undefined : Math.round(syncMs * 1_000),
     },
-    logs: core?.machine.logs ?? 0,
+    logs: core?.machine.state.logCount ?? 0,
     queues,
     links,
     header: writeHeader(host.header),
@@ -66,7 +71,7 @@ export function statusResponse(
 
 /** Logs in the order of their names, from the one after `after` on. `names`: those of earlier answers. */
 export function logsResponse(
-  machine: Acceptor,
+  { machine: { state }, space }: Journaled,
   request: AcceptorServiceLogsRequest,
   holders: number,
   followers: readonly FollowerStatus[],
@@ -75,7 +80,7 @@ export function logsResponse(
   const { log, after, all } = request;
   const limit = request.limit === 0 ? LOGS_A_PAGE : Math.min(request.limit, LOGS_A_PAGE);
   const chosen: AcceptorLogStatus[] = [];
-  for (const each of machine.status(log === '' ? names.after(after, machine.names) : [log])) {
+  for (const each of state.status(log === '' ? names.after(after, state.logs.keys()) : [log])) {
     if (log === '' && !all && isOwn(each.log)) continue;
     chosen.push(each);
     if (chosen.length > limit) break;
@@ -84,8 +89,8 @@ export function logsResponse(
   return {
     logs: chosen.slice(0, limit).map((each) => logStatus(each, holders, byDisk)),
     more: chosen.length > limit,
-    total: machine.logs,
-    totalMax: machine.logsMax,
+    total: state.logCount,
+    totalMax: space.limits.logsMax,
   };
 }
 
@@ -119,7 +124,8 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   if (agreed >= wanted) return '';
   const held = log.holders.filter((h) => h.held >= end).length;
   const slots = slotsText(log.floor, log.highest);
-  if (log.isHeldBack === true) return `${slots}: the log is stopped, and goes on at too few learners (trim.holders)`;
+  if (isHeldBack(log.holders, wanted))
+    return `${slots}: the log is stopped, and goes on at too few learners (trim.holders)`;
   if (held < wanted) {
     // While a log is written, its last slots are always on their way to the disks.
     const heldTo = log.holders.map((h) => h.held).sort((a, b) => b - a)[wanted - 1] ?? 0;
@@ -134,41 +140,42 @@ export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     : `${slots}: held by ${held} learner disks, whose digests agree below slot ${agreedTo} only (${compared})`;
 }
 
-/** The logs that get no new slots because they have used their part. */
-export function refusedAmong(keepers: Iterable<Pick<AcceptorLogStatus, 'log' | 'hasUsedItsPart'>>): string[] {
-  return [...keepers].flatMap(({ log, hasUsedItsPart }) => (hasUsedItsPart === true ? log : []));
+/** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted`. */
+function isHeldBack(holders: Iterable<{ readonly isStopped?: boolean }>, wanted: number): boolean {
+  const all = [...holders];
+  const going = all.filter(({ isStopped }) => isStopped !== true).length;
+  return going < all.length && going < wanted;
 }
 
-/** What the status of a journal says of the logs in it. */
-export function keptFor(machine: Acceptor, hasRoom: boolean): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
-  // Finding them takes a look at every log, so it is done once.
-  const keepers = [...machine.keepers()];
-  const names = refusedAmong(keepers).sort();
-  return {
-    keptBecause: oldestKept({ keepers: () => keepers.values() }, hasRoom),
-    refusedLogs: names.slice(0, REFUSED_MAX),
-  };
+/** The logs that get no new slots because they have used their quota. */
+export function overQuota({ machine: { state }, space }: Journaled): string[] {
+  return [...state.logs.values()].flatMap((log) =>
+    log.highest >= log.floor && space.isOverQuota(log, state) ? log.name : [],
+  );
 }
 
 /**
- * Which log the journal is kept for, for a person: the one with the most slots above its floor. Those that are stopped or refused come first,
- * because they wait for that person. Synod's own come last, unless the journal is full.
+ * Which log the journal is kept for, for a person: the one with the most slots above its floor. Those that are stopped or
+ * refused come first, because they wait for that person. Synod's own come last, unless the journal is full.
  */
-export function oldestKept(machine: Pick<Acceptor, 'keepers'>, hasRoom: boolean): string {
-  const rank = (log: AcceptorLogStatus): number =>
-    (log.isHeldBack ?? log.hasUsedItsPart) === true ? 2 : hasRoom && isOwn(log.log) ? 0 : 1;
-  let most: AcceptorLogStatus | undefined;
-  for (const log of machine.keepers())
-    if (keptSlots(log) > 0 && (most === undefined || (rank(log) - rank(most) || keptSlots(log) - keptSlots(most)) > 0))
-      most = log;
-  if (most === undefined) return '';
-  const kept = `log ${JSON.stringify(most.log)}: ${slotsText(most.floor, most.highest)} above its trim floor`;
-  if (most.isHeldBack === true) return `stopped ${kept} (make it go on, or give it up: docs/runbooks/log-stopped.md)`;
-  return most.hasUsedItsPart === true ? `${kept}; it has used its part of the journal and takes no new values` : kept;
-}
-
-function keptSlots(log: AcceptorLogStatus): number {
-  return log.highest + 1 - log.floor;
+export function keptFor(core: Journaled, holders: number): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
+  const refused = new Set(overQuota(core));
+  const refusedLogs = [...refused].sort().slice(0, REFUSED_MAX);
+  let most: { log: LogRecord; isStopped: boolean; rank: number; slots: number } | undefined;
+  for (const log of core.machine.state.logs.values()) {
+    const slots = log.highest + 1 - log.floor;
+    if (slots <= 0) continue;
+    const isStopped = isHeldBack(log.holders.values(), holders);
+    const rank = isStopped || refused.has(log.name) ? 2 : core.space.journal.hasRoom && isOwn(log.name) ? 0 : 1;
+    if (most === undefined || (rank - most.rank || slots - most.slots) > 0) most = { log, isStopped, rank, slots };
+  }
+  if (most === undefined) return { keptBecause: '', refusedLogs };
+  const { name, floor, highest } = most.log;
+  const kept = `log ${JSON.stringify(name)}: ${slotsText(floor, highest)} above its trim floor`;
+  if (most.isStopped)
+    return { keptBecause: `stopped ${kept} (make it go on, or give it up: docs/runbooks/log-stopped.md)`, refusedLogs };
+  const used = refused.has(name) ? '; it has used its part of the journal and takes no new values' : '';
+  return { keptBecause: kept + used, refusedLogs };
 }
 
 function isOwn(log: string): boolean {
@@ -179,10 +186,10 @@ function isOwn(log: string): boolean {
  * What only a learner disk holds of what acceptors dropped, one line a log; for `learner forget`. A disk is known that is
  * recorded, or that was forgotten already. If it has not reported since this start, it may hold all that was dropped.
  */
-export function lostWith(machine: Acceptor, disk: string): { known: boolean; lost: string[] } {
-  if (!machine.learners.some((each) => each.disk === disk)) return { known: machine.isForgotten(disk), lost: [] };
+export function lostWith(state: AcceptorState, disk: string): { known: boolean; lost: string[] } {
+  if (!state.learners.some((each) => each.disk === disk)) return { known: state.forgotten.has(disk), lost: [] };
   const lost: string[] = [];
-  for (const { log, floor, holders } of machine.status()) {
+  for (const { log, floor, holders } of state.status()) {
     const own = holders.find((h) => h.disk === disk);
     const others = Math.max(0, ...holders.filter((h) => h.disk !== disk).map((h) => h.held));
     const end = Math.min(own?.held ?? floor, floor);

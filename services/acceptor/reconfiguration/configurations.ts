@@ -45,7 +45,7 @@ import { CALL_MS, pause } from '../../../shared/reconfiguration/peer.ts';
 import type { Named, Peer } from '../../../shared/reconfiguration/peer.ts';
 import { Sources } from './sources.ts';
 
-export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'isListed'> {
+export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'limits' | 'isListed'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
 }
@@ -399,6 +399,7 @@ export class Configurations implements Own, Peer {
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
     return new Heir(core, new Sources(previous, own, (member) => this.peerOf(member)), {
       ...this.#ports,
+      waitingBytesMax: this.#options.limits.queueBytes,
       onComplete: () => {
         this.#onComplete(own.number);
       },

@@ -1,26 +1,23 @@
 /** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
 import { allLogsMax } from '../../../shared/base/limits.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { Returned } from '../../../shared/paxos/acceptor/types.ts';
+import { valueBytesOf, type Returned } from '../../../shared/paxos/acceptor/types.ts';
 import { CALL } from '../calls.ts';
 import type { Core, Gate } from '../core.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 
-/** R14: what may wait, over all logs. What is dropped is sent again, like any lost message. */
-const WAITING_BYTES_MAX = 64 * 1024 * 1024;
-/** Anybody who may read can call `Tip` for any name, so these calls have only a part of that room. */
-const TIPS_BYTES_MAX = WAITING_BYTES_MAX / 8;
+/** What an event takes of the memory beside its values. */
 const EVENT_BYTES = 512;
 /** Logs of which something is remembered here. */
 const LOGS_MAX = allLogsMax();
 
 export class InheritanceGate implements Gate {
   readonly #core: Pick<Core, 'machine' | 'post'>;
+  readonly #bytesMax: number;
   readonly #onWanted: () => void;
   /** By log, the one that was wanted first at the head. */
   readonly #waiting = new Map<string, AcceptorEvent[]>();
   #waitingBytes = 0;
-  #tipsBytes = 0;
   /** Logs in which there is nothing to inherit. They get no record, or every read of an unknown name would make a log. */
   readonly #empty = new Set<string>();
   /** What learners hold, by log and learner disk. They say it once, and it is no reason to hurry. */
@@ -29,7 +26,8 @@ export class InheritanceGate implements Gate {
   readonly #learners = new Map<number | string, { readonly from: string; readonly disk: string }>();
 
   /** `onWanted`: a request waits for a log for which none did. */
-  constructor(core: Pick<Core, 'machine' | 'post'>, onWanted: () => void) {
+  constructor(core: Pick<Core, 'machine' | 'post'>, bytesMax: number, onWanted: () => void) {
+    this.#bytesMax = bytesMax;
     this.#core = core;
     this.#onWanted = onWanted;
   }
@@ -49,7 +47,7 @@ export class InheritanceGate implements Gate {
 
   /** Whether there is nothing more to inherit in the log. */
   isWhole(log: string): boolean {
-    return this.#empty.has(log) || this.#core.machine.isWhole(log);
+    return this.#empty.has(log) || this.#core.machine.state.isWhole(log);
   }
 
   passes(event: AcceptorEvent): boolean {
@@ -69,7 +67,7 @@ export class InheritanceGate implements Gate {
     const reports = this.#reports.get(log)?.values() ?? [];
     this.#waiting.delete(log);
     this.#reports.delete(log);
-    for (const event of waiting) this.#count(event, -1);
+    for (const event of waiting) this.#waitingBytes -= EVENT_BYTES + valueBytesOf(event);
     for (const event of [...waiting, ...reports]) this.#core.post(event);
   }
 
@@ -79,23 +77,15 @@ export class InheritanceGate implements Gate {
   }
 
   #hold(log: string, event: AcceptorEvent): void {
-    const hasRoom = this.#waitingBytes < WAITING_BYTES_MAX;
-    if (isTip(event) && (!hasRoom || this.#tipsBytes >= TIPS_BYTES_MAX)) return;
-    // A learner's stream has few fetches at a time, and counts on an answer to each.
-    const isCounted = event.kind === 'learner' && !isTip(event);
+    // A learner has few fetches at a time, and counts on an answer to each. All else is sent again, like any lost message.
+    const isKept = this.#waitingBytes < this.#bytesMax || (event.kind === 'learner' && !event.from.startsWith(CALL));
     const others = this.#waiting.get(log);
-    const isKept = isCounted || hasRoom;
-    if (isKept) this.#count(event, 1);
+    if (isKept) this.#waitingBytes += EVENT_BYTES + valueBytesOf(event);
     if (isKept && others !== undefined) others.push(event);
     if (others !== undefined || (!isKept && this.#waiting.size >= LOGS_MAX)) return;
     // Also for a request that is dropped: requests for a log that cannot be inherited may have taken all room.
     this.#waiting.set(log, isKept ? [event] : []);
     this.#onWanted();
-  }
-
-  #count(event: AcceptorEvent, sign: 1 | -1): void {
-    this.#waitingBytes += sign * bytesOf(event);
-    if (isTip(event)) this.#tipsBytes += sign * bytesOf(event);
   }
 
   #report(log: string, holder: string, event: AcceptorEvent): void {
@@ -123,13 +113,4 @@ function logOf(event: AcceptorEvent): string | undefined {
     default:
       return undefined;
   }
-}
-
-function isTip(event: AcceptorEvent): boolean {
-  return event.kind === 'learner' && event.from.startsWith(CALL);
-}
-
-function bytesOf(event: AcceptorEvent): number {
-  const isAccept = event.kind === 'proposer' && event.message.kind === 'accept';
-  return EVENT_BYTES + (isAccept ? event.message.batch.bytes.length : 0);
 }

@@ -27,17 +27,18 @@ export class HandOver {
   }
 
   async list({ number, tombstones, after }: Listing): Promise<Listed> {
-    const { machine, calls } = this.#core;
+    const { calls } = this.#core;
+    const { state } = this.#core.machine;
     // Events that begin a log may still wait before the one that closes the journal.
     if (!this.#lists.has(number))
       await calls.ask(CALL_MS.handOver, (from) => ({ kind: 'inherit', from, records: [], learners: [] }));
-    const lists = this.#lists.get(number) ?? { logs: [...machine.names].sort() };
+    const lists = this.#lists.get(number) ?? { logs: [...state.logs.keys()].sort() };
     this.#lists.set(number, lists);
     // The tombstones come second: a log that is ended in between is in both lists, and never in neither.
-    const all = tombstones ? (lists.tombstones ??= [...machine.tombstones].sort()) : lists.logs;
+    const all = tombstones ? (lists.tombstones ??= [...state.tombstones].sort()) : lists.logs;
     const first = partitionPoint(all, (name) => name <= after);
     const names = all.slice(first, first + NAMES_MAX);
-    return { source: this.#source, names, more: first + names.length < all.length, learners: machine.learners };
+    return { source: this.#source, names, more: first + names.length < all.length, learners: state.learners };
   }
 
   /** One page of each log, as far as they fit. All of it is durable (R3). */
@@ -46,7 +47,7 @@ export class HandOver {
       source: this.#source,
       pages: new Array<Promised>(),
       ended: new Array<string>(),
-      logs: this.#core.machine.logs,
+      logs: this.#core.machine.state.logCount,
     };
     let bytes = 0;
     for (const some of this.#groups(logs)) {
@@ -64,7 +65,7 @@ export class HandOver {
     let [group, bytes] = [new Array<Wanted>(), 0];
     for (const wanted of logs) {
       group.push(wanted);
-      const kept = this.#core.machine.kept(wanted.log);
+      const kept = this.#core.machine.state.logs.get(wanted.log)?.index ?? { bytes: 0, records: 0 };
       bytes += kept.bytes + kept.records * RANGE_BYTES;
       if (bytes < ANSWER_BYTES) continue;
       yield group;

@@ -19,6 +19,8 @@ export interface HeirPorts {
   readonly log: Log;
   /** Runs the callback once, after all that is at hand was read from the sockets. */
   readonly soon: (callback: () => void) => void;
+  /** For requests that wait for their logs. */
+  readonly waitingBytesMax: number;
   /** All logs are whole, and durable. */
   readonly onComplete: () => void;
 }
@@ -78,7 +80,7 @@ export class Heir {
     this.#core = core;
     this.#sources = sources;
     this.#ports = ports;
-    this.#gate = core.gate = new InheritanceGate(core, () => {
+    this.#gate = core.gate = new InheritanceGate(core, ports.waitingBytesMax, () => {
       this.#hurry();
     });
   }
@@ -139,12 +141,12 @@ export class Heir {
   /** False if it was stopped. */
   async #copyAll(): Promise<boolean> {
     // An earlier start may have begun logs that today's sources do not name.
-    const begun = [...this.#core.machine.names];
+    const begun = [...this.#core.machine.state.logs.keys()];
     await this.#letWantedGoFirst();
     const list = await this.#patiently(() => this.#sources.list());
     if (list === undefined) return false;
     this.logs = list.logs.length;
-    this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.has(log)));
+    this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.state.logs.has(log)));
     this.#early.clear();
     await this.#patiently(() => this.#store(list.learners.map((each) => ({ kind: 'learner', ...each }))));
     await this.#copy(begun);
@@ -195,7 +197,7 @@ export class Heir {
   }
 
   async #bury(pages: readonly Uint8Array[]): Promise<true> {
-    const known = this.#core.machine.tombstones;
+    const known = this.#core.machine.state.tombstones;
     for (const page of pages) {
       const tombstones = tombstonesIn(page).filter((tombstone) => !known.has(tombstone));
       // Also with nothing to store: other work gets its turn.
@@ -214,8 +216,9 @@ export class Heir {
     if (logs.length === 0) return false;
     for (const log of logs) this.#busy.add(log);
     try {
-      const { machine } = this.#core;
-      const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? machine.storedBelow(log) }));
+      // Unlike the highest slot, the index counts no vote that only the head of a segment speaks of.
+      const storedBelow = (log: string): number => this.#core.machine.state.logs.get(log)?.index.end ?? 0;
+      const wanted = logs.map((log) => ({ log, from: this.#next.get(log) ?? storedBelow(log) }));
       const bytesMax = Math.min(RECORD_BYTES_MAX, this.#core.journal.entryBytesMax / 4);
       const windows = await this.#sources.windows(wanted, bytesMax);
       const taken = await Promise.allSettled([...windows].map(([log, window]) => this.#take(log, window)));
@@ -239,7 +242,7 @@ export class Heir {
     // Requests for a new log pass the gate next, and it must not take the place of one that is coming.
     else if (this.#told !== this.#comingCount) await this.#offer([]);
     if (next !== undefined) return void this.#next.set(log, next);
-    const isEmpty = !this.#core.machine.has(log);
+    const isEmpty = !this.#core.machine.state.logs.has(log);
     if (!isEmpty) await this.#store([wholeRecord(log)]);
     this.#next.delete(log);
     this.#gate.open(log, isEmpty);

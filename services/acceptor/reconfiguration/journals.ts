@@ -3,6 +3,7 @@ import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { isShortage } from '../../../shared/base/disk.ts';
+import { Shortage } from '../../../shared/base/shortage.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Folder, Opened } from './parts.ts';
 import { pause } from '../../../shared/reconfiguration/peer.ts';
@@ -24,6 +25,7 @@ export class Journals {
   trouble: string | undefined;
   readonly #folder: Folder;
   readonly #ports: JournalsPorts;
+  readonly #shortage: Shortage;
   /** A journal that was made before its configuration was chosen. */
   #reserved: { readonly number: number; readonly opened: Promise<Opened>; isOpen?: true } | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -35,6 +37,7 @@ export class Journals {
     this.state = folder.state;
     this.#folder = folder;
     this.#ports = ports;
+    this.#shortage = new Shortage('disk space or descriptors for the configuration', ports.log, ports.clock);
   }
 
   /** Runs `work` after all that was given before. Only there may `save` be called. */
@@ -135,21 +138,21 @@ export class Journals {
   }
 
   async #untilDone<T>(work: () => Promise<T>): Promise<T> {
-    const { clock, log, onFatal } = this.#ports;
+    const { clock, onFatal } = this.#ports;
     while (!this.#isClosed) {
       try {
         const running = work();
         this.#running = running.catch(() => undefined);
         const result = await running;
         this.trouble = undefined;
+        this.#shortage.end();
         return result;
       } catch (error) {
         if (!lacksSpace(error)) {
           onFatal('the configuration could not be stored (R4)', error);
           break;
         }
-        if (this.trouble === undefined)
-          log.warn({ error: messageOf(error) }, 'the configuration cannot be stored now; it is tried again');
+        this.#shortage.begin({ cause: messageOf(error) });
         this.trouble = `the configuration cannot be stored: ${messageOf(error)}`;
       }
       await pause(clock, AGAIN_MS);

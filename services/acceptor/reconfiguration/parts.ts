@@ -10,6 +10,7 @@ import type { ConfigurationState } from '../../../shared/membership/successor.ts
 import type { Journal } from '../../../shared/journal/port.ts';
 import type { Core, CorePorts } from '../core.ts';
 import type { Place } from '../../../shared/reconfiguration/contacts.ts';
+import type { JournalSpace } from '../space.ts';
 import type { HandOver } from './hand-over.ts';
 import type { Heir } from './heir.ts';
 
@@ -17,6 +18,7 @@ import type { Heir } from './heir.ts';
 export interface Opened {
   readonly journal: Journal;
   readonly machine: Acceptor;
+  readonly space: JournalSpace;
   readonly roster: RosterState;
 }
 
@@ -63,7 +65,6 @@ export function streamsWhile(
       reply: (token, message) => {
         if (isHeard()) proposers.reply(token, message);
       },
-      has: (owner) => proposers.has(owner),
     },
     learners: {
       reply: (token, message, position) => {

@@ -13,8 +13,9 @@ import { Phase1 } from '../phase1.ts';
 import type { Found } from '../phase1.ts';
 import { portions } from '../proposer/flights.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
-import { RECORD_BYTES } from './log.ts';
-import type { LogRecord } from './log.ts';
+import { headOf } from './log.ts';
+import { RECORD_BYTES, type Output } from './output.ts';
+import type { AcceptorState } from './state.ts';
 import type { AcceptorEvent } from './types.ts';
 
 /** The first promise in an inherited log. It ends fast voting at ballot zero, and is below the first ballot of every proposer. */
@@ -30,14 +31,9 @@ export interface Window {
   readonly next: number | undefined;
 }
 
-/** Whether some of the log is inherited, and not all. No other log is closed without a promise. */
-export function isPartial({ state, promised }: Pick<LogRecord, 'state' | 'promised'>): boolean {
-  return state === 'closed' && sameBallot(promised, BALLOT_ZERO);
-}
-
 /** Whether an acceptor handles this event in a configuration that is closed. */
 export function outlivesClosing({ kind }: AcceptorEvent): boolean {
-  return kind === 'hand-over' || kind === 'inherit' || kind === 'loaded' || kind === 'room';
+  return kind === 'hand-over' || kind === 'inherit' || kind === 'loaded';
 }
 
 /** What is handed over is the answer to this question, which promises nothing. */
@@ -132,8 +128,24 @@ export function wholeRecord(log: string): AcceptorRecord {
   return { kind: 'promise', log, ballot: FIRST_PROMISE, lead: false };
 }
 
+/** Stores inherited records, all or none. */
+export function inherit(state: AcceptorState, out: Output, event: AcceptorEvent & { kind: 'inherit' }): void {
+  const { from, records, learners, coming } = event;
+  state.totals.coming = coming ?? state.totals.coming;
+  const isStored = out.fits(bytesOfRecords(records));
+  for (const record of isStored ? records : []) {
+    // Promises and votes may have been given since the records were asked for.
+    if ('log' in record && state.isWhole(record.log)) continue;
+    if (record.kind === 'learner' && state.learnerDisks.has(record.learner)) continue;
+    state.restore(record, out.persist(record));
+    const whole = record.kind === 'promise' ? state.logs.get(record.log) : undefined;
+    if (whole !== undefined) for (const to of learners) out.replyLearner(to, headOf(whole));
+  }
+  out.push({ kind: 'reply-inherit', to: from, isStored });
+}
+
 /** The most that these records take in a journal. */
-export function bytesOfRecords(records: readonly AcceptorRecord[]): number {
+function bytesOfRecords(records: readonly AcceptorRecord[]): number {
   const bytesOf = (record: AcceptorRecord): number => {
     if (record.kind === 'tombstones') return 16 * record.tombstones.length;
     return record.kind === 'vote' ? record.batch.bytes.length : 0;

@@ -1,7 +1,7 @@
 /** The state of one log at an acceptor. */
 import { assert } from '../../base/assert.ts';
 import type { Batch } from '../../base/batch.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { RangeMap } from '../../base/range-map.ts';
 import {
   BALLOT_ZERO,
@@ -24,37 +24,10 @@ import type {
   LogState,
   RejectReason,
   ToLearner,
+  Votes,
 } from '../messages.ts';
-import type { AcceptorLogStatus, AcceptorOptions } from './types.ts';
+import type { AcceptorLogStatus } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
-
-/** Maximum size of a journal record beyond its values. */
-export const RECORD_BYTES = 1024;
-/** A log that is held back takes new slots up to `PART_BYTES`. If there are many, they share `PARTS_BYTES`. */
-const PART_BYTES = 4 * 1024 * 1024;
-const PARTS_BYTES = 16 * 1024 * 1024;
-/** What is left free for the log that ends other logs. */
-export const RELIEF_BYTES = 256 * 1024;
-/** The fraction of the journal that this log may keep whatever the others do. */
-const RELIEF_PART = 1 / 16;
-/** What a record with a sector of its own takes beside its values. */
-export const ALONE_BYTES = 512;
-/** The fraction of the journal that all logs may keep together. With much more, moving votes frees too little in time (`isWorthMoving`). */
-const KEPT_MAX = 9 / 16;
-/** One log may keep so many times what is left of that, and this fraction of the journal in any case. */
-const PART_OF_REST = 4;
-const PART_MIN = 1 / 1024;
-/** These least parts add up. Once all logs keep `KEPT_EARNED` of the journal, each must earn its part, which shrinks to nothing at `KEPT_LAST`. */
-const KEPT_EARNED = 19 / 32;
-const KEPT_LAST = 11 / 16;
-/** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
-const UNEARNED_BYTES = 16 * 1024;
-
-/** Of all logs: the sum of `bytesKept`, and the number that are held back. */
-export interface Kept {
-  bytes: number;
-  heldBack: number;
-}
 
 export interface Vote {
   readonly ballot: Ballot;
@@ -77,8 +50,6 @@ export interface LogRecord {
   voted: Ballot;
   watermark: number;
   floor: number;
-  /** The most that one rise of the floor took off `bytesKept`, as far as this start knows. */
-  trimmedMost: number;
   overrideAt: number;
   /** Incremented when a vote below the watermark changes, so that a load that ran in the meantime is repeated. */
   oldVotesVersion: number;
@@ -111,7 +82,6 @@ export function newLog(name: string): LogRecord {
     voted: BALLOT_ZERO,
     watermark: 0,
     floor: 0,
-    trimmedMost: 0,
     overrideAt: -Infinity,
     oldVotesVersion: 0,
     rewriting: false,
@@ -150,115 +120,9 @@ export function pageOf(
   return end < 0 ? { ranges, until: undefined } : { ranges: ranges.slice(0, end), until: ranges[end]?.from };
 }
 
-/** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
-function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
-  let going = 0;
-  for (const { isStopped } of holders.values()) if (isStopped !== true) going++;
-  return going < holders.size && going < wanted;
-}
-
-/** The most that the votes of a log take when they are written again. */
-export function bytesToMove(log: LogRecord): number {
-  return log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES;
-}
-
-/** About what the votes that a log keeps take of the journal. */
-function bytesKept({ index }: LogRecord): number {
-  return index.bytes + index.records * ALONE_BYTES;
-}
-
-/** Raises the floor. The votes below it are no longer needed, in memory or in the journal. */
-export function setFloor(log: LogRecord, floor: number): void {
-  log.floor = Math.max(log.floor, floor);
-  // At a start, those votes may be gone already, and the head of the oldest segment counts only those below its watermark.
-  log.highest = Math.max(log.highest, log.floor - 1);
-  log.watermark = Math.max(log.watermark, log.floor);
-  log.votes.dropBelow(log.watermark);
-  const before = bytesKept(log);
-  log.index.dropBelow(log.floor);
-  log.trimmedMost = Math.max(log.trimmedMost, before - bytesKept(log));
-}
-
-export function keptBy(logs: Iterable<LogRecord>, holders: number): Kept {
-  const all = { bytes: 0, heldBack: 0 };
-  for (const log of logs) {
-    all.bytes += bytesKept(log);
-    if (isHeldBack(log, holders)) all.heldBack++;
-  }
-  return all;
-}
-
-/** Of the logs with votes above their floor: those that are held back or refused, Synod's own, and the longest of the rest. */
-export function keepersAmong(logs: Iterable<LogRecord>, all: Kept, options: AcceptorOptions): string[] {
-  const names: string[] = [];
-  let longest: LogRecord | undefined;
-  for (const log of logs) {
-    if (log.highest < log.floor) continue;
-    if (
-      log.name.startsWith(RESERVED_LOG_PREFIX) ||
-      isHeldBack(log, options.holders) ||
-      hasUsedItsPart(log, all, options)
-    )
-      names.push(log.name);
-    else if (longest === undefined || log.highest - log.floor > longest.highest - longest.floor) longest = log;
-  }
-  return longest === undefined ? names : [...names, longest.name];
-}
-
-/** Whether all logs together keep so much that none has more than its least part. */
-export function isCrowded(all: Kept, { journalBytes }: AcceptorOptions): boolean {
-  return all.bytes > journalBytes * KEPT_MAX;
-}
-
-/**
- * Whether the log keeps so much that it gets no new slots. The more all logs keep, the less each may: one alone gets 45 % of the journal,
- * the next 9 %, and so on. So logs that are never trimmed stop first, and leave room for the others and for moving their own votes.
- * A log that is known to be held back gets little from the start. `more`: bytes of the values that ask for a vote.
- */
-function hasUsedItsPart(log: LogRecord, all: Kept, { holders, journalBytes }: AcceptorOptions, more = 0): boolean {
-  if (isHeldBack(log, holders) && bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / all.heldBack)) return true;
-  if (all.bytes > journalBytes * KEPT_EARNED) {
-    // Nobody knows whether learners will hold the next values. The best guess is that they go on as they did.
-    const most = (PART_MIN * (journalBytes * KEPT_LAST - all.bytes)) / (KEPT_LAST - KEPT_EARNED);
-    const earned = Math.min(2 * log.trimmedMost, most);
-    // A leader keeps a refused batch, and all else waits behind it. So a log that learners have held takes one batch of any size.
-    const coming = log.floor > 0 ? 0 : more;
-    if (bytesKept(log) + coming > Math.max(UNEARNED_BYTES, earned)) return true;
-  }
-  return bytesKept(log) > Math.max(journalBytes * PART_MIN, PART_OF_REST * (journalBytes * KEPT_MAX - all.bytes));
-}
-
-/**
- * Whether the slot may have a vote already, so that it must be finished beyond the log's part: it is not above the votes here, or a learner
- * asks for it because another acceptor has voted there. Reads wait until such slots are chosen (R13).
- */
-function isBegun(log: LogRecord, slot: number): boolean {
-  return slot <= log.highest || slot < log.asked;
-}
-
-/**
- * Whether this is the log that ends other logs, and keeps little enough to be exempt from the parts. Without that bound, its
- * commands could fill the journal while too few learners hold them.
- */
-export function isRelief(log: LogRecord, { relief, journalBytes }: AcceptorOptions): boolean {
-  return log.name === relief && bytesKept(log) <= journalBytes * RELIEF_PART;
-}
-
-/** Whether the log gets a vote above its last one. `hasRoom`: the journal is not down to its reserve. */
-export function mayGrow(
-  log: LogRecord,
-  { first, batch }: Accept,
-  hasRoom: boolean,
-  all: Kept,
-  options: AcceptorOptions,
-): boolean {
-  if (isRelief(log, options)) return true;
-  return hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, all, options, batch.bytes.length));
-}
-
-/** The last bytes of a journal, which proposers may use only for the log that ends other logs. */
-export function reliefBytes({ relief, journalBytes }: AcceptorOptions): number {
-  return relief === undefined ? 0 : Math.min(RELIEF_BYTES, journalBytes * PART_MIN);
+/** R17: whether some of the log is inherited, and not all. No other log is closed without a promise. */
+export function isPartial({ state, promised }: Pick<LogRecord, 'state' | 'promised'>): boolean {
+  return state === 'closed' && sameBallot(promised, BALLOT_ZERO);
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */
@@ -307,7 +171,7 @@ export function higherOf({ promised, voted, openFrom }: LogRecord): Ballot {
 }
 
 /** A vote at a fast ballot identifies its value; at a classic ballot, the ballot and the slot do (R9). */
-export function identityAt(ballot: Ballot, batch: Batch): { readonly identity?: string } {
+function identityAt(ballot: Ballot, batch: Batch): { readonly identity?: string } {
   return isFast(ballot) ? { identity: identityOfOne(batch) } : {};
 }
 
@@ -335,24 +199,35 @@ export function watermarkAfter(log: LogRecord, told: number, voted: number): num
   return Math.max(log.watermark, Math.min(told, Math.max(log.highest + 1, voted)));
 }
 
-/** For people; nothing of a log that is not known. */
-export function* statusOf(
-  log: LogRecord | undefined,
-  all: Kept,
-  options: AcceptorOptions,
-): IterableIterator<AcceptorLogStatus> {
-  if (log === undefined) return;
-  yield {
-    log: log.name,
-    promised: log.promised,
-    state: log.state,
-    openFrom: log.openFrom,
-    highest: log.highest,
-    watermark: log.watermark,
-    floor: log.floor,
-    inMemory: log.votes.size,
-    holders: [...log.holders].map(([disk, { held, agreed }]) => ({ disk, held, agreed })),
-    ...(isHeldBack(log, options.holders) ? { isHeldBack: true } : {}),
-    ...(!isRelief(log, options) && hasUsedItsPart(log, all, options) ? { hasUsedItsPart: true } : {}),
+export function raiseWatermark(log: LogRecord, told: number): void {
+  log.watermark = watermarkAfter(log, told, 0);
+  // Chosen values are read from the journal by the few members that still need them.
+  log.votes.dropBelow(log.watermark);
+}
+
+/** A vote as learners hear of it. */
+export function votesOf(vote: Omit<AcceptorRecord & { kind: 'vote' }, 'kind'>, withValues: boolean): Votes {
+  const { log, ballot, first, batch, watermark } = vote;
+  const values = withValues ? batch : undefined;
+  return {
+    kind: 'votes',
+    log,
+    ballot,
+    first,
+    count: batch.count,
+    batch: values,
+    watermark,
+    ...identityAt(ballot, batch),
   };
+}
+
+export function statusOf(log: LogRecord): AcceptorLogStatus {
+  const { name, promised, state, openFrom, highest, watermark, floor } = log;
+  const holders = [...log.holders].map(([disk, { held, agreed, isStopped }]) => ({
+    disk,
+    held,
+    agreed,
+    ...(isStopped && { isStopped }),
+  }));
+  return { log: name, promised, state, openFrom, highest, watermark, floor, inMemory: log.votes.size, holders };
 }

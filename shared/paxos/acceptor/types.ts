@@ -1,5 +1,4 @@
 /** Events, effects and status of an acceptor. */
-import { LIMITS } from '../../base/limits.ts';
 import type { Ballot, Owner } from '../ballot.ts';
 import type {
   AcceptorRecord,
@@ -15,7 +14,21 @@ import type {
   Votes,
 } from '../messages.ts';
 import type { NoteEffect } from '../notes.ts';
+import type { LogRecord } from './log.ts';
+import type { AcceptorState } from './state.ts';
 import type { Piece } from './vote-index.ts';
+
+/** What the acceptor asks before it writes. Any answer is safe: a refusal is like a lost message. */
+export interface Space {
+  /** The bytes that the journal still takes. */
+  readonly room: number;
+  /** Why a log that is not here may not begin; undefined if it may. */
+  whyNoLog(name: string, state: AcceptorState): 'logs' | 'space' | undefined;
+  /** Whether the log gets a vote from this slot on that reaches beyond its last one. */
+  mayGrow(log: LogRecord, slot: number, state: AcceptorState): boolean;
+  /** The bytes of `room` that are not for this log. */
+  reservedFrom(log: LogRecord): number;
+}
 
 export interface AcceptorOptions {
   /** A Prepare is refused if the leader of the log was heard from within this time. Milliseconds. */
@@ -28,12 +41,7 @@ export interface AcceptorOptions {
   readonly trimMs: number;
   /** Limit for the bytes of votes in one reply; a single batch always fits. */
   readonly pageBytes: number;
-  /** `logs.max`. Logs that are restored or inherited are kept, however many they are. */
-  readonly logsMax: number;
-  /** `journal.bytes.max`, of which each log gets a part. */
-  readonly journalBytes: number;
-  /** The log whose commands free space. It may use what a full journal keeps for slots in flight. */
-  readonly relief?: string;
+  readonly space: Space;
 }
 
 export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
@@ -42,8 +50,7 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
   holders: 2,
   trimMs: 1_000,
   pageBytes: 1024 * 1024,
-  logsMax: LIMITS.logsMax,
-  journalBytes: Infinity,
+  space: { room: Infinity, whyNoLog: () => undefined, mayGrow: () => true, reservedFrom: () => 0 },
 };
 
 /** A learner that has connected. */
@@ -52,6 +59,10 @@ export interface Returned {
   /** Its number; undefined if its disk must not count as a holder. */
   readonly learner?: number | undefined;
 }
+
+/** `needed`: too few other disks are known to hold the log below its floor. */
+export type NotForgotten =
+  { readonly kind: 'needed'; readonly log: string; readonly floor: number } | { readonly kind: 'space' };
 
 /** `from`: the stream or call that the event came from, to which replies are sent. */
 export type AcceptorEvent =
@@ -63,12 +74,11 @@ export type AcceptorEvent =
   | { readonly kind: 'forget'; readonly from: string; readonly disk: string; readonly force: boolean }
   /** Without votes: the load has waited too long, and nothing was read (R14). */
   | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] | undefined }
-  /** Whether the journal accepts new slots, and the largest entry that it accepts at all, in bytes. */
-  | { readonly kind: 'room'; readonly hasRoom: boolean; readonly bytes: number }
-  /** The journal wants to drop everything below this position: the votes that are still needed there are written again; of large logs, up to `bytes`. */
-  | { readonly kind: 'compact'; readonly below: number; readonly bytes?: number }
-  /** Sent by the acceptor to itself: write those votes of a log again whose pieces begin below this position. */
-  | { readonly kind: 'rewrite'; readonly log: string; readonly below: number }
+  /**
+   * Writes those votes of a log again whose pieces begin below this position, so that the journal can drop their old place.
+   * Unless all of them fit, `reserve` bytes stay free.
+   */
+  | { readonly kind: 'rewrite'; readonly log: string; readonly below: number; readonly reserve: number }
   /** R17: the configuration has a successor. From now on nothing is promised, voted for, trimmed or read. */
   | { readonly kind: 'close' }
   /** R17: reports the votes of a log from a slot on, for a member of the next configuration. */
@@ -89,7 +99,7 @@ export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly to: string; readonly message: FromAcceptor }
   | { readonly kind: 'reply-learner'; readonly to: string; readonly message: ToLearner | Ended }
   | { readonly kind: 'reply-tip'; readonly to: string; readonly message: Tip }
-  | { readonly kind: 'reply-forget'; readonly to: string; readonly refused: string | undefined }
+  | { readonly kind: 'reply-forget'; readonly to: string; readonly refused: NotForgotten | undefined }
   /** False: the journal has no room for the records, and none is stored. */
   | { readonly kind: 'reply-inherit'; readonly to: string; readonly isStored: boolean }
   /** A vote, for all learners that follow. */
@@ -105,12 +115,21 @@ export type AcceptorEffect =
       readonly pieces: readonly Piece[];
       /** Of the values in these pieces. */
       readonly bytes: number;
-      /** The stream or call that asked; `hand-over` for all heirs, `rewrite` for the acceptor itself. */
+      /** Of the values of an Accept that waits for them. */
+      readonly waitingBytes: number;
+      /** The stream or call that asked; `hand-over` for all new members, `rewrite` for the acceptor itself. */
       readonly sender: string;
     }
   /** Journal entries below the position are no longer needed. */
   | { readonly kind: 'trim'; readonly below: number }
   | NoteEffect;
+
+/** What leaves an acceptor. */
+export type Outgoing = Exclude<AcceptorEffect, { kind: 'persist' | 'load' | 'note' | 'trim' }>;
+
+export function valueBytesOf(event: AcceptorEvent): number {
+  return event.kind === 'proposer' && event.message.kind === 'accept' ? event.message.batch.bytes.length : 0;
+}
 
 export interface AcceptorLogStatus {
   readonly log: string;
@@ -123,9 +142,10 @@ export interface AcceptorLogStatus {
   readonly floor: number;
   /** Ranges of votes held in memory. */
   readonly inMemory: number;
-  readonly holders: readonly { readonly disk: string; readonly held: number; readonly agreed: number }[];
-  /** It is stopped at so many learners that its floor cannot rise. */
-  readonly isHeldBack?: true;
-  /** It keeps so much of the journal that it gets no new slots. */
-  readonly hasUsedItsPart?: true;
+  readonly holders: readonly {
+    readonly disk: string;
+    readonly held: number;
+    readonly agreed: number;
+    readonly isStopped?: true;
+  }[];
 }

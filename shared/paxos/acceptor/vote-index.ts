@@ -28,6 +28,9 @@ interface OpenPiece {
   readonly before: number;
 }
 
+/** What a record with a sector of its own takes beside its values. */
+export const SECTOR_BYTES = 512;
+
 const PIECE_BYTES = 256 * 1024;
 const PIECE_ENTRIES = 2_048;
 /** Maximum distance from its first vote to its last, including the records of other logs: the cost of finding one vote. */
@@ -85,7 +88,7 @@ export class VoteIndex {
       this.#pieces.splice(this.#pieces.indexOf(piece), 1);
       this.#bytes -= piece.bytes;
       this.#records -= piece.records;
-      if (piece === this.#open) this.close();
+      if (piece === this.#open) this.#open = undefined;
     }
   }
 
@@ -146,9 +149,9 @@ export class VoteIndex {
     return this.#pieces.filter((piece) => piece.first < position);
   }
 
-  /** The next vote begins a new piece. */
-  close(): void {
-    this.#open = undefined;
+  /** No further vote goes into a piece that begins below the position. */
+  closeBelow(position: number): void {
+    if (this.#open !== undefined && this.#open.first < position) this.#open = undefined;
   }
 
   /** The number of pieces. */
@@ -159,6 +162,11 @@ export class VoteIndex {
   /** Bytes of the votes in all pieces. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** About what these votes take of the journal. */
+  get weight(): number {
+    return this.#bytes + this.#records * SECTOR_BYTES;
   }
 
   get records(): number {

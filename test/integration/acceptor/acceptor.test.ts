@@ -3,9 +3,7 @@
  * followers alike.
  * Method: real servers and clients on loopback, disks in memory whose syncs can be held back. Every wait is for a condition.
  */
-import { PassThrough } from 'node:stream';
-import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import { inTurns } from '../../../services/acceptor/grpc/frames.ts';
+import { afterEach, describe, expect, test } from '@jest/globals';
 import { keptBecause } from '../../../services/acceptor/grpc/status.ts';
 import { AcceptorServiceService as Service } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
@@ -251,10 +249,13 @@ describe('a session', () => {
 
   test('is told when too much waits for the journal', async () => {
     const gate = gatedDisk();
-    const { acceptor } = await start(configOf({}, { 'journal.queue.bytes': 100 }), gate.disk);
+    const { acceptor } = await start(
+      configOf({}, { memory: 1 << 20, 'journal.segment.bytes': 1 << 20, 'journal.bytes.max': 1 << 24 }),
+      gate.disk,
+    );
     const session = openSession(to(acceptor));
     gate.shut();
-    session.send(accept(1, 0, ['x'.repeat(200)]));
+    session.send(accept(1, 0, ['x'.repeat(300_000)]));
     await until(() => gate.waiting() === 1);
     session.send(accept(1, 1, ['y']));
     await until(() => session.received.length === 1);
@@ -337,28 +338,12 @@ describe('a restart', () => {
 describe('R14: very many messages of a learner', () => {
   const ids = Array.from({ length: 5_000 }, (_, at) => at + 1);
 
-  test('are handled in several turns, and the stream is not read meanwhile', async () => {
-    const [stream, handled] = [new PassThrough().resume(), [] as number[]];
-    inTurns(stream, { onMessage: (id: number) => void handled.push(id), onError: () => void handled.push(-1) })(ids);
-    expect([handled.length, stream.isPaused()]).toEqual([2_000, true]);
-    await until(() => !stream.isPaused());
-    expect(handled).toEqual(ids);
-  });
-
-  test('are all answered in their order, over several turns, and so is the next frame', async () => {
+  test('are all answered in their order, and so is the next frame', async () => {
     const { acceptor } = await start(configOf());
     const follower = follow(to(acceptor));
     await until(() => follower.welcomes.length === 1);
-    const { node } = acceptor.core;
-    const [post, waiting] = [node.post.bind(node), [] as number[]];
-    jest.spyOn(node, 'post').mockImplementation((event) => {
-      waiting.push(node.waiting);
-      post(event);
-    });
     for (const frame of [ids, [0]]) follower.send(...frame.map((id) => ({ kind: 'tip?', log: 'a', id }) as const));
     await until(() => follower.received.length > ids.length);
     expect(follower.received).toMatchObject([...ids, 0].map((id) => ({ kind: 'tip', id })));
-    expect(waiting.length).toBeGreaterThan(ids.length);
-    expect(Math.max(...waiting)).toBeLessThan(ids.length - 1);
   });
 });

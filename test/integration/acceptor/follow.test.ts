@@ -73,7 +73,7 @@ test('what two learner disks hold and agree on is dropped, and its floor told', 
   const one = follow(to(acceptor));
   const two = follow(to(acceptor), { learnerDisk: 'cd'.repeat(16) }, 2);
   for (const learner of [one, two]) learner.send({ kind: 'held', log: 'a', held: 2, agreed: 2 });
-  await until(() => [...acceptor.core.machine.status()][0]?.floor === 2);
+  await until(() => [...acceptor.core.machine.state.status()][0]?.floor === 2);
   const refused = await callAccept(to(acceptor), accept(1, 0, ['x']));
   expect(refused.answer).toMatchObject({ $case: 'rejected', value: { floor: 2 } });
 });
@@ -87,13 +87,13 @@ test('a learner that --learners does not name is served, but what it holds or ha
     learner.send({ kind: 'ended', log: 'a' });
     learner.send({ kind: 'tip?', log: 'a', id: 1 });
     await until(() => learner.received.some((m) => m.kind === 'tip'));
-    return [...acceptor.core.machine.status()][0]?.holders.length;
+    return [...acceptor.core.machine.state.status()][0]?.holders.length;
   };
   expect([await holdersAfter(7), await holdersAfter(8)]).toEqual([0, 0]);
 });
 
 test('a learner that does not read leaves nothing behind for the logs that it makes up (R14)', async () => {
-  const { acceptor } = await start(configOf({}, { 'stream.queue.bytes': 64 * 1024 }));
+  const { acceptor } = await start(configOf({}, { memory: 1 << 20 }));
   const slow = follow(to(acceptor, { receiveWindowBytes: 65_536 }));
   await until(() => slow.welcomes.length === 1);
   slow.pause();
@@ -106,7 +106,7 @@ test('a learner that does not read leaves nothing behind for the logs that it ma
 
 test('a learner that is too slow loses live votes, is sent heads when it reads again, and gets the rest by Fetch', async () => {
   const { acceptor } = await start(
-    configOf({}, { 'stream.queue.bytes': 64 * 1024, 'journal.segment.bytes': 1 << 20, 'journal.bytes.max': 1 << 26 }),
+    configOf({}, { memory: 1 << 22, 'journal.segment.bytes': 1 << 20, 'journal.bytes.max': 1 << 26 }),
   );
   const slow = follow(to(acceptor, { receiveWindowBytes: 65_536 }));
   await until(() => slow.welcomes.length === 1);

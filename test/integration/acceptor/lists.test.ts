@@ -32,7 +32,7 @@ describe('a stream of a learner', () => {
     return started;
   }
 
-  const floorOf = ({ acceptor }: Started): number | undefined => [...acceptor.core.machine.status()][0]?.floor;
+  const floorOf = ({ acceptor }: Started): number | undefined => [...acceptor.core.machine.state.status()][0]?.floor;
 
   /** Says that it holds both values. Resolves when the acceptor has read that. */
   async function holder({ acceptor }: Started, id: number): Promise<TestFollower> {
@@ -47,7 +47,7 @@ describe('a stream of a learner', () => {
     const stray = await holder(started, 2);
     stray.send({ kind: 'ended', log: 'a' }, { kind: 'tip?', log: 'a', id: 2 });
     await until(() => stray.received.some((m) => m.kind === 'tip' && m.id === 2));
-    expect([...started.acceptor.core.machine.status()]).toMatchObject([{ log: 'a', floor: 0, holders: [] }]);
+    expect([...started.acceptor.core.machine.state.status()]).toMatchObject([{ log: 'a', floor: 0, holders: [] }]);
     const out: string[] = [];
     const io = { out: (line: string) => out.push(line), env: {}, signal: new AbortController().signal };
     await run(['status', '--endpoints', `acceptor=${started.acceptor.address}`], io as unknown as Io);
@@ -57,15 +57,13 @@ describe('a stream of a learner', () => {
     await until(() => floorOf(started) === 2);
   });
 
-  test('ends the oldest of its learner when it is the third, so that the queues of one learner are bounded', async () => {
+  test('ends the one before, so that a learner has one window', async () => {
     const started = await acceptorWithValues();
     const first = await holder(started, 1);
     await until(() => floorOf(started) === 2);
     await holder(started, 1);
-    expect(first.errors).toEqual([]);
-    await holder(started, 1);
     await until(() => first.errors.length === 1);
-    expect(started.acceptor.followers.size).toBe(2);
+    expect(started.acceptor.followers.size).toBe(1);
   });
 });
 

@@ -23,7 +23,8 @@ const CUT: NewFault = { action: { kind: 'cut' }, peers: [ALL], direction: 'both'
 const proposer = (id: number): FaultPeer => ({ role: 'proposer', id });
 
 const votes = (acceptor: number, log: string): number =>
-  [...(cluster.acceptors.get(acceptor)?.core.machine.status() ?? [])].find((each) => each.log === log)?.highest ?? -1;
+  [...(cluster.acceptors.get(acceptor)?.core.machine.state.status() ?? [])].find((each) => each.log === log)?.highest ??
+  -1;
 
 /** Proposes until an acceptor votes for what is new: its stream begins anew, and what was chosen before that is not sent to it. */
 async function votesAgain(acceptor: number, log: string): Promise<void> {

@@ -60,7 +60,7 @@ test.each([50_000, 3_000])(
     });
     for (let second = 0; second < 10; second++) {
       rig.now += 1_000;
-      rig.node.tick();
+      rig.tick();
       if (!journal.hasRoom) journal.seekRoom();
       await settle(30);
     }

@@ -3,11 +3,9 @@
  * counted, on disks and clocks in memory.
  */
 import { describe, expect, test } from '@jest/globals';
-import { receiveFrames } from '../../../services/acceptor/grpc/frames.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { LoadQueue } from '../../../services/acceptor/load-queue.ts';
 import { ClosedLoads, readLoads } from '../../../services/acceptor/loads.ts';
 import type { Load } from '../../../services/acceptor/loads.ts';
 import { Journals } from '../../../services/acceptor/reconfiguration/journals.ts';
@@ -19,7 +17,7 @@ import { BALLOT_ZERO, CLASSIC } from '../../../shared/paxos/ballot.ts';
 import { NO_CHANGE } from '../../../shared/membership/successor.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
-import { encodeRecord, logOfVote, voteReader } from '../../../shared/wire/codec/record.ts';
+import { encodeRecord, logOfVote } from '../../../shared/wire/codec/record.ts';
 import { open, settled } from '../journal/support.ts';
 
 const ballot = { ...BALLOT_ZERO, round: 1, proposer: 1, incarnation: '1'.repeat(16), kind: CLASSIC } as const;
@@ -30,13 +28,10 @@ describe('old votes', () => {
   const LOGS = 100;
   const entries = Array.from({ length: 5 * LOGS }, (_, at) => vote(`l${at % LOGS}`, Math.floor(at / LOGS), `v${at}`));
   const loadOf = (id: number, last: number): Load => {
-    return { kind: 'load', id, log: `l${id}`, from: 0, to: 5, pieces: [{ first: id, last }] };
+    return { id, log: `l${id}`, from: 0, to: 5, pieces: [{ first: id, last }] };
   };
-  async function read(loads: readonly Load[]): Promise<{ visited: number; decoded: number; values: string[][] }> {
-    let [visited, decoded] = [0, 0];
-    const counting: typeof voteReader =
-      (...wanted) =>
-      (entry) => (decoded++, voteReader(...wanted)(entry));
+  async function read(loads: readonly Load[]): Promise<{ visited: number; values: string[][] }> {
+    let visited = 0;
     const journal = {
       fetchedWith: (position: number) => position,
       read(from: number, to: number, visit: (position: number, entry: Uint8Array) => boolean): Promise<void> {
@@ -44,56 +39,17 @@ describe('old votes', () => {
         return Promise.resolve();
       },
     };
-    const found = await readLoads(journal, loads, { voteReader: counting, logOfVote });
+    const found = await readLoads(journal, loads);
     const values = [...found.values()].map((votes) =>
       votes.map(({ batch }) => Buffer.from(batch.values()[0]!).toString()),
     );
-    return { visited, decoded, values };
+    return { visited, values };
   }
 
   test('of logs that were written at the same time are found in one pass over the journal', async () => {
     const { visited, values } = await read(Array.from({ length: LOGS }, (_, id) => loadOf(id, 4 * LOGS + id)));
     expect(visited).toBe(entries.length);
     expect(values[7]).toEqual(['v7', 'v107', 'v207', 'v307', 'v407']);
-  });
-
-  test('of one log that many ask for cost each of them only the votes of that log (R14)', async () => {
-    const { decoded, values } = await read(Array.from({ length: 10 }, (_, id) => ({ ...loadOf(7, 407), id })));
-    expect([decoded, values[9]]).toEqual([50, ['v7', 'v107', 'v207', 'v307', 'v407']]);
-  });
-
-  test('are read for at most 1,024 loads at once, however small these are (R14)', () => {
-    const sizes: number[] = [];
-    const ignore = (): void => undefined;
-    const read = (loads: readonly Load[]): Promise<never> => (sizes.push(loads.length), new Promise(ignore));
-    const queue = new LoadQueue({ now: () => 0, fetchedWith: () => Infinity, read, onLoaded: ignore, onFatal: ignore });
-    for (let id = 0; id < 2_100; id++) queue.push({ ...loadOf(id, id), bytes: 260, sender: 'p' });
-    queue.goOn();
-    expect(sizes).toEqual([1_024, 1_024, 52]);
-  });
-
-  test.each([
-    ['that lie far apart are read from 256 places at once, and the rest is given up in time', 'p', 1, 128, 76],
-    ['that lie close together still share one read (control)', 'p', 100, 1_024, 0],
-    ['that an heir asks for still share one read, wherever they lie (control)', 'hand-over', 1, 1_024, 0],
-  ])('of many logs %s (R14)', (_, sender, together, largest, late) => {
-    let [now, givenUp] = [0, 0];
-    const sizes: number[] = [];
-    const queue = new LoadQueue({
-      now: () => now,
-      fetchedWith: (position) => position - (position % together) + together - 1,
-      read: (loads) => (sizes.push(loads.length), new Promise(() => undefined)),
-      onLoaded: (_id, votes) => void (givenUp += Number(votes === undefined)),
-      onFatal: () => undefined,
-    });
-    for (let id = 0; id < 1_100; id++) {
-      const pieces = [id, 2_000 + id].map((first) => ({ first, last: first }));
-      queue.push({ ...loadOf(id, id), pieces, bytes: 520, sender });
-    }
-    queue.goOn();
-    now = 10_000;
-    queue.goOn();
-    expect([Math.max(...sizes), givenUp]).toEqual([largest, late]);
   });
 
   test('outside the pieces of a load do not count, although another load reads them', async () => {
@@ -113,7 +69,7 @@ describe('old votes', () => {
       ...loadOf(id, id),
       pieces: [id, 2_000 + id].map((first) => ({ first, last: first })),
     }));
-    const found = await readLoads(journal, loads, { voteReader, logOfVote });
+    const found = await readLoads(journal, loads);
     expect([...found.values()].map((votes) => votes.map(({ first }) => first))).toEqual(loads.map(() => [0, 2]));
     expect(reads).toBe(2);
   });
@@ -132,13 +88,13 @@ describe('old votes', () => {
           return Promise.resolve();
         },
       };
-      const loads = new ClosedLoads(journal, { voteReader, logOfVote });
+      const loads = new ClosedLoads(journal, Infinity);
       const slots = async (id: number, to: number): Promise<number[] | undefined> => {
         const pieces = Array.from({ length: to }, (_, from) => 1_000 * from + id).map((first) => ({
           first,
           last: first,
         }));
-        const found = await loads.read([{ kind: 'load', id, log: `l${id}`, from: 0, to, pieces }]);
+        const found = await loads.read([{ id, log: `l${id}`, from: 0, to, pieces }]);
         return found.get(id)?.map(({ first }) => first);
       };
       return { journal, slots };
@@ -205,42 +161,6 @@ describe('a member stores a configuration and its journal', () => {
 
   test('one after the other otherwise: the disk never names a journal that it lacks', async () => {
     expect(await saves(false)).toEqual([[], listed]);
-  });
-});
-
-describe('a hello that comes before the acceptor speaks', () => {
-  /** What happens to it, and when. */
-  function fate(speaksAt: number, mayWait: boolean): [string, number] {
-    const timers: { at: number; run: () => void }[] = [];
-    let now = 0;
-    let result = 'nothing';
-    const clock = { now: () => now, after: (ms: number, run: () => void) => timers.push({ at: now + ms, run }) };
-    const receive = receiveFrames(clock as unknown as Clock, {
-      isClosed: () => false,
-      mayWait: () => mayWait,
-      onFrame: () => {
-        if (now < speaksAt) throw new SynodError('UNAVAILABLE', 'not yet');
-        result = 'welcome';
-      },
-      onError: () => (result = 'refused'),
-    });
-    receive(Buffer.alloc(0));
-    for (const { at, run } of timers) {
-      now = at;
-      run();
-    }
-    return [result, now];
-  }
-
-  test('is welcome a moment after it does', () => {
-    const [result, at] = fate(100, true);
-    expect([result, at < 110]).toEqual(['welcome', true]);
-  });
-
-  test('is refused before its sender gives up, and at once in the first configuration', () => {
-    const [result, at] = fate(Infinity, true);
-    expect([result, at < 2_000]).toEqual(['refused', true]);
-    expect(fate(100, false)).toEqual(['refused', 0]);
   });
 });
 

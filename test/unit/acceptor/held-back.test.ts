@@ -4,7 +4,7 @@
  * limits are tested on the acceptor alone, which is told the size of its journal or the room that is left.
  */
 import { describe, expect, test } from '@jest/globals';
-import { keptFor, oldestKept } from '../../../services/acceptor/grpc/status.ts';
+import { keptFor } from '../../../services/acceptor/grpc/status.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import type { Journal } from '../../../shared/journal/port.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
@@ -79,7 +79,7 @@ class Run {
 
   async tick(): Promise<void> {
     this.rig.now += 1_000;
-    this.rig.node.tick();
+    this.rig.tick();
     await this.settle(30);
   }
 
@@ -225,36 +225,30 @@ describe('a log that no learner holds', () => {
     expect([fill(a, 'retention'), fill(a, LOG)]).toEqual([46, 10]);
   });
 
-  test('takes only small values once very many do so, unless learners have held large ones of it', () => {
+  test('gets nothing once very many fill the journal, while one that learners trim takes a batch at a time', () => {
     const a = new AcceptorRig({ journalBytes: 10 * MIB });
-    const known = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5'];
-    for (const log of known) {
-      vote(a, log, 0);
-      hold(a, log, 1);
-    }
-    fill(a, LOG);
-    expect(['b', 'c', 'd', 'e', 'f', 'g', 'h'].map((log) => fill(a, log))).toEqual([10, 2, 1, 1, 1, 0, 0]);
-    // A new log earns its part.
-    const [small, larger] = ['x'.repeat(15 * KIB), 'x'.repeat(30 * KIB)];
-    expect([vote(a, 'new', 0, larger), vote(a, 'new', 0, small)]).toEqual(['space', 'accepted']);
-    hold(a, 'new', 1);
-    expect(vote(a, 'new', 1, larger)).toBe('accepted');
-    hold(a, 'new', 2);
-    // A log that keeps nothing takes a batch of any size, however much the others keep. It takes the next when learners hold that one.
-    expect(known.map((log) => vote(a, log, 1))).toEqual(known.map(() => 'accepted'));
-    expect(vote(a, 'k5', 2, small)).toBe('space');
-    hold(a, 'k5', 2);
-    expect(vote(a, 'k5', 2)).toBe('accepted');
+    vote(a, 'trimmed', 0);
+    hold(a, 'trimmed', 1);
+    let logs = 0;
+    while (fill(a, `log ${logs}`) > 0) logs++;
+    expect(a.machine.state.totals.kept).toBeLessThan(7 * MIB);
+    expect([vote(a, 'trimmed', 1), vote(a, 'trimmed', 2), vote(a, 'synod.own', 0)]).toEqual([
+      'accepted',
+      'space',
+      'accepted',
+    ]);
+    hold(a, 'trimmed', 2);
+    expect(vote(a, 'trimmed', 2)).toBe('accepted');
   });
 
   test('is named in the status, and goes on once learners hold it', () => {
     const a = refusing();
     vote(a, 'longer', 1_000, 'x');
-    expect(oldestKept(a.machine, true)).toMatch(new RegExp(`^log "${LOG}".* has used its part`));
-    expect(keptFor(a.machine, true).refusedLogs).toEqual([LOG]);
+    expect(keptFor(a, 2).keptBecause).toMatch(new RegExp(`^log "${LOG}".* has used its part`));
+    expect(keptFor(a, 2).refusedLogs).toEqual([LOG]);
     hold(a, LOG, 46);
-    expect(keptFor(a.machine, true).refusedLogs).toEqual([]);
-    expect(oldestKept(a.machine, true)).not.toMatch('has used its part');
+    expect(keptFor(a, 2).refusedLogs).toEqual([]);
+    expect(keptFor(a, 2).keptBecause).not.toMatch('has used its part');
     expect(vote(a, LOG, 46)).toBe('accepted');
   });
 
@@ -281,7 +275,7 @@ describe('a log that no learner holds', () => {
 test('slots below a vote leave the last of the journal to the log that ends logs', () => {
   const a = new AcceptorRig({ relief: 'retention' });
   vote(a, LOG, 1_000, 'x');
-  a.step({ kind: 'room', hasRoom: false, bytes: 200 * KIB });
+  a.setRoom(false, 200 * KIB);
   expect([LOG, 'retention'].map((log) => vote(a, log, 0, 'x'))).toEqual(['space', 'accepted']);
 });
 
@@ -323,8 +317,8 @@ describe('moving votes when little space is left on the disk', () => {
     const a = new AcceptorRig();
     for (let slot = 0; slot < values; slot++) vote(a, LOG, slot);
     hold(a, 'other', fill(a, 'other'));
-    a.step({ kind: 'room', hasRoom: false, bytes: room });
-    a.step({ kind: 'compact', below: values });
+    a.setRoom(false, room);
+    a.compact(values);
     return a.persisted.length;
   }
 
@@ -340,8 +334,8 @@ describe('moving votes when little space is left on the disk', () => {
     const effects = (room: number): string[] => {
       const a = new AcceptorRig();
       a.ask(accept(classic(1), 0, VALUE, 1));
-      a.step({ kind: 'room', hasRoom: false, bytes: room });
-      return a.machine.step({ kind: 'compact', below: 1 }, { now: a.now, random: 0 }).map(({ kind }) => kind);
+      a.setRoom(false, room);
+      return a.beginCompaction(1).map(({ kind }) => kind);
     };
     expect([effects(100 * KIB), effects(120 * KIB)]).toEqual([[], ['load']]);
   });
@@ -352,9 +346,9 @@ describe('moving votes when little space is left on the disk', () => {
       const { ballot, batch } = accept(classic(1), 0, VALUE);
       a.ask(accept(ballot, 0, VALUE, 1));
       const moment = { now: a.now, random: 0 };
-      const [load] = a.machine.step({ kind: 'compact', below: 1 }, moment);
+      const [load] = a.beginCompaction(1);
       if (load?.kind !== 'load') throw new Error('no load');
-      a.step({ kind: 'room', hasRoom: false, bytes: room });
+      a.setRoom(false, room);
       return a.machine.step({ kind: 'loaded', id: load.id, votes: [{ first: 0, ballot, batch }] }, moment).length;
     };
     expect([written(100 * KIB), written(120 * KIB)]).toEqual([0, 1]);

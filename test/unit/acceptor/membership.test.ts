@@ -77,6 +77,7 @@ describe('a roster that cannot be stored', () => {
     await settled();
     expect(saved.at(-1)?.remembered.get(2)).toEqual({ start: 4, draw: 7, position: 9 });
     expect(answer()?.remembered).toEqual({ start: 4, draw: 7, position: 9 });
+    clock.advance(60_000);
     expect(clock.waiting).toBe(0);
   });
 

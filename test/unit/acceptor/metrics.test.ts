@@ -18,15 +18,15 @@ function refusal(reason: 'conflict' | 'ballot', ballot: Ballot): Note & { readon
 }
 
 test('a page of logs costs no more where there are very many of them', () => {
-  const { machine } = new AcceptorRig();
+  const { machine, space } = new AcceptorRig();
   const add = (log: string, position: number): void => {
-    machine.restore({ kind: 'promise', log, ballot: BALLOT_ZERO, lead: false }, position);
+    machine.state.restore({ kind: 'promise', log, ballot: BALLOT_ZERO, lead: false }, position);
   };
   ['d', 'b', 'e', 'a', 'c'].forEach(add);
   let looked = 0;
-  const { status } = machine;
-  machine.status = function* (wanted) {
-    for (const each of status.call(machine, wanted)) {
+  const { status } = machine.state;
+  machine.state.status = function* (wanted) {
+    for (const each of status.call(machine.state, wanted)) {
       looked++;
       yield each;
     }
@@ -34,7 +34,7 @@ test('a page of logs costs no more where there are very many of them', () => {
   const names = new SortedNames();
   const page = (log: string, after: string): string => {
     const request = { header: undefined, log, after, limit: 2, all: true };
-    const { logs, more } = logsResponse(machine, request, 2, [], names);
+    const { logs, more } = logsResponse({ machine, space }, request, 2, [], names);
     return `${logs.map((each) => each.log).join(' ')}${more ? ' …' : ''}`;
   };
   expect([page('', ''), page('', 'b'), page('', 'd'), page('c', ''), page('x', '')]).toEqual([

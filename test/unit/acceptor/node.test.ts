@@ -7,7 +7,7 @@ import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Prepare, ToAcceptor } from '../../../shared/paxos/messages.ts';
 import type { Outgoing } from '../../../services/acceptor/node.ts';
-import { UnsentPages } from '../../../services/acceptor/unsent-pages.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, SEGMENT, settled } from '../journal/support.ts';
 import { accept, bytes, classic, LOG, owner, prepare, promised } from '../paxos/support.ts';
@@ -86,7 +86,7 @@ describe('R3: nothing leaves before what it depends on is durable', () => {
     const held = { kind: 'held', log: LOG, held: 2, agreed: 2 } as const;
     await rig.handle({ kind: 'learner', from: 'l1', disk: 'd1', message: held });
     rig.now += 1_000;
-    rig.node.tick();
+    rig.tick();
     await rig.settle();
     expect(rig.journal.trims).toEqual([]);
     rig.journal.sync();
@@ -256,7 +256,7 @@ describe('a disk that is full for good', () => {
       rig.sent.length = 0;
       await rig.handle(event);
       await settled();
-      rig.node.tick();
+      rig.tick();
       await rig.settle();
       const message = rig.sent.flatMap((s) => (s.message.kind === 'reply' ? [s.message.message] : []))[0];
       return message?.kind === 'rejected' ? message.reason : (message?.kind ?? 'none');
@@ -318,7 +318,7 @@ describe('R14: old votes are read a few at a time', () => {
     };
     const pass = async (ms: number): Promise<void> => {
       rig.now += ms;
-      rig.node.tick();
+      rig.tick();
       await rig.settle();
     };
     const count = (kind: string): number => rig.kinds().filter((each) => each === kind).length;
@@ -326,116 +326,61 @@ describe('R14: old votes are read a few at a time', () => {
   }
   const asked = from(1, prepare(classic(2)));
 
-  test('the others wait, and a sender that asks for much keeps no other one waiting behind all of it', async () => {
+  test('the others wait for the budget, and a sender that asks for much keeps no other one waiting behind all of it', async () => {
     const { ask, endReads, count } = await slowToRead();
     await ask(100, asked);
     await ask(1, fetch);
     await endReads();
-    expect([count('promised'), count('fetched')]).toEqual([32, 0]);
+    expect([count('promised'), count('fetched')]).toEqual([31, 0]);
     await endReads();
-    expect([count('promised'), count('fetched')]).toEqual([63, 1]);
+    expect([count('promised'), count('fetched')]).toEqual([61, 1]);
     for (let i = 0; i < 2; i++) await endReads();
     expect(count('promised')).toBe(100);
   });
 
-  test.each([
-    ['loses the rest of its answers if they take long', 50, 10],
-    ['gets them all if they take no time (control)', 0, 30],
-  ])('a proposer whose reads end together %s, and a learner is served', async (_, ms, answered) => {
-    const { rig, ask, endReads, count } = await slowToRead();
-    await ask(30, asked);
-    await ask(1, fetch);
-    rig.msPerLook = ms;
-    for (let i = 0; i < 2; i++) await endReads();
-    expect([count('promised'), count('fetched')]).toEqual([answered, 1]);
+  test('no more is read while the answers wait for a sync', async () => {
+    const { rig, ask, endReads, pass, count } = await slowToRead();
+    await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
+    await ask(100, asked);
+    for (let i = 0; i < 3; i++) await endReads();
+    rig.journal.sync();
+    expect(count('promised')).toBe(1 + 31);
+    await pass(25);
+    await endReads();
+    expect(count('promised')).toBe(1 + 62);
+  });
+
+  test('an Accept that waits for old votes counts as queued until it is handled', async () => {
+    const { rig, ask, endReads } = await slowToRead();
+    await ask(1, from(1, accept(classic(1), 0, 'x', 1)));
+    await rig.handle(from(1, accept(classic(2), 1, 'y', 1)));
+    await ask(1, from(1, accept(classic(2), 0, 'x'.repeat(1_000), 1)));
+    expect(rig.node.queuedBytes).toBeGreaterThanOrEqual(1_000);
+    await endReads();
+    expect(rig.node.queuedBytes).toBe(0);
   });
 
   test('nothing is read for a sender that has given up, and no answer claims that there are no votes (R10)', async () => {
     const { rig, ask, endReads, pass, count } = await slowToRead();
     await ask(100, asked);
     await ask(1, fetch);
-    await pass(2_000);
+    await pass(DEFAULT_TIMING.callMs);
     // A learner has only so many requests in progress, so it is told that this one is over.
     expect(rig.sent).toMatchObject([{ message: { message: { kind: 'fetched', from: 0, until: 0 } } }]);
     for (let i = 0; i < 4; i++) await endReads();
-    expect([count('promised'), count('votes')]).toEqual([32, 0]);
-  });
-
-  test.each([
-    [9_000, 40],
-    [10_000, 32],
-  ])('an heir waits longer: after %i ms, %i of its 40 requests are answered', async (ms, answered) => {
-    const { ask, endReads, pass, count } = await slowToRead();
-    await ask(40, { kind: 'hand-over', from: 'u1', log: LOG, slot: 0 });
-    await pass(ms);
-    for (let i = 0; i < 2; i++) await endReads();
-    expect(count('promised')).toBe(answered);
-  });
-});
-
-describe('R14: pages of promises that have not left', () => {
-  /** Proposer 1 has a promise, and each of its pages has 1 MiB. */
-  async function withPages() {
-    const rig = await NodeRig.start();
-    await rig.handle(from(1, { ...accept(classic(1), 0, 'x'), batch: Batch.of([new Uint8Array(2 ** 20)]) }));
-    await rig.handle(from(1, prepare(classic(2))));
-    rig.journal.sync();
-    rig.sent.length = 0;
-    return { rig, asked: from(1, prepare(classic(2))) };
-  }
-
-  test('are limited within one turn, and the next turn has room again', async () => {
-    const { rig, asked } = await withPages();
-    for (let i = 0; i < 100; i++) rig.node.post(asked);
-    await rig.settle();
-    expect(rig.sent).toHaveLength(32);
-    await rig.handle(asked);
-    expect(rig.sent).toHaveLength(33);
-  });
-
-  test('are limited over all proposers, and one that has none waiting still gets one', () => {
-    const pages = new UnsentPages();
-    const votes = [{ first: 0, ballot: classic(1), batch: Batch.of([new Uint8Array(2 ** 20)]) }];
-    for (let proposer = 1; proposer <= 128; proposer++) {
-      expect(pages.isFull(1)).toBe(false);
-      pages.add(proposer, promised(classic(2), { votes }), proposer);
-    }
-    expect([pages.isFull(128), pages.isFull(129)]).toEqual([true, false]);
-    pages.release(1);
-    expect(pages.isFull(128)).toBe(false);
-  });
-
-  test('are limited while they wait for a sync; Accepts, mere questions and other proposers are still served', async () => {
-    const { rig, asked } = await withPages();
-    await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
-    for (let i = 0; i < 100; i++) await rig.handle(asked);
-    await rig.handle(from(1, accept(classic(2), 1, 'y')));
-    await rig.handle(from(2, prepare(classic(1, 2), { log: 'other' })));
-    await rig.handle(from(1, prepare(classic(3), { ask: true })));
-    rig.journal.sync();
-    expect(rig.kinds()).toEqual([
-      ...Array<string>(33).fill('promised'),
-      'publish',
-      'accepted',
-      'promised',
-      'would-promise',
-    ]);
-    await rig.handle(asked);
-    expect(rig.sent).toHaveLength(38);
+    expect([count('promised'), count('votes')]).toEqual([31, 0]);
   });
 });
 
 test.each([
-  ['loses the rest of those that came with them if they take long', 10, 50],
-  ['gets all answers if they take no time', 0, 1_000],
-])('a proposer that sends very many requests %s, and others are served (R14)', async (_, ms, answered) => {
+  [true, 1],
+  [false, 16],
+])('very many events keep their order, and are sliced unless there is time: %s (R14)', async (hasTime, ticks) => {
   const rig = await NodeRig.start();
-  rig.msPerLook = ms;
-  const ask = (proposer: number): AcceptorEvent => from(proposer, { ...prepare(classic(1)), ask: true });
-  const answers = (to: string): number => rig.sent.filter(({ message }) => 'to' in message && message.to === to).length;
-  for (let i = 0; i < 1_000; i++) rig.node.post(ask(1));
-  await rig.handle(ask(2));
-  expect([answers('p1'), answers('p2')]).toEqual([answered, 1]);
-  await rig.handle(ask(1));
-  expect(answers('p1')).toBe(answered + 1);
+  rig.hasTime = hasTime;
+  const ids = Array.from({ length: 1_000 }, (_, at) => at + 1);
+  for (const id of ids) rig.node.post({ kind: 'question', from: 'l', message: { kind: 'tip?', log: LOG, id } });
+  await rig.settle();
+  expect(rig.sent).toMatchObject(ids.map((id) => ({ message: { message: { id } } })));
+  expect(rig.flushes).toBe(ticks);
 });

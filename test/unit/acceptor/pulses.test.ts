@@ -1,9 +1,9 @@
 /** Goal: pulses cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
 import { EventEmitter } from 'node:events';
-import { describe, expect, test } from '@jest/globals';
-import { Echo } from '../../../services/acceptor/grpc/echo.ts';
+import { expect, test } from '@jest/globals';
 import { MemberStream } from '../../../shared/host/member.ts';
 import type { Member, MemberPorts } from '../../../shared/host/member.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { encodePulse, pulseOf } from '../../../shared/wire/codec/pulse.ts';
 import {
   FollowRequest,
@@ -13,55 +13,10 @@ import {
 } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
-import { ManualClock } from '../../support/manual-clock.ts';
-import { MemoryStream } from '../../support/calls.ts';
 
 test('one encoding of a pulse serves all four kinds of frames', () => {
   for (const frame of [SessionRequest, SessionResponse, FollowRequest, FollowResponse])
     expect(frame.decode(encodePulse(7)).pulse).toBe(7);
-});
-
-describe('an echo', () => {
-  function rig({ isRead }: { readonly isRead: boolean }) {
-    const clock = new ManualClock();
-    const sent: (number | undefined)[] = [];
-    const stream = new MemoryStream<Buffer>({
-      isReading: isRead,
-      onReceived: (frame) => sent.push(SessionResponse.decode(frame).pulse),
-    });
-    return { clock, sent, stream, echo: new Echo(stream, clock) };
-  }
-
-  test('sends nothing to a peer that sent no pulse', () => {
-    const { clock, sent } = rig({ isRead: true });
-    clock.advance(60_000);
-    expect([sent, clock.waiting]).toEqual([[], 0]);
-  });
-
-  test('sends pulses back, its own while none comes, and nothing once it is stopped', () => {
-    const { clock, sent, echo } = rig({ isRead: true });
-    for (const pulse of [7, 8]) {
-      echo.answer(pulse);
-      clock.advance(1_000);
-    }
-    expect(sent).toEqual([7, 8]);
-    clock.advance(2_000);
-    echo.stop();
-    expect(clock.waiting).toBe(0);
-    clock.advance(60_000);
-    expect(sent).toEqual([7, 8, 0, 0]);
-  });
-
-  test('keeps one frame at most for a peer that does not read', () => {
-    const { clock, sent, stream, echo } = rig({ isRead: false });
-    for (const pulse of [7, 8]) echo.answer(pulse);
-    clock.advance(60_000);
-    expect([stream.unsent.length, clock.waiting]).toEqual([1, 1]);
-    stream.read();
-    echo.answer(9);
-    stream.read();
-    expect(sent).toEqual([7, 9]);
-  });
 });
 
 test('a frame that has a pulse keeps its welcome, its messages and its configuration; a second welcome is dropped (R14)', () => {

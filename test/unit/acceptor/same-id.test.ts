@@ -1,11 +1,10 @@
 /**
  * Goal: of two proposers with one id, the first keeps its session for as long as it is heard, also while it leads nothing.
- * Also: large answers that wait do not end a session.
  * Method: the real two ends of a session over gRPC, with a clock that is moved by hand; no machine runs behind them.
  */
 import { afterEach, expect, test } from '@jest/globals';
-import { busy, Sessions } from '../../../services/acceptor/grpc/sessions.ts';
-import type { StreamPorts } from '../../../services/acceptor/grpc/sessions.ts';
+import { Sessions } from '../../../services/acceptor/sessions.ts';
+import type { StreamPorts } from '../../../services/acceptor/member-stream.ts';
 import { AcceptorLinks } from '../../../services/proposer/grpc/acceptors.ts';
 import type { LinkPorts } from '../../../services/proposer/grpc/acceptors.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
@@ -15,18 +14,26 @@ import { cleanUp, cleanups, openSession, proposer, start, to } from '../../integ
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { accept, classic } from '../paxos/support.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { SECRET } from '../../support/secret.ts';
 import type { Listener, Stream } from '../../../shared/wire/calls.ts';
 import { serve } from '../../../shared/rpc/serve.ts';
 
 afterEach(cleanUp);
 
-async function acceptor(queueBytesMax = 1_000) {
+async function acceptor() {
   const clock = new ManualClock();
   const { core } = (await start()).acceptor;
-  const ports = { expected: proposer(), core: () => core, queueBytesMax, log: silentLog, clock };
-  const sessions = new Sessions(ports as unknown as StreamPorts);
+  const ports = {
+    expected: proposer(),
+    later: () => undefined,
+    core: () => core,
+    windowBytes: 1_000,
+    timing: DEFAULT_TIMING,
+    log: silentLog,
+    clock,
+  };
+  const sessions = new Sessions(ports satisfies StreamPorts);
   const seen = { frames: 0 };
   const session = (stream: Stream<Buffer>): Listener<Buffer> => {
     const listener = sessions.open(stream);
@@ -34,7 +41,7 @@ async function acceptor(queueBytesMax = 1_000) {
       seen.frames++;
       return listener.onMessage(frame);
     };
-    return { ...listener, onMessage };
+    return { onEnd: () => listener.onEnd(), onMessage };
   };
   const services = [{ definition: { session: raw(AcceptorServiceService.session) }, handlers: { session } }];
   const server = await serve({ address: '127.0.0.1:0', facing: 'roles', services, log: silentLog });
@@ -87,15 +94,4 @@ test('the same start, and the next one after a session ended, do not wait (negat
   again.end();
   await until(() => sessions.size === 0);
   expect((await hello('b')).welcomes).toHaveLength(1);
-});
-
-test('large answers that would fill the queue of a session are lost, and only too many small ones end it (R14)', async () => {
-  const { sessions, hello } = await acceptor(100_000);
-  await hello('a');
-  const small = busy(accept(classic(1), 0, 'v'));
-  for (let i = 0; i < 20; i++) sessions.reply('s0', { ...small, reason: 'conflict', voted: new Uint8Array(9_872) });
-  sessions.reply('s0', small);
-  expect([...sessions.status()]).toMatchObject([{ queuedBytes: 70_128 }]);
-  for (let i = 0; i < 300; i++) sessions.reply('s0', small);
-  expect(sessions.size).toBe(0);
 });

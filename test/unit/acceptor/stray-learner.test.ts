@@ -3,13 +3,13 @@
  * Method: the acceptor's streams of learners, with a list, a stream and a core that the test plays.
  */
 import { expect, test } from '@jest/globals';
-import { Followers } from '../../../services/acceptor/grpc/followers.ts';
-import { ListedLearners } from '../../../services/acceptor/grpc/listed-learners.ts';
-import type { StreamPorts } from '../../../services/acceptor/grpc/sessions.ts';
+import { Followers } from '../../../services/acceptor/followers.ts';
+import { ListedLearners } from '../../../services/acceptor/listed-learners.ts';
+import type { FollowerPorts } from '../../../services/acceptor/followers.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Greeting } from '../../../shared/membership/roster.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
-import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { encodeFollowHello } from '../../../shared/wire/codec/learner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryStream } from '../../support/calls.ts';
@@ -23,16 +23,22 @@ function greet(listed: readonly number[], recorded: readonly number[]) {
   const core = {
     welcome: () => ({ acceptor: 1, disk: '01'.repeat(16), start: 1, draw: 1, position: 0 }),
     membership: { admitLearner: (greeting: Greeting) => greetings.push(greeting) },
-    machine: { learners: recorded.map((learner) => ({ learner, disk: DISK })) },
+    id: 1,
+    machine: { state: { learnerDisks: new Map(recorded.map((learner) => [learner, DISK])) } },
     post: (event: AcceptorEvent) => posted.push(event),
   };
   const log = { info: () => undefined, warn: () => undefined };
-  const ports = { expected, core: () => core, log, clock: new ManualClock(), queueBytesMax: 1_000 };
+  const ports = {
+    expected,
+    core: () => core,
+    log,
+    clock: new ManualClock(),
+    windowBytes: 1_000,
+    later: () => undefined,
+    timing: DEFAULT_TIMING,
+  };
   const directory = { isFixed: false, members: new Map(listed.map((id) => [id, 'somewhere:1'])) };
-  const followers = new Followers(
-    ports as unknown as StreamPorts,
-    new ListedLearners(directory as unknown as Directory),
-  );
+  const followers = new Followers(ports as unknown as FollowerPorts, new ListedLearners(directory));
   const stream = new MemoryStream<Buffer, Buffer>().open((opened) => followers.open(opened));
   const header = { ...expected, role: 'learner', id: 9, incarnation: undefined } as const;
   stream.write(encodeFollowHello({ header, learnerDisk: DISK, values: true, remembered: undefined, acceptor: 1 }));

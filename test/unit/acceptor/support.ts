@@ -1,8 +1,11 @@
 /** An acceptor over a journal whose sync the test holds in its hand. */
 import { Acceptor, type AcceptorEvent, type AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { Journal } from '../../../shared/journal/port.ts';
+import { rewritesFor } from '../../../services/acceptor/compaction.ts';
+import { JournalSpace, type SpaceLimits } from '../../../services/acceptor/space.ts';
+import { acceptorLimits } from '../../support/acceptor.ts';
 import { AcceptorNode, replay, type Outgoing } from '../../../services/acceptor/node.ts';
-import { decodeRecord, encodeRecord, voteReader } from '../../../shared/wire/codec/record.ts';
+import { decodeRecord } from '../../../shared/wire/codec/record.ts';
 
 /** Entries are durable when the test says so, or, with `lies`, are said to be as soon as they are appended. */
 export class HeldJournal implements Journal {
@@ -78,8 +81,9 @@ export function crashed(rig: NodeRig, durable = rig.journal.durable): Promise<No
 
 export class NodeRig<J extends Journal = HeldJournal> {
   now = 1_000;
-  /** How far the clock moves each time that the node looks at it. */
-  msPerLook = 0;
+  hasTime = true;
+  readonly machine: Acceptor;
+  readonly space: JournalSpace;
   readonly journal: J;
   readonly node: AcceptorNode;
   readonly sent: Sent[] = [];
@@ -87,15 +91,17 @@ export class NodeRig<J extends Journal = HeldJournal> {
   flushes = 0;
   #soon: (() => void)[] = [];
 
-  private constructor(journal: J, machine: Acceptor) {
+  private constructor(journal: J, machine: Acceptor, space: JournalSpace) {
+    this.machine = machine;
+    this.space = space;
     this.journal = journal;
     this.node = new AcceptorNode(machine, journal, {
-      now: () => (this.now += this.msPerLook),
+      now: () => this.now,
       random: () => 0.5,
       soon: (callback) => void this.#soon.push(callback),
       onFatal: (error) => void this.fatal.push(error),
-      encode: encodeRecord,
-      voteReader,
+      loads: acceptorLimits().loads,
+      hasTime: () => this.hasTime,
       send: (message, position) => void this.sent.push({ message, position }),
       flush: () => {
         this.flushes++;
@@ -105,14 +111,23 @@ export class NodeRig<J extends Journal = HeldJournal> {
   }
 
   /** Starts an acceptor on what a journal holds. */
-  static start(journal = new HeldJournal(), options: Partial<AcceptorOptions> = {}): Promise<NodeRig> {
+  static start(journal = new HeldJournal(), options: Partial<AcceptorOptions & SpaceLimits> = {}): Promise<NodeRig> {
     return NodeRig.over(journal, options);
   }
 
-  static async over<J extends Journal>(journal: J, options: Partial<AcceptorOptions> = {}): Promise<NodeRig<J>> {
-    const machine = new Acceptor(journal.newest + 1, options);
+  static async over<J extends Journal>(
+    journal: J,
+    options: Partial<AcceptorOptions & SpaceLimits> = {},
+  ): Promise<NodeRig<J>> {
+    const space = new JournalSpace(journal, options);
+    const machine = new Acceptor(journal.newest + 1, { ...options, space });
     await replay(machine, journal, [], decodeRecord);
-    return new NodeRig(journal, machine);
+    return new NodeRig(journal, machine, space);
+  }
+
+  tick(): void {
+    for (const event of rewritesFor(this.machine.state, this.journal, this.space)) this.node.post(event);
+    this.node.post({ kind: 'tick' });
   }
 
   /** Posts an event and lets everything happen that needs no sync. */

@@ -2,14 +2,12 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
-import { keptFor } from '../../../services/acceptor/grpc/status.ts';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { rowOf } from '../../../services/console/server/members/rows.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
-import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { withConfigured } from '../../../shared/ops/configured.ts';
 import { cutOffAmong } from '../../../shared/ops/configuration/examined.ts';
 import { Endpoints, findEndpoints } from '../../../shared/ops/endpoints.ts';
@@ -345,8 +343,7 @@ test.each([
 
 test('acceptors at which a log has used its part are named, and the log is red if the others are no quorum', () => {
   const keptBy = (hasUsedItsPart: boolean): object => {
-    const machine = { keepers: () => [{ log: 'orders', floor: 0, highest: 3, hasUsedItsPart }] };
-    return { journal: { hasRoom: true, ...keptFor(machine as unknown as Acceptor, true) } };
+    return { journal: { hasRoom: true, keptBecause: '', refusedLogs: hasUsedItsPart ? ['orders'] : [] } };
   };
   const one = { ...LED, says: { a1: keptBy(true), a2: keptBy(false) } };
   expect(keys(after(one, one))).toEqual(['log-refused acceptor-1']);

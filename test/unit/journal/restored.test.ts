@@ -92,7 +92,7 @@ describe('the folder of a restored acceptor', () => {
   test('refuses to promise and to vote below the end of every log, and takes what comes from there on', async () => {
     await writeRestored(disk, plan({ orders: 1007, primary: 1, __own: 4 }));
     const machine = await readBack(disk);
-    expect(machine.logs).toBe(3);
+    expect(machine.state.logCount).toBe(3);
     expect(ask(machine, prepare('primary', 0, 1))).toMatchObject({ kind: 'rejected', reason: 'floor', floor: 1 });
     const promised = ask(machine, prepare('orders', 0));
     expect(promised).toMatchObject({ kind: 'promised', from: 1007, votes: [], watermark: 1007, floor: 1007 });
@@ -106,7 +106,7 @@ describe('the folder of a restored acceptor', () => {
   test('takes part in no log that was ended', async () => {
     await writeRestored(disk, plan({ orders: 7 }, ['old']));
     const machine = await readBack(disk);
-    expect(machine.logs).toBe(1);
+    expect(machine.state.logCount).toBe(1);
     expect(ask(machine, prepare('old', 0))).toMatchObject({ kind: 'rejected', reason: 'ended' });
   });
 
@@ -135,12 +135,12 @@ describe('the folder of a restored acceptor', () => {
     const report = await verifyJournal(disk);
     expect([report.verdict.kind, report.segments.length, report.entries]).toEqual(['clean', 1, 1_500]);
     const machine = await readBack(disk);
-    expect([...machine.status()].every(({ log, floor }) => floor === ends[log])).toBe(true);
+    expect([...machine.state.status()].every(({ log, floor }) => floor === ends[log])).toBe(true);
   });
 
   test('without logs is that of an acceptor that never voted', async () => {
     await writeRestored(disk, plan({}));
-    expect((await readBack(disk)).logs).toBe(0);
+    expect((await readBack(disk)).state.logCount).toBe(0);
   });
 
   test('is not made where anything is already', async () => {
@@ -168,7 +168,7 @@ describe('the folder of a restored acceptor', () => {
         seen.add("nobody's");
         continue;
       }
-      const floors = [...(await readBack(left)).status()].map(({ log, floor }) => [log, floor]);
+      const floors = [...(await readBack(left)).state.status()].map(({ log, floor }) => [log, floor]);
       expect(floors).toEqual([
         ['a', 5],
         ['b', 9],

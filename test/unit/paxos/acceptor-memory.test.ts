@@ -6,7 +6,7 @@ import type { AcceptorEffect, AcceptorEvent } from '../../../shared/paxos/accept
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
-import { oldestKept } from '../../../services/acceptor/grpc/status.ts';
+import { keptFor } from '../../../services/acceptor/grpc/status.ts';
 import { Prng } from '../../support/prng.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
 import { collectGarbage } from '../../support/garbage.ts';
@@ -14,7 +14,7 @@ import { collectGarbage } from '../../support/garbage.ts';
 /** An acceptor that knows only what stands at the head of a segment of this one's journal. */
 function fromHead(a: AcceptorRig): AcceptorRig {
   const bare = new AcceptorRig();
-  for (const record of a.machine.head()) bare.machine.restore(record, undefined);
+  for (const record of a.machine.state.head()) bare.machine.state.restore(record, undefined);
   return bare;
 }
 
@@ -39,7 +39,7 @@ describe('the head of a segment', () => {
     a.ask(accept(classic(6, 2), 0, 'x'));
     expect(reason(fromHead(a).answer(prepare(classic(5))))).toBe('ballot');
     expect(reason(fromHead(a).answer(prepare(classic(6, 2))))).toBe('promised');
-    expect([...a.machine.head()]).toEqual([expect.objectContaining({ voted: classic(6, 2), highest: 0 })]);
+    expect([...a.machine.state.head()]).toEqual([expect.objectContaining({ voted: classic(6, 2), highest: 0 })]);
   });
 
   test('does not stand for a vote that a crash kept from the journal: its slot would get a no-op, even that of a decree', () => {
@@ -62,14 +62,14 @@ describe('the head of a segment', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(2), 0, 'x y z'));
     const again = fromHead(a);
-    again.machine.restore({ kind: 'floor', log: LOG, floor: 3 }, 1);
+    again.machine.state.restore({ kind: 'floor', log: LOG, floor: 3 }, 1);
     expect(again.promise(prepare(classic(3)))).toMatchObject({ highest: 2, watermark: 3, floor: 3 });
   });
 
   test('of a log without votes names no ballot of a vote', () => {
     const a = new AcceptorRig();
     a.promise(prepare(classic(2)));
-    expect([...a.machine.head()]).toEqual([
+    expect([...a.machine.state.head()]).toEqual([
       {
         kind: 'log',
         log: LOG,
@@ -111,7 +111,7 @@ describe('the head of a segment', () => {
     ];
     const state = (kept: readonly AcceptorRecord[]): unknown => {
       const a = new AcceptorRig({}, kept);
-      return [...a.machine.status()].map((s) => [s.promised, s.state]);
+      return [...a.machine.state.status()].map((s) => [s.promised, s.state]);
     };
     expect(state(records)).toEqual([[classic(7), 'led']]);
     expect(state([...records, { kind: 'resign', log: LOG, ballot: classic(7) }])).toEqual([[classic(7), 'closed']]);
@@ -121,7 +121,7 @@ describe('the head of a segment', () => {
   test('holds no vote: a vote there is a mistake of the journal (R6)', () => {
     const a = new AcceptorRig();
     expect(() => {
-      a.machine.restore(
+      a.machine.state.restore(
         { kind: 'vote', log: LOG, ballot: classic(1), first: 0, batch: batch('x'), watermark: 0 },
         undefined,
       );
@@ -165,7 +165,7 @@ describe('the floor', () => {
     expect(a.step({ kind: 'tick' })).toEqual([]);
     a.now += 1;
     expect(a.step({ kind: 'tick' })).toContainEqual({ kind: 'note', note: { kind: 'trimmed', log: LOG, floor: 4 } });
-    expect([...a.machine.status()][0]?.holders).toEqual([
+    expect([...a.machine.state.status()][0]?.holders).toEqual([
       { disk: 'disk-1', held: 4, agreed: 4 },
       { disk: 'disk-2', held: 4, agreed: 4 },
     ]);
@@ -187,19 +187,16 @@ describe('the floor', () => {
     const a = voted();
     for (const disk of ['disk-1', 'disk-2', 'disk-3']) held(a, disk, disk === 'disk-3' ? 3 : 4);
     trim(a);
-    const answer = (disk: string): string | undefined => {
+    const answer = (disk: string): unknown => {
       const [reply] = a
         .step({ kind: 'forget', from: 'x', disk, force: false })
         .flatMap((e) => (e.kind === 'reply-forget' ? [e] : []));
       return reply?.refused;
     };
-    expect(answer('disk-1')).toBe(
-      'forgetting learner disk disk-1 would leave fewer than 2 learner disks (trim.holders) known to hold log "orders" ' +
-        'below its floor, slot 4, which acceptors no longer keep; use --force only if that may be lost',
-    );
+    expect(answer('disk-1')).toEqual({ kind: 'needed', log: 'orders', floor: 4 });
     held(a, 'disk-3', 4);
     expect(answer('disk-1')).toBeUndefined();
-    expect(answer('disk-2')).toContain('disk-2');
+    expect(answer('disk-2')).toMatchObject({ kind: 'needed' });
   });
 });
 
@@ -235,7 +232,7 @@ describe('what leaves an acceptor', () => {
     a.ask(accept(classic(1), 2, 'z', 0));
     expect(a.persisted).toEqual([expect.objectContaining({ kind: 'vote', watermark: 2 })]);
     a.ask({ kind: 'tell', log: LOG, watermark: 1 });
-    expect([...a.machine.status()][0]?.watermark).toBe(2);
+    expect([...a.machine.state.status()][0]?.watermark).toBe(2);
     expect(a.step({ kind: 'proposer', from: 's', owner: owner(1), message: { kind: 'tell', log: 'no', watermark: 9 } }))
       // A log that nobody voted in is not made by being told of.
       .toEqual([]);
@@ -331,7 +328,7 @@ describe('the end of a page that is full (R10)', () => {
 
 describe('votes that are written again', () => {
   const rewritten = (a: AcceptorRig, below: number): string[] => {
-    a.step({ kind: 'compact', below });
+    a.compact(below);
     return a.persisted.map((r) => (r.kind === 'vote' ? `${r.log} ${r.first} ${words(r.batch) ?? ''}` : r.kind));
   };
 
@@ -367,7 +364,7 @@ describe('votes that are written again', () => {
     const votes = [{ first: 0, ballot: classic(1), batch: batch('a b') }];
     const message = prepare(classic(2), { purpose: 'decree' });
     const asked = a.machine.step({ kind: 'proposer', from: 'p', owner: classic(2), message }, moment).at(-1);
-    const [moved] = a.machine.step({ kind: 'compact', below: 1 }, moment);
+    const [moved] = a.beginCompaction(1);
     if (asked?.kind !== 'load' || moved?.kind !== 'load') throw new Error('no loads');
     a.machine.step({ kind: 'loaded', id: moved.id, votes }, moment);
     return { a, moment, votes, asked };
@@ -394,7 +391,7 @@ describe('votes that are written again', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'a b c', 3));
     const moment = { now: a.now, random: 0 };
-    const [load] = a.machine.step({ kind: 'compact', below: 1 }, moment);
+    const [load] = a.beginCompaction(1);
     if (load?.kind !== 'load') throw new Error('no load');
     a.ask(accept(classic(2), 1, 'B'));
     const votes = [{ first: 0, ballot: classic(1), batch: batch('a b c') }];
@@ -413,8 +410,8 @@ describe('votes that are written again', () => {
       a.ask(accept(classic(1), first, 'a '.repeat(1_000).trim(), first + 1_000));
     for (let round = 1; round < 3; round++) a.ask({ ...accept(classic(round), 0, large), log: 'freed' });
     for (let slot = 1; slot < 6_000; slot += 2) a.ask(accept(classic(slot + 1), slot, 'b'));
-    a.step({ kind: 'room', hasRoom: true, bytes: kib * 1024 });
-    a.step({ kind: 'compact', below: 6 });
+    a.setRoom(true, kib * 1024);
+    a.compact(6);
     expect(a.persisted).toHaveLength(count);
   });
 
@@ -422,7 +419,7 @@ describe('votes that are written again', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'a b c', 3));
     const moment = { now: a.now, random: 0 };
-    const loadId = (): number => (a.machine.step({ kind: 'compact', below: 1 }, moment)[0] as { id: number }).id;
+    const loadId = (): number => (a.beginCompaction(1)[0] as { id: number }).id;
     expect(a.machine.step({ kind: 'loaded', id: loadId(), votes: undefined }, moment)).toEqual([]);
     const id = loadId();
     a.hold(2);
@@ -440,7 +437,7 @@ describe('votes that are written again', () => {
       for (const [part, value] of ['a', 'b', large].entries())
         a.ask(accept(classic(1), 500 * part + slot, value, 1_100));
     for (let round = 1; round < 40; round++) a.ask({ ...accept(classic(round), 0, large), log: 'freed' });
-    a.step({ kind: 'compact', below: 30 });
+    a.compact(30);
     const slots = a.persisted.map((record) => (record.kind === 'vote' ? record.first % 500 : NaN));
     expect([slots.length, Math.max(...slots)]).toEqual([30, 9]);
     expect(trim(a)).toEqual([{ kind: 'trim', below: 30 }]);
@@ -459,7 +456,7 @@ describe('votes that are written again', () => {
         a.ask(accept(classic(round), first, values.join(' '), round < 100 ? 0 : first));
         // A megabyte of another log ends the piece.
         if (below(2) === 0) a.ask({ ...accept(classic(round), 0, 'x'.repeat(1024 * 1024)), log: 'other' });
-        if (below(30) === 0) a.step({ kind: 'compact', below: a.records.length });
+        if (below(30) === 0) a.compact(a.records.length);
         for (const effect of trim(a)) if (effect.kind === 'trim') trimmed = effect.below;
       }
       const [again, found] = [new AcceptorRig({}, a.records.slice(trimmed)), {} as typeof latest];
@@ -477,9 +474,9 @@ describe('votes that are written again', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'a b', 2));
     const moment = { now: a.now, random: 0 };
-    const first = a.machine.step({ kind: 'compact', below: 1 }, moment);
+    const first = a.beginCompaction(1);
     expect(first.map((e) => e.kind)).toEqual(['load']);
-    expect(a.machine.step({ kind: 'compact', below: 1 }, moment)).toEqual([]);
+    expect(a.beginCompaction(1)).toEqual([]);
     const [load] = first;
     if (load?.kind !== 'load') throw new Error('no load');
     const votes = [{ first: 0, ballot: classic(1), batch: batch('a b') }];
@@ -538,17 +535,6 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
     expect(reason(a.reply!)).toBe('ballot');
   });
 
-  test('is lost while 16 MiB of its proposer, or 64 MiB of all, wait for old votes (R14)', () => {
-    const a = withOldVotes(() => 1);
-    const message = accept(classic(2), 0, LARGE);
-    const ask = (proposer: number): AcceptorEffect[] =>
-      a.machine.step({ kind: 'proposer', from: 'p', owner: owner(proposer), message }, { now: a.now, random: 0 });
-    const loads = [1, 2, 3, 4, 5].map((proposer) => Array.from({ length: 20 }, () => ask(proposer)).flat());
-    expect(loads.map(({ length }) => length)).toEqual([16, 16, 16, 16, 0]);
-    a.step({ kind: 'loaded', id: (loads[0]![0] as { id: number }).id, votes: undefined });
-    expect([ask(2).length, ask(1).length]).toEqual([0, 1]);
-  });
-
   test('keeps neither them nor its frame while it waits for the next read (R14)', async () => {
     const [a, moment] = [withOldVotes(() => 1), { now: 1_000, random: 0 }];
     const values = new WeakRef(batch(`${SMALL} ${LARGE}`).slice(0, 20));
@@ -569,7 +555,7 @@ describe('an Accept for slots whose large votes are only in the journal', () => 
       .map(({ kind }) => kind);
     await nextTurn();
     collectGarbage();
-    expect([kinds, read.deref(), frame.deref()?.byteLength, a.machine.has(LOG)]).toEqual([
+    expect([kinds, read.deref(), frame.deref()?.byteLength, a.machine.state.logs.has(LOG)]).toEqual([
       ['load'],
       undefined,
       undefined,
@@ -670,7 +656,7 @@ describe('small print', () => {
     expect(a.effects).toEqual([]);
     a.promise(prepare(classic(1)));
     a.ask(resign);
-    expect([a.persisted.length, [...a.machine.status()][0]?.state]).toEqual([1, 'closed']);
+    expect([a.persisted.length, [...a.machine.state.status()][0]?.state]).toEqual([1, 'closed']);
     a.ask(resign);
     expect(a.persisted).toEqual([]);
   });
@@ -688,14 +674,14 @@ describe('small print', () => {
   test('a log that is there is served although there is room for no other', () => {
     const a = new AcceptorRig({ logsMax: 1 });
     expect(reason(a.answer(accept(classic(1), 0, 'x')))).toBe('accepted');
-    expect([...a.machine.status()][0]?.state).toBe('open');
+    expect([...a.machine.state.status()][0]?.state).toBe('open');
     expect(reason(a.answer(prepare(classic(2))))).toBe('promised');
   });
 
   test('what a learner holds of a log that is not here is nothing to an acceptor', () => {
     const a = new AcceptorRig();
     held(a, 'disk-1', 4);
-    expect([a.effects, [...a.machine.status()]]).toEqual([[], []]);
+    expect([a.effects, [...a.machine.state.status()]]).toEqual([[], []]);
   });
 
   test('a learner disk may be forgotten where nothing was trimmed, whatever others hold', () => {
@@ -716,67 +702,23 @@ describe('a log that is stopped at a learner', () => {
     a.step({ kind: 'learner', from: 'learner', disk: 'disk-1', message });
   }
 
-  /** An acceptor that was sent ten batches of that log, and how many of them it took. */
-  function written(others: readonly string[], isStopped = true): { a: AcceptorRig; taken: number } {
-    const a = new AcceptorRig();
-    a.ask(accept(classic(1), 0, 'x'));
-    const message = { kind: 'held', log: LOG, held: 0, agreed: 0, ...(isStopped ? { isStopped } : {}) } as const;
-    a.step({ kind: 'learner', from: 'learner', disk: 'disk-1', message });
-    for (const disk of others) held(a, disk, 1, 0);
-    const answers = Array.from({ length: 10 }, (_, i) => a.answer(accept(classic(1), 1 + i * 1_000, VALUES)));
-    return { a, taken: answers.filter(({ kind }) => kind === 'accepted').length };
-  }
-
-  test('takes few new slots if too few other learners could let them be trimmed, and other logs go on', () => {
-    const { a, taken } = written(['disk-2']);
-    expect(taken).toBe(5);
-    expect(reason(a.answer(accept(classic(1), 5_001, 'x')))).toBe('space');
-    expect(reason(a.answer(accept(classic(2), 5_000, 'x')))).toBe('accepted');
-    expect(reason(a.answer({ ...accept(classic(1), 0, 'x'), log: 'other' }))).toBe('accepted');
-    held(a, 'disk-1', 1, 0);
-    expect(reason(a.answer(accept(classic(2), 5_001, 'x')))).toBe('accepted');
-  });
-
-  test('takes slots that a learner asks for: another acceptor has voted there, and reads wait for them (R13)', () => {
-    const { a } = written(['disk-2']);
-    const message = { kind: 'fetch', log: LOG, from: 5_001, to: 5_002, values: true } as const;
-    a.step({ kind: 'learner', from: 'learner', disk: 'disk-2', message });
-    expect(reason(a.answer(accept(classic(1), 5_001, 'x')))).toBe('accepted');
-    expect(reason(a.answer(accept(classic(1), 5_002, 'x')))).toBe('space');
-  });
-
-  test('takes all of them if enough other learners go on, as does a log that is not stopped', () => {
-    expect(written(['disk-2', 'disk-3']).taken).toBe(10);
-    expect(written(['disk-2'], false).taken).toBe(10);
-  });
-
-  test('takes fewer if many logs are stopped, so that all of them together take little', () => {
-    const taken = (logs: number): number => {
-      const a = new AcceptorRig();
-      for (let i = 0; i < logs; i++) stop(a, `log-${i}`);
-      trim(a);
-      return Array.from({ length: 10 }, (_, i) =>
-        a.answer({ ...accept(classic(1), 1 + i * 1_000, VALUES), log: 'log-0' }),
-      ).filter(({ kind }) => kind === 'accepted').length;
-    };
-    expect([taken(4), taken(32)]).toEqual([5, 1]);
-  });
-
   test('is named as what the journal is kept for, also if it is that of a state machine', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'a b'));
     a.ask({ ...accept(classic(1), 0, 'a b c'), log: 'synod.probe' });
-    expect(oldestKept(a.machine, true)).toMatch(`log "${LOG}"`);
-    expect(oldestKept(a.machine, false)).toMatch('log "synod.probe"');
+    expect(keptFor(a, 2).keptBecause).toMatch(`log "${LOG}"`);
+    a.setRoom(false, Infinity);
+    expect(keptFor(a, 2).keptBecause).toMatch('log "synod.probe"');
+    a.setRoom(true, Infinity);
     stop(a, 'synod.machine.bank');
-    expect(oldestKept(a.machine, true)).toMatch(
-      /^stopped log "synod.machine.bank": slot 0 .*runbooks\/log-stopped\.md/,
-    );
+    expect(keptFor(a, 2).keptBecause).toMatch(/^stopped log "synod.machine.bank": slot 0 .*runbooks\/log-stopped\.md/);
   });
 
   test('has its votes written again once that frees enough of the journal', () => {
-    const { a } = written(['disk-2']);
-    const moved = (): number => a.step({ kind: 'compact', below: 1 }).filter(({ kind }) => kind === 'persist').length;
+    const a = new AcceptorRig();
+    stop(a, LOG);
+    for (let i = 0; i < 5; i++) a.ask(accept(classic(1), 1 + i * 1_000, VALUES));
+    const moved = (): number => a.compact(1).filter(({ kind }) => kind === 'persist').length;
     a.ask({ ...accept(classic(1), 0, 'x'.repeat(100_000)), log: 'other' });
     expect(moved()).toBe(0);
     for (const disk of ['disk-1', 'disk-2']) held(a, disk, 1, 1, 'other');

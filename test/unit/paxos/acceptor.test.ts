@@ -88,7 +88,7 @@ describe('R1: promises', () => {
       expect(a.promise(prepare(classic(2), range)).from).toBe(range.from ?? 0);
       expect(a.persisted).toEqual([]);
     }
-    expect([...a.machine.status()][0]?.state).toBe('led');
+    expect([...a.machine.state.status()][0]?.state).toBe('led');
   });
 
   test('grow over restarts: what was promised or voted before binds after', () => {
@@ -279,14 +279,14 @@ describe('a leader’s grace', () => {
     expect(refusal(a.answer(prepare(classic(2, 2)))).reason).toBe('led');
     a.ask({ kind: 'resign', log: LOG, ballot: classic(1) });
     expect(a.persisted).toEqual([{ kind: 'resign', log: LOG, ballot: classic(1) }]);
-    expect([...a.restarted().machine.status()][0]?.state).toBe('closed');
+    expect([...a.restarted().machine.state.status()][0]?.state).toBe('closed');
     expect(a.answer(prepare(classic(2, 2))).kind).toBe('promised');
   });
 
   test('is only for logs that are led: a decree’s Prepare leaves the log closed, and anyone may prepare there', () => {
     const a = new AcceptorRig();
     a.promise(prepare(classic(1), { purpose: 'decree' }));
-    expect([...a.machine.status()][0]?.state).toBe('closed');
+    expect([...a.machine.state.status()][0]?.state).toBe('closed');
     expect(a.answer(prepare(classic(2, 2))).kind).toBe('promised');
   });
 
@@ -316,7 +316,7 @@ describe('asking first', () => {
     const a = new AcceptorRig();
     expect(a.answer(prepare(classic(5), { ask: true })).kind).toBe('would-promise');
     expect(a.persisted).toEqual([]);
-    expect([...a.machine.status()]).toEqual([]);
+    expect([...a.machine.state.status()]).toEqual([]);
     expect(a.answer(accept(classic(1), 0, 'x')).kind).toBe('accepted');
   });
 
@@ -351,7 +351,7 @@ describe('R10: what a promise reports', () => {
 
   test('reads votes below the watermark back from the journal, and never calls such a slot free', () => {
     const a = tenSlots(8);
-    expect([...a.machine.status()][0]?.inMemory).toBe(2);
+    expect([...a.machine.state.status()][0]?.inMemory).toBe(2);
     const page = a.promise(prepare(classic(2)));
     expect(a.loads).toBe(1);
     expect(page.votes).toHaveLength(10);
@@ -462,9 +462,9 @@ describe('R10: floors', () => {
     expect(refusal(again.answer(accept(classic(2), 0, 'x'))).floor).toBe(6);
     // From the head of a segment alone, when all else was deleted:
     const bare = new AcceptorRig();
-    for (const record of a.machine.head()) bare.machine.restore(record, undefined);
+    for (const record of a.machine.state.head()) bare.machine.state.restore(record, undefined);
     // Slots 6 to 9 are above the floor: their votes stay in the journal, and only they raise the highest slot further.
-    expect([...bare.machine.status()][0]).toEqual(
+    expect([...bare.machine.state.status()][0]).toEqual(
       expect.objectContaining({ promised: classic(1), state: 'led', highest: 5, floor: 6, watermark: 6 }),
     );
     expect(refusal(bare.answer(prepare(classic(1, 0)))).reason).toBe('ballot');
@@ -475,42 +475,42 @@ describe('R10: floors', () => {
     a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1' });
     a.step({ kind: 'forget', from: 'x', disk: 'disk-2', force: false });
     const refused = a.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('below its floor, slot 6');
+    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toMatchObject({ kind: 'needed', floor: 6 });
   });
 
   test('a learner counts once: with another disk, what it held on the one before counts no more', () => {
     const once = trimmed();
-    once.machine.restore({ kind: 'learner', learner: 1, disk: 'disk-1' }, 0);
+    once.machine.state.restore({ kind: 'learner', learner: 1, disk: 'disk-1' }, 0);
     once.step({ kind: 'learner-joined', from: 'x', disk: 'disk-3', learner: 1 });
-    expect(once.machine.learners).toEqual([{ learner: 1, disk: 'disk-3' }]);
+    expect(once.machine.state.learners).toEqual([{ learner: 1, disk: 'disk-3' }]);
     once.step({ kind: 'forget', from: 'x', disk: 'disk-2', force: false });
     const refused = once.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('below its floor, slot 6');
+    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toMatchObject({ kind: 'needed', floor: 6 });
   });
 
   test('a disk that was forgotten counts again once its learner is back', () => {
     const a = trimmed();
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
-    expect(a.machine.isForgotten('disk-1')).toBe(true);
+    expect(a.machine.state.forgotten.has('disk-1')).toBe(true);
     a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1', learner: 1 });
-    expect(a.machine.isForgotten('disk-1')).toBe(false);
+    expect(a.machine.state.forgotten.has('disk-1')).toBe(false);
   });
 
   test('what a proposer says of slots without a vote is hearsay: the watermark ends at the last vote', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'x y'));
     a.ask({ kind: 'tell', log: LOG, watermark: 2 ** 40 });
-    expect([...a.machine.status()][0]).toMatchObject({ highest: 1, watermark: 2 });
+    expect([...a.machine.state.status()][0]).toMatchObject({ highest: 1, watermark: 2 });
     a.ask({ ...accept(classic(1), 2, 'z'), watermark: 2 ** 40 });
-    expect([...a.machine.status()][0]).toMatchObject({ highest: 2, watermark: 3 });
-    expect([...a.restarted().machine.status()][0]).toMatchObject({ watermark: 3 });
+    expect([...a.machine.state.status()][0]).toMatchObject({ highest: 2, watermark: 3 });
+    expect([...a.restarted().machine.state.status()][0]).toMatchObject({ watermark: 3 });
   });
 
   test('forgetting a learner disk is refused when too few would hold what was trimmed; --force names the loss', () => {
     const a = trimmed();
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: false });
     const refused = a.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('below its floor, slot 6');
+    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toMatchObject({ kind: 'needed', floor: 6 });
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
     expect(a.persisted).toEqual([{ kind: 'forget', learnerDisk: 'disk-1' }]);
     a.hold(9, ['disk-1', 'disk-2']);
@@ -542,10 +542,10 @@ describe('a log that was ended', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'x'));
     for (let i = 0; i < 3; i++) a.step(told('disk-1'));
-    expect([toLearners(a), a.machine.logs]).toEqual([[], 1]);
+    expect([toLearners(a), a.machine.state.logCount]).toEqual([[], 1]);
     a.step(told('disk-2'));
     expect(toLearners(a)).toEqual(['stream of disk-1: ended', 'stream of disk-2: ended']);
-    expect([...a.machine.head()].map(({ kind }) => kind)).toEqual(['tombstones']);
+    expect([...a.machine.state.head()].map(({ kind }) => kind)).toEqual(['tombstones']);
     // Whoever asks again gets the answer again, and nothing is written.
     a.step(told('disk-1'));
     expect([toLearners(a), a.persisted]).toEqual([['stream of disk-1: ended'], []]);
@@ -558,13 +558,13 @@ describe('a log that was ended', () => {
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
     a.step(told('disk-1'));
     a.step(told('disk-2'));
-    expect(a.machine.logs).toBe(1);
+    expect(a.machine.state.logCount).toBe(1);
   });
 
   test('gets no promise and no vote again, at any ballot, also after restarts and from the head of a segment', () => {
     const a = ended();
     const bare = new AcceptorRig();
-    for (const record of a.machine.head()) bare.machine.restore(record, undefined);
+    for (const record of a.machine.state.head()) bare.machine.state.restore(record, undefined);
     for (const rig of [a, a.restarted(), bare]) {
       for (const message of [
         prepare(classic(9)),
@@ -574,10 +574,10 @@ describe('a log that was ended', () => {
       ])
         expect(refusal(rig.answer(message)).reason).toBe('ended');
       expect(rig.persisted).toEqual([]);
-      expect([...rig.machine.status()]).toEqual([]);
+      expect([...rig.machine.state.status()]).toEqual([]);
     }
     // Control: before its end the log is there after a restart.
-    expect(a.restarted(2).machine.logs).toBe(1);
+    expect(a.restarted(2).machine.state.logCount).toBe(1);
   });
 
   test('is dropped although another learner has called very many logs ended that nobody else does', () => {
@@ -603,7 +603,7 @@ describe('a log that was ended', () => {
     const log = 'n'.repeat(256);
     for (const disk of ['disk-1', 'disk-2'])
       a.step({ kind: 'learner', from: 's', disk, message: { kind: 'ended', log } });
-    const [record, ...others] = a.machine.head();
+    const [record, ...others] = a.machine.state.head();
     expect(others).toEqual([]);
     expect(encodeRecord(record!).length).toBeLessThan(40);
   });
@@ -613,9 +613,9 @@ describe('a log that was ended', () => {
     a.ask(accept(classic(1), 0, 'x'));
     const other = { ...accept(classic(1), 0, 'x'), log: 'other' };
     expect(refusal(a.answer(other)).reason).toBe('logs');
-    a.step({ kind: 'room', hasRoom: false, bytes: 2_000 });
+    a.setRoom(false, 2_000);
     for (const disk of ['disk-1', 'disk-2']) a.step(told(disk));
-    a.step({ kind: 'room', hasRoom: true, bytes: Infinity });
+    a.setRoom(true, Infinity);
     expect(a.answer(other).kind).toBe('accepted');
   });
 
@@ -651,11 +651,11 @@ describe('a log that was ended', () => {
   test('stays ended where the head of a segment is newer than records after it', () => {
     const a = ended();
     const bare = new AcceptorRig();
-    for (const record of a.machine.head()) bare.machine.restore(record, undefined);
+    for (const record of a.machine.state.head()) bare.machine.state.restore(record, undefined);
     a.records.slice(0, -1).forEach((record, position) => {
-      bare.machine.restore(record, position);
+      bare.machine.state.restore(record, position);
     });
-    expect([...bare.machine.status()]).toEqual([]);
+    expect([...bare.machine.state.status()]).toEqual([]);
   });
 
   test('lets the journal go that held its votes', () => {
@@ -670,27 +670,27 @@ describe('full journals and many logs', () => {
   test('a full journal takes no new slots, but Prepares, and Accepts up to the highest voted slot', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'x y'));
-    a.step({ kind: 'room', hasRoom: false, bytes: Infinity });
+    a.setRoom(false, Infinity);
     expect(refusal(a.answer(accept(classic(1), 2, 'z'))).reason).toBe('space');
     expect(a.answer(prepare(classic(2))).kind).toBe('promised');
     expect(a.answer(accept(classic(2), 0, 'x y')).kind).toBe('accepted');
-    a.step({ kind: 'room', hasRoom: true, bytes: Infinity });
+    a.setRoom(true, Infinity);
     expect(a.answer(accept(classic(2), 2, 'z')).kind).toBe('accepted');
   });
 
   test('a full journal gets no promise for a new log, which would take a place and get no vote', () => {
     const a = new AcceptorRig();
-    a.step({ kind: 'room', hasRoom: false, bytes: Infinity });
+    a.setRoom(false, Infinity);
     expect(refusal(a.answer(prepare(classic(1)))).reason).toBe('space');
-    expect(a.machine.logs).toBe(0);
+    expect(a.machine.state.logCount).toBe(0);
     expect(a.answer(prepare(classic(1), { log: 'synod.machine.retention' })).kind).toBe('promised');
-    a.step({ kind: 'room', hasRoom: true, bytes: Infinity });
+    a.setRoom(true, Infinity);
     expect(a.answer(prepare(classic(1))).kind).toBe('promised');
   });
 
   test('a full journal takes commands that free space, and no others', () => {
     const a = new AcceptorRig({ relief: 'retention' });
-    a.step({ kind: 'room', hasRoom: false, bytes: Infinity });
+    a.setRoom(false, Infinity);
     expect(a.answer({ ...accept(classic(1), 0, 'trim'), log: 'retention' }).kind).toBe('accepted');
     expect(refusal(a.answer(accept(classic(1), 0, 'x'))).reason).toBe('space');
   });
@@ -698,7 +698,7 @@ describe('full journals and many logs', () => {
   test('a journal whose reserve is used up gets no promise and no vote, and still answers what needs neither', () => {
     const a = new AcceptorRig();
     a.ask(accept(classic(1), 0, 'x y'));
-    a.step({ kind: 'room', hasRoom: false, bytes: 9_000 });
+    a.setRoom(false, 9_000);
     const before = a.records.length;
     expect(refusal(a.answer(prepare(classic(2)))).reason).toBe('space');
     expect(refusal(a.answer(prepare(classic(2), { ask: true }))).reason).toBe('space');
@@ -706,24 +706,24 @@ describe('full journals and many logs', () => {
     expect(a.answer(accept(classic(1), 0, 'x y')).kind).toBe('accepted');
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
     const refused = a.effects.find((e) => e.kind === 'reply-forget');
-    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('journal.bytes.max');
+    expect(refused?.kind === 'reply-forget' ? refused.refused : '').toEqual({ kind: 'space' });
     expect(a.records).toHaveLength(before);
-    a.step({ kind: 'room', hasRoom: false, bytes: 10_000 });
+    a.setRoom(false, 10_000);
     expect(a.answer(prepare(classic(2))).kind).toBe('promised');
   });
 
   test('the floors that free a full journal still find a place in it', () => {
     const a = new AcceptorRig();
     for (let slot = 0; slot < 10; slot++) a.ask(accept(classic(1), slot, `v${slot}`));
-    a.step({ kind: 'room', hasRoom: false, bytes: 2_000 });
+    a.setRoom(false, 2_000);
     expect(refusal(a.answer(prepare(classic(9)))).reason).toBe('space');
     a.hold(9);
     expect(a.persisted.filter(({ kind }) => kind === 'floor')).toHaveLength(1);
-    a.step({ kind: 'room', hasRoom: false, bytes: 0 });
+    a.setRoom(false, 0);
     a.hold(10);
     expect(a.persisted.filter(({ kind }) => kind === 'floor')).toHaveLength(0);
     // It is not forgotten: the next look writes it.
-    a.step({ kind: 'room', hasRoom: false, bytes: 2_000 });
+    a.setRoom(false, 2_000);
     a.hold(10);
     expect(a.persisted.filter(({ kind }) => kind === 'floor')).toHaveLength(1);
   });
@@ -733,7 +733,7 @@ describe('full journals and many logs', () => {
     a.promise(prepare(classic(1)));
     expect(refusal(a.answer({ ...accept(classic(1), 0, 'x'), log: 'second' })).reason).toBe('logs');
     expect(refusal(a.answer({ ...prepare(classic(1)), log: 'second' })).reason).toBe('logs');
-    expect(a.machine.logs).toBe(1);
+    expect(a.machine.state.logCount).toBe(1);
     expect(a.answer(accept(classic(1), 0, 'x')).kind).toBe('accepted');
   });
 
@@ -774,7 +774,7 @@ describe('learners and readers', () => {
     a.ask(accept(classic(1), 4, 'x'));
     expect(tip()).toBe(4);
     const trimmedOnly = new AcceptorRig();
-    trimmedOnly.machine.restore({ kind: 'floor', log: LOG, floor: 8 }, undefined);
+    trimmedOnly.machine.state.restore({ kind: 'floor', log: LOG, floor: 8 }, undefined);
     const [reply] = trimmedOnly.step({ kind: 'question', from: 'l', message: { kind: 'tip?', log: LOG, id: 1 } });
     expect(reply?.kind === 'reply-tip' ? reply.message.tip : undefined).toBe(7);
   });

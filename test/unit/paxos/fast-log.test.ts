@@ -66,14 +66,14 @@ describe('Any at an acceptor', () => {
       kind: 'accepted',
       identity: identityOf(bytes('x')),
     });
-    expect([...rig.machine.status()][0]).toMatchObject({ state: 'open', openFrom: 5 });
+    expect([...rig.machine.state.status()][0]).toMatchObject({ state: 'open', openFrom: 5 });
   });
 
   test('without it a promise of a fast ballot takes no fast votes', () => {
     const rig = new AcceptorRig();
     rig.promise(prepare(F, { purpose: 'open' }));
     expect(rig.answer(accept(F, 5, 'x'), owner(2))).toMatchObject({ kind: 'rejected', reason: 'not-open' });
-    expect([...rig.machine.status()][0]?.state).toBe('closed');
+    expect([...rig.machine.state.status()][0]?.state).toBe('closed');
   });
 
   test('is refused where the promise is another one, higher or lower', () => {
@@ -88,14 +88,14 @@ describe('Any at an acceptor', () => {
     open(rig);
     rig.promise(prepare(classic(4, 2)));
     expect(rig.answer(accept(F, 5, 'x'), owner(2))).toMatchObject({ kind: 'rejected', reason: 'ballot' });
-    expect([...rig.machine.status()][0]).toMatchObject({ state: 'led', openFrom: undefined });
+    expect([...rig.machine.state.status()][0]).toMatchObject({ state: 'led', openFrom: undefined });
   });
 
   test('is durable: a restart finds the log open, from its records and from the head of a segment', () => {
     const rig = new AcceptorRig();
     open(rig);
     const [again, fromHead] = [rig.restarted(), new AcceptorRig()];
-    for (const record of rig.machine.head()) fromHead.machine.restore(record, undefined);
+    for (const record of rig.machine.state.head()) fromHead.machine.state.restore(record, undefined);
     for (const each of [again, fromHead])
       expect(each.answer(accept(F, 5, 'x'), owner(2))).toMatchObject({ kind: 'accepted' });
     // Control: from before it came, it is not.

@@ -151,7 +151,7 @@ describe('votes that are written again at the end of the journal', () => {
     const b1 = ballot(1, 1);
     for (let slot = 0; slot < 10; slot++) bench.accept(1, b1, slot, `v${slot}`, 0);
     bench.from(1, { kind: 'tell', log: LOG, watermark: 5 });
-    bench.step({ kind: 'compact', below: 1_000 });
+    bench.step({ kind: 'rewrite', log: LOG, below: bench.position + 1, reserve: 0 });
     expect(bench.loads).toHaveLength(1);
     bench.from(1, { kind: 'tell', log: LOG, watermark: 10 });
     bench.load();
@@ -182,7 +182,7 @@ describe('votes that are written again at the end of the journal', () => {
       for (let i = 0; i < 2_500; i++) busy(slot * 2_500 + i);
     }
     const before = bench.position;
-    bench.step({ kind: 'compact', below: 5_000 });
+    bench.step({ kind: 'rewrite', log: LOG, below: bench.position + 1, reserve: 0 });
     while (bench.loads.length > 0) bench.load();
     // All eight stand at the end now, where they hold nothing up.
     const moved = [...bench.records].filter(([position]) => position > before).map(([, vote]) => vote.first);

@@ -1,7 +1,7 @@
 // Goal: an acceptor knows durably which learners may hold trimmed values, and trims only on what they report (R10). Method: the machine alone.
 import { expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
-import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
+import { ACCEPTOR_DEFAULTS, Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { ballotIn, CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
@@ -31,9 +31,9 @@ function run(acceptor: Acceptor, ...events: AcceptorEvent[]): AcceptorRecord[] {
 }
 let now = 0;
 
-function started(records: Iterable<AcceptorRecord>): Acceptor {
-  const acceptor = new Acceptor(100);
-  for (const [position, record] of [...records].entries()) acceptor.restore(record, position);
+function started(records: Iterable<AcceptorRecord>, space = ACCEPTOR_DEFAULTS.space): Acceptor {
+  const acceptor = new Acceptor(100, { space });
+  for (const [position, record] of [...records].entries()) acceptor.state.restore(record, position);
   return acceptor;
 }
 
@@ -50,7 +50,7 @@ test('a learner is written once, and outlasts a restart and the deletion of old 
   const acceptor = started([]);
   const records = run(acceptor, joins(ONE), joins(TWO), joins(ONE), TICK);
   expect(records).toHaveLength(2);
-  expect([started(records).learners, started(acceptor.head()).learners]).toEqual([
+  expect([started(records).state.learners, started(acceptor.state.head()).state.learners]).toEqual([
     [ONE, TWO],
     [ONE, TWO],
   ]);
@@ -64,21 +64,22 @@ test('a record alone raises no floor, and lets no other holder be forgotten', ()
   const acceptor = started([VOTE, ...run(started([]), joins(ONE), joins(TWO))]);
   expect(run(acceptor, joins(ONE), holds(ONE), TICK)).toEqual([]);
   expect(run(acceptor, joins(TWO), holds(TWO), TICK)).toEqual([{ kind: 'floor', log: 'a', floor: 2 }]);
-  const again = started(acceptor.head());
+  const again = started(acceptor.state.head());
   expect(run(again, { kind: 'forget', from: 'x', disk: ONE.disk, force: false })).toEqual([]);
 });
 
 test('learners that came while the journal was full are written before the floor that rises on their word', () => {
-  const acceptor = started([VOTE]);
-  const room = (bytes: number): AcceptorEvent => ({ kind: 'room', hasRoom: false, bytes });
-  expect(run(acceptor, room(0), joins(ONE), joins(TWO), holds(ONE), holds(TWO), TICK)).toEqual([]);
-  expect(run(acceptor, room(10_000), TICK).map(({ kind }) => kind)).toEqual(['learner', 'learner', 'floor']);
+  const space = { ...ACCEPTOR_DEFAULTS.space, room: 0 };
+  const acceptor = started([VOTE], space);
+  expect(run(acceptor, joins(ONE), joins(TWO), holds(ONE), holds(TWO), TICK)).toEqual([]);
+  space.room = 10_000;
+  expect(run(acceptor, TICK).map(({ kind }) => kind)).toEqual(['learner', 'learner', 'floor']);
 });
 
 test('a forgotten disk is no longer recorded, until its learner is back', () => {
   const acceptor = started([]);
   const records = run(acceptor, joins(ONE), joins(TWO), { kind: 'forget', from: 'x', disk: TWO.disk, force: true });
-  expect(started(records).learners).toEqual([ONE]);
+  expect(started(records).state.learners).toEqual([ONE]);
   const back = started([...records, ...run(acceptor, joins(TWO))]);
-  expect([back.learners, back.isForgotten(TWO.disk)]).toEqual([[ONE, TWO], false]);
+  expect([back.state.learners, back.state.forgotten.has(TWO.disk)]).toEqual([[ONE, TWO], false]);
 });

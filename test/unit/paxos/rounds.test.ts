@@ -41,7 +41,7 @@ function holding(rounds: readonly number[]): Acceptors {
   const acceptors = new Acceptors();
   rounds.forEach((round, a) => {
     if (round > 0)
-      acceptors.all[a]?.restore({ kind: 'promise', log: LOG, ballot: classic(round, 9), lead: false }, undefined);
+      acceptors.all[a]?.state.restore({ kind: 'promise', log: LOG, ballot: classic(round, 9), lead: false }, undefined);
   });
   return acceptors;
 }
@@ -79,7 +79,7 @@ describe.each(['multi', 'basic'] as const)('a proposer gets on (%s)', (protocol)
   test('with an acceptor that missed very many rounds, where the quorum needs it', () => {
     const acceptors = holding([SILLY, SILLY, 3]);
     expect(msUntilChosen(acceptors, protocol, (a) => a !== 1)).toBeLessThan(20_000);
-    expect([...(acceptors.all[2]?.status() ?? [])][0]?.promised.round).toBeGreaterThan(SILLY);
+    expect([...(acceptors.all[2]?.state.status() ?? [])][0]?.promised.round).toBeGreaterThan(SILLY);
   });
 });
 

@@ -1,4 +1,6 @@
 /** Short words for the tests of the heart: ballots, batches, messages, and machines that are driven by hand. */
+import { rewritesFor } from '../../../services/acceptor/compaction.ts';
+import { JournalSpace, type SpaceLimits } from '../../../services/acceptor/space.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import {
   Acceptor,
@@ -131,18 +133,21 @@ export function votes(ballot: Ballot, first: number, values: string, withValues 
 export class AcceptorRig {
   now = 1_000;
   records: AcceptorRecord[];
-  readonly options: Partial<AcceptorOptions>;
+  readonly options: Partial<AcceptorOptions & SpaceLimits>;
+  readonly journal = { hasRoom: true, room: Infinity };
+  readonly space: JournalSpace;
   readonly machine: Acceptor;
   /** What the last call had done, loads resolved. */
   effects: AcceptorEffect[] = [];
   loads = 0;
 
-  constructor(options: Partial<AcceptorOptions> = {}, records: readonly AcceptorRecord[] = []) {
+  constructor(options: Partial<AcceptorOptions & SpaceLimits> = {}, records: readonly AcceptorRecord[] = []) {
     this.options = options;
     this.records = [...records];
-    this.machine = new Acceptor(records.length, options);
+    this.space = new JournalSpace(this.journal, options);
+    this.machine = new Acceptor(records.length, { ...options, space: this.space });
     records.forEach((record, position) => {
-      this.machine.restore(record, position);
+      this.machine.state.restore(record, position);
     });
   }
 
@@ -153,9 +158,34 @@ export class AcceptorRig {
     return rig;
   }
 
-  step(event: AcceptorEvent): AcceptorEffect[] {
+  setRoom(hasRoom: boolean, room: number): void {
+    Object.assign(this.journal, { hasRoom, room });
+  }
+
+  /** What is to be written again if the journal wants to drop all below a position. */
+  rewrites(pinnedBelow: number): AcceptorEvent[] {
+    const journal = {
+      wantsTrim: true,
+      pinnedBelow,
+      newest: this.records.length - 1,
+      entryBytesMax: Infinity,
+      queuedBytes: 0,
+    };
+    return rewritesFor(this.machine.state, journal, this.space);
+  }
+
+  compact(below: number): AcceptorEffect[] {
+    return this.step(...this.rewrites(below));
+  }
+
+  /** The same, but its loads are left to the test. */
+  beginCompaction(below: number): AcceptorEffect[] {
+    return this.rewrites(below).flatMap((event) => this.machine.step(event, { now: this.now, random: 0 }));
+  }
+
+  step(...events: AcceptorEvent[]): AcceptorEffect[] {
     this.effects = [];
-    this.#step(event);
+    for (const event of events) this.#step(event);
     return this.effects;
   }
 

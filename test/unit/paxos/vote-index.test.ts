@@ -9,7 +9,7 @@ function pieces(count: number): VoteIndex {
   const votes = new VoteIndex();
   for (let i = 0; i < count; i++) {
     votes.add(i, i * 10, i * 10 + 10, 100, 0);
-    votes.close();
+    votes.closeBelow(Infinity);
   }
   return votes;
 }
@@ -42,7 +42,7 @@ describe('where votes stand in the journal', () => {
     for (const [slot, position] of [10_000, 12_047, 12_048].entries()) byPositions.add(position, slot, slot + 1, 1, 0);
     expect(shown(byPositions)).toEqual(['10000-12047: 0 to 1', '12048-12048: 2 to 2']);
     expect([pieces(2).size, pieces(2).bytes]).toEqual([2, 200]);
-    new VoteIndex().close();
+    new VoteIndex().closeBelow(Infinity);
   });
 
   test('a piece spans at most a megabyte of the journal, whatever other logs have between its votes', () => {
@@ -108,7 +108,7 @@ describe('where votes stand in the journal', () => {
         const to = from + 1 + below(6);
         votes.add(position, from, to, 1, 0);
         for (let slot = from; slot < to; slot++) latest.set(slot, position);
-        if (below(4) === 0) votes.close();
+        if (below(4) === 0) votes.closeBelow(Infinity);
         if (below(20) === 0) votes.dropBelow((floor += below(10)));
         const kept = [...latest].filter(([slot]) => slot >= floor);
         const found = kept.map(([slot, at]) => votes.find(slot, slot + 1).find((p) => p.first <= at && at <= p.last));

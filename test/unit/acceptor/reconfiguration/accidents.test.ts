@@ -328,7 +328,7 @@ test('logs that are still to be inherited count before the sources have named th
   await cluster.replace(3);
   const ask = (log: string) => cluster.ask(3, prepare(classic(2), { log }));
   expect([await ask('fourth'), await ask('fifth')]).toMatchObject([{ kind: 'promised' }, { reason: 'logs' }]);
-  expect([await ask('a'), cluster.own(3).core!.machine.logs]).toMatchObject([{ kind: 'promised' }, 4]);
+  expect([await ask('a'), cluster.own(3).core!.machine.state.logCount]).toMatchObject([{ kind: 'promised' }, 4]);
 });
 
 test('a member is moved only to an address at which it answers', async () => {

@@ -17,6 +17,8 @@ import { quorumOf, newcomersOf } from '../../../../shared/membership/configurati
 import type { Configuration, ConfigurationMember } from '../../../../shared/membership/configuration.ts';
 import type { Accept, Prepare } from '../../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../../shared/paxos/phase1.ts';
+import type { SpaceLimits } from '../../../../services/acceptor/space.ts';
+import { acceptorLimits, schedulerOn } from '../../../support/acceptor.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { MemoryDisk } from '../../../../services/local/embedded/memory-disk.ts';
 import { Prng } from '../../../support/prng.ts';
@@ -38,7 +40,7 @@ export interface Process {
 }
 
 export interface Settings {
-  readonly machine?: Partial<AcceptorOptions>;
+  readonly machine?: Partial<AcceptorOptions & SpaceLimits>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
   /** Whether the stamp of this acceptor cannot be replaced. */
@@ -119,7 +121,14 @@ export class Cluster {
     const journal = { segmentBytes: SEGMENT_BYTES, bytesMax, reserveBytes: SEGMENT_BYTES };
     const folder = await openFolderOf(
       disk,
-      { cluster: 'c'.repeat(32), configuration, id, ...journal, machine: { graceMs: 0, ...machine } },
+      {
+        cluster: 'c'.repeat(32),
+        configuration,
+        id,
+        ...journal,
+        machine: { graceMs: 0, ...machine },
+        space: { ...machine },
+      },
       {
         newId: () => this.#newId(32),
         onOpened: NOTHING,
@@ -127,7 +136,7 @@ export class Cluster {
       },
     );
     const first = { id: configuration, quorum: 'majority', addresses: new Map(listed.map((n) => [n, addressOf(n)])) };
-    const options = { id, first, incarnation: this.#newId(16), replaceAfterMs, queueBytesMax: Infinity };
+    const options = { id, first, incarnation: this.#newId(16), replaceAfterMs, limits: acceptorLimits() };
     const soon = (turn: () => void): void => {
       if (process.held === undefined) queueMicrotask(turn);
       else process.held.push(turn);
@@ -278,6 +287,7 @@ export class Cluster {
   #ports(id: number, disk: MemoryDisk, soon: ConfigurationsPorts['soon']): ConfigurationsPorts {
     return {
       clock: this.clock,
+      scheduler: schedulerOn(this.clock),
       random: this.#prng,
       log: { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) },
       wallNow: () => this.clock.now(),
@@ -285,7 +295,7 @@ export class Cluster {
       peer: (to) => this.#peer(id, to, disk),
       unreached: ({ present, planned }) =>
         Promise.resolve([...this.objections, ...newcomersOf(present, planned).flatMap((each) => this.unreached(each))]),
-      proposers: { reply: NOTHING, has: () => false },
+      proposers: { reply: NOTHING },
       learners: { reply: NOTHING, publish: NOTHING, flush: NOTHING },
       note: NOTHING,
       recorded: NOTHING,

@@ -32,7 +32,7 @@ test('an inherited value takes no room in the journal once there is a vote in it
   const heir = heirOf(fromComplete(page, 0, 310_000).records);
   for (const slot of [0, 1]) heir.answer(accept(classic(2), slot, value(slot)));
   for (const rig of [heir, heir.restarted()]) {
-    expect(Math.round(rig.machine.kept(LOG).bytes / 300_000)).toBe(3);
+    expect(Math.round(rig.machine.state.logs.get(LOG)!.index.bytes / 300_000)).toBe(3);
     const { votes } = rig.promise(prepare(classic(3)));
     expect(votes.map(({ ballot }) => ballot)).toEqual([classic(2), classic(2), INHERITED]);
   }
@@ -55,7 +55,7 @@ describe('a member inherits', () => {
     for (const disk of ['one', 'two']) cluster.own(1).core!.post({ kind: 'learner', from: disk, disk, message });
     await cluster.run(200);
     await cluster.complete(await cluster.replace(3));
-    expect([...cluster.own(3).core!.machine.status()]).toMatchObject([{ floor: 2, highest: 2 }]);
+    expect([...cluster.own(3).core!.machine.state.status()]).toMatchObject([{ floor: 2, highest: 2 }]);
     expect(await cluster.find([2, 3])).toBe('c');
   });
 
@@ -66,7 +66,7 @@ describe('a member inherits', () => {
     await cluster.vote([1, 2], 'v');
     await cluster.complete(await cluster.replace(3));
     await cluster.restart(3);
-    expect(new Set(cluster.own(3).core!.machine.learners)).toEqual(new Set(learners));
+    expect(new Set(cluster.own(3).core!.machine.state.learners)).toEqual(new Set(learners));
   });
 
   test('more tombstones than one answer names, and keeps them through a restart', async () => {
@@ -84,7 +84,7 @@ describe('a member inherits', () => {
     };
     await cluster.complete(await cluster.replace(3));
     await cluster.restart(3);
-    expect(new Set(cluster.own(3).core!.machine.tombstones)).toEqual(new Set([...many, tombstoneOf(LOG)]));
+    expect(new Set(cluster.own(3).core!.machine.state.tombstones)).toEqual(new Set([...many, tombstoneOf(LOG)]));
     expect(await cluster.ask(3, prepare(classic(5)))).toMatchObject({ kind: 'rejected', reason: 'ended' });
   });
 
@@ -99,7 +99,7 @@ describe('a member inherits', () => {
       -1,
       false,
     ]);
-    expect([...core!.machine.names]).toEqual([LOG]);
+    expect([...core!.machine.state.logs.keys()]).toEqual([LOG]);
   });
 
   test('from one complete member when it has missed several configurations, and was removed and added again', async () => {
@@ -237,40 +237,28 @@ describe('while a member copies', () => {
 
   test('a log is inherited for a request that has no room to wait', () => {
     const wanted: string[] = [];
-    const gate = new InheritanceGate({ machine: new Acceptor(0), post: () => undefined }, () =>
+    const gate = new InheritanceGate({ machine: new Acceptor(0), post: () => undefined }, 2 ** 20, () =>
       wanted.push(...gate.wanted),
     );
     const ask = (log: string): boolean =>
       gate.passes({ kind: 'question', from: 'l', message: { kind: 'tip?', log, id: 1 } });
-    for (let i = 0; i < 140_000; i++) ask('broken');
+    for (let i = 0; i < 3_000; i++) ask('broken');
     ask('new');
     expect(wanted).toContain('new');
   });
 
   test.each([
     ['large Accepts that wait leave room for calls for the ends of logs', 10, true],
-    ['once they have all room, such calls make no log wanted', 70, false],
+    ['once they have all room, such calls are lost', 70, false],
   ])('%s', (_, accepts, isKept) => {
     const post = jest.fn();
-    const gate = new InheritanceGate({ machine: new Acceptor(0), post }, () => undefined);
+    const gate = new InheritanceGate({ machine: new Acceptor(0), post }, 2 ** 26, () => undefined);
     const message = accept(classic(1), 0, 'v'.repeat(1_000_000));
     for (let i = 0; i < accepts; i++) gate.passes({ kind: 'proposer', from: 'p', owner: owner(1), message });
     const fetch = { kind: 'fetch', log: 'other', from: 0, to: 0, values: false } as const;
     gate.passes({ kind: 'learner', from: CALL, disk: '', message: fetch });
-    expect(gate.isWanted('other')).toBe(isKept);
     gate.open('other', false);
     expect(post).toHaveBeenCalledTimes(Number(isKept));
-  });
-
-  test('calls for the ends of many unknown logs leave room for other requests', () => {
-    const post = jest.fn();
-    const gate = new InheritanceGate({ machine: new Acceptor(0), post }, () => undefined);
-    const fetch = { kind: 'fetch', from: 0, to: 0, values: false } as const;
-    for (let i = 0; i < 140_000; i++)
-      gate.passes({ kind: 'learner', from: CALL, disk: '', message: { ...fetch, log: String(i) } });
-    gate.passes({ kind: 'question', from: 'l', message: { kind: 'tip?', log: 'used', id: 1 } });
-    for (const log of ['0', 'used']) gate.open(log, false);
-    expect(post).toHaveBeenCalledTimes(2);
   });
 
   test('a source that deletes its closed journal ends the calls that wait for it', async () => {
@@ -315,7 +303,7 @@ describe('while a member copies', () => {
     const { core } = cluster.own(3);
     expect(await Promise.all(['broken', LOG].map((log) => cluster.tip(core!, log)))).toEqual([undefined, 0]);
     await cluster.run(1_000);
-    expect(core!.machine.isWhole(LOG)).toBe(true);
+    expect(core!.machine.state.isWhole(LOG)).toBe(true);
     expect(cluster.own(3).standing.trouble).toMatch(/^log "broken" cannot be inherited: R8: two values/);
     // Once by each heir, however often it has tried.
     expect(cluster.warnings.filter((each) => JSON.stringify(each).includes('R8: two values'))).toHaveLength(3);

@@ -75,7 +75,7 @@ describe('1: an incomplete member closes', () => {
 
   test('incomplete members choose no successor', async () => {
     const cluster = await incomplete();
-    await expect(cluster.change({ replace: [{ acceptor: 3 }] })).rejects.toThrow('has not inherited all logs');
+    await expect(cluster.change({ replace: [{ acceptor: 3 }] })).rejects.toThrow('still copying the logs');
   });
 
   test('and hand over nothing, so nobody trusts their emptiness', async () => {
@@ -277,7 +277,7 @@ describe('10: a no-op as successor', () => {
     expect([1, 2, 3].map((each) => cluster.own(each).proposed)).toEqual([undefined, undefined, undefined]);
     const second = await cluster.replace(3);
     await cluster.complete(second);
-    expect([second.number, cluster.own(1).core?.machine.logs]).toEqual([2, 0]);
+    expect([second.number, cluster.own(1).core?.machine.state.logCount]).toEqual([2, 0]);
   });
 });
 
@@ -462,7 +462,7 @@ describe('16: a forgotten learner disk', () => {
     await cluster.complete(await cluster.replace(3));
     for (const disk of reporting) tell(3, disk);
     await cluster.run(300);
-    return [...cluster.own(3).core!.machine.status([LOG])][0]?.floor;
+    return [...cluster.own(3).core!.machine.state.status([LOG])][0]?.floor;
   }
 
   test('what learners hold is not inherited, so the last copy is not trimmed', async () => {

@@ -2,9 +2,14 @@
  * A journal is trimmed from its beginning only, so votes that must stay would keep everything behind them. They are written again at its
  * end. This file decides which.
  */
-import { LIMITS } from '../../base/limits.ts';
-import { ALONE_BYTES, bytesToMove, RECORD_BYTES, RELIEF_BYTES, type LogRecord } from './log.ts';
-import type { Weight } from './vote-index.ts';
+import { LIMITS } from '../../shared/base/limits.ts';
+import type { Journal } from '../../shared/journal/port.ts';
+import type { LogRecord } from '../../shared/paxos/acceptor/log.ts';
+import { RECORD_BYTES, TRIM_RESERVE } from '../../shared/paxos/acceptor/output.ts';
+import type { AcceptorState } from '../../shared/paxos/acceptor/state.ts';
+import type { AcceptorEvent } from '../../shared/paxos/acceptor/types.ts';
+import { SECTOR_BYTES, type Weight } from '../../shared/paxos/acceptor/vote-index.ts';
+import { RELIEF_BYTES, type JournalSpace } from './space.ts';
 
 /** A log with no more than this is moved as a whole, whatever that frees. */
 const SMALL_BYTES = 8 * 1024 * 1024;
@@ -15,36 +20,37 @@ const MOVED_BYTES = 32 * 1024 * 1024;
 const PACKED_BYTES = 128;
 
 /** The votes of a log whose pieces begin below a position. Not a range of slots: those of one piece may be spread among all others. */
-export interface Move {
+interface Move {
   readonly log: LogRecord;
   readonly below: number;
 }
 
-export interface JournalState {
-  /** The position below which it wants to drop everything. */
-  readonly below: number;
-  /** All that it has had so far. */
-  readonly written: Weight;
-  /** The bytes that it still takes, and those that it takes of large logs now. */
-  readonly room: number;
-  readonly atOnce: number;
-  /** Whether the logs keep so much of it that each has only its least part. */
-  readonly isCrowded: boolean;
-}
+type Compacted = Pick<Journal, 'wantsTrim' | 'pinnedBelow' | 'newest' | 'entryBytesMax' | 'queuedBytes'>;
 
 /** What to write again now. */
-export function movesOf(logs: readonly LogRecord[], { below, written, room, atOnce, isCrowded }: JournalState): Move[] {
+export function rewritesFor(state: AcceptorState, journal: Compacted, space: JournalSpace): AcceptorEvent[] {
+  const moves = journal.wantsTrim ? movesOf(state, journal, space) : [];
+  return moves.map(({ log, below }) => ({ kind: 'rewrite', log: log.name, below, reserve: RELIEF_BYTES }));
+}
+
+function movesOf(state: AcceptorState, journal: Compacted, space: JournalSpace): Move[] {
+  const logs = [...state.logs.values()];
+  const below = journal.pinnedBelow;
+  const written = { bytes: state.totals.written, records: journal.newest + 1 };
+  const room = space.room - TRIM_RESERVE;
+  // What is moved frees nothing until it is synced. More than half a segment could wait for room that only its own trim makes.
+  const atOnce = journal.entryBytesMax - journal.queuedBytes;
   const pinning = logs.filter(({ index }) => (index.oldest ?? below) < below);
   const moves: Move[] = [];
   let bytes = 0;
   for (const log of pinning) {
     if (log.rewriting || !isSmall(log)) continue;
-    if (bytesToMove(log) + RECORD_BYTES > room) return moves;
+    if (log.index.bytes + (log.highest + 2 - log.floor) * RECORD_BYTES > room) return moves;
     if (moves.length >= MOVED_LOGS || (bytes += log.index.bytes) > MOVED_BYTES) return moves;
     moves.push({ log, below: written.records });
   }
   const large = pinning.filter((log) => !isSmall(log));
-  if (!isWorthMoving(large, logs, written, isCrowded ? 1 / 4 : 1 / 2)) return moves;
+  if (!isWorthMoving(large, logs, written, space.isTight(state) ? 1 / 4 : 1 / 2)) return moves;
   const parts = oldestParts(large, below, Math.min(MOVED_BYTES, atOnce, room - RELIEF_BYTES) - bytes);
   return [...moves, ...parts].slice(0, MOVED_LOGS);
 }
@@ -68,9 +74,9 @@ function isWorthMoving(
   for (const { name, index } of large) {
     cost += index.bytes + index.records * (PACKED_BYTES + name.length);
     const before = index.before ?? written;
-    freed = Math.max(freed, written.bytes - before.bytes + (written.records - before.records) * ALONE_BYTES);
+    freed = Math.max(freed, written.bytes - before.bytes + (written.records - before.records) * SECTOR_BYTES);
   }
-  for (const { index } of all) freed -= index.bytes + index.records * ALONE_BYTES;
+  for (const { index } of all) freed -= index.weight;
   return freed >= least * cost;
 }
 

@@ -1,0 +1,156 @@
+/**
+ * Sessions of proposers: the hot path. Frames become events of the acceptor. Its answers between two syncs leave as one frame,
+ * in which neighbouring votes form one range. An answer that does not fit into the window is lost, and the proposer asks again.
+ */
+import { SynodError } from '../../shared/base/errors.ts';
+import type { Configuration } from '../../shared/membership/configuration.ts';
+import { formatBallot, isFast, ownedBy, sameBallot, type Owner } from '../../shared/paxos/ballot.ts';
+import type { FromAcceptor, ToAcceptor } from '../../shared/paxos/messages.ts';
+import type { Listener, Stream } from '../../shared/wire/calls.ts';
+import {
+  decodeSessionRequest,
+  encodeFromAcceptor,
+  encodeSessionNotice,
+  encodeSessionWelcome,
+} from '../../shared/wire/codec/acceptor.ts';
+import type { Header } from '../../shared/wire/codec/header.ts';
+import { MemberStream, type StreamPorts } from './member-stream.ts';
+
+type Link = MemberStream<ReturnType<typeof decodeSessionRequest>, FromAcceptor>;
+
+interface Session {
+  /** What the acceptor addresses its answers to. */
+  readonly token: string;
+  readonly owner: Owner;
+  readonly link: Link;
+}
+
+export class Sessions {
+  readonly #ports: StreamPorts;
+  readonly #isAtAddress: (owner: Owner) => boolean;
+  readonly #byToken = new Map<string, Session>();
+  #next = 0;
+
+  /** `isAtAddress`: whether this start of a proposer answers at its listed address. Asked only if another start runs. */
+  constructor(ports: StreamPorts, isAtAddress: (owner: Owner) => boolean = () => false) {
+    this.#ports = ports;
+    this.#isAtAddress = isAtAddress;
+  }
+
+  get size(): number {
+    return this.#byToken.size;
+  }
+
+  *status(): IterableIterator<{ readonly proposer: number } & Pick<Link, 'peer' | 'queuedBytes' | 'heardAt'>> {
+    for (const { owner, link } of this.#byToken.values())
+      yield { proposer: owner.proposer, peer: link.peer, queuedBytes: link.queuedBytes, heardAt: link.heardAt };
+  }
+
+  open(stream: Stream<Buffer>): Listener<Buffer> {
+    let session: Session;
+    const link: Link = new MemberStream(stream, this.#ports, {
+      role: 'proposer',
+      decode: decodeSessionRequest,
+      headerOf: ({ hello }) => hello,
+      frame: (messages) => encodeFromAcceptor(joinAccepted(messages)),
+      bytesOf,
+      encodeNotice: encodeSessionNotice,
+      greet: (_, header) => {
+        session = { token: `s${this.#next++}`, owner: ownerOf(header), link };
+        this.#admit(session);
+        stream.send(encodeSessionWelcome(this.#ports.core().welcome()));
+      },
+      onFrame: ({ messages }) => {
+        const { token: from, owner } = session;
+        for (const message of messages) checkOwner(message, owner);
+        for (const message of messages) link.post({ kind: 'proposer', from, owner, message });
+      },
+      onClosed: () => this.#onClosed(session),
+    });
+    return link;
+  }
+
+  reply(token: string, message: FromAcceptor): void {
+    this.#byToken.get(token)?.link.write(message);
+  }
+
+  /** R17: the configuration of all sessions is closed. */
+  endAll(newest: Configuration): void {
+    for (const { link } of this.#byToken.values()) link.dismiss(newest);
+  }
+
+  /** A proposer has one session, and the newer one counts. */
+  #admit(session: Session): void {
+    const { owner, link } = session;
+    this.#ports.core().membership.admit();
+    const before = [...this.#byToken.values()].find((each) => each.owner.proposer === owner.proposer);
+    if (before?.owner.incarnation === owner.incarnation) {
+      // It is not gone, so it keeps the grace period of the logs that it leads.
+      this.#byToken.delete(before.token);
+      before.link.fail(new SynodError('ABORTED', `proposer ${owner.proposer}: it opened another session`, 'unknown'));
+    } else if (before !== undefined) this.#displace(before, session);
+    this.#byToken.set(session.token, session);
+    this.#ports.log.info({ ...owner, peer: link.peer }, 'a proposer connected');
+  }
+
+  /** Two processes would take the session from each other without end. A start whose host vanished closes nothing, but falls silent. */
+  #displace(before: Session, { owner }: Session): void {
+    const isRunning = this.#ports.clock.now() - before.link.heardAt < this.#ports.timing.tickMs;
+    if (isRunning && !this.#isAtAddress(owner))
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `proposer ${owner.proposer} runs already, as start ${before.owner.incarnation.slice(0, 8)} from ${before.link.peer}, ` +
+          `and this is start ${owner.incarnation.slice(0, 8)}: two processes have the same --id`,
+      );
+    const how = isRunning ? 'from the address that --proposers gives' : 'while this one was silent';
+    const what = `another start of it, ${owner.incarnation}, connected ${how}`;
+    before.link.fail(new SynodError('ABORTED', `proposer ${owner.proposer}: ${what}`, 'unknown'));
+  }
+
+  #onClosed({ token, owner, link }: Session): void {
+    if (!this.#byToken.delete(token)) return;
+    this.#ports.log.info({ ...owner }, 'a proposer is gone');
+    link.post({ kind: 'proposer-gone', owner });
+  }
+}
+
+/** The start of a proposer that a header names. */
+export function ownerOf({ id, incarnation }: Header): Owner {
+  if (incarnation === undefined) throw new SynodError('INVALID_ARGUMENT', 'header.incarnation is missing');
+  return { proposer: id, incarnation };
+}
+
+/** R2: only its owner may use a classic ballot. At a fast ballot any proposer may propose a value. */
+export function checkOwner(message: ToAcceptor, owner: Owner): void {
+  if (message.kind === 'tell' || message.kind === 'alive') return;
+  const { ballot } = message;
+  if (ownedBy(ballot, owner) || (message.kind === 'accept' && isFast(ballot))) return;
+  throw new SynodError(
+    'INVALID_ARGUMENT',
+    `${message.kind}.ballot ${formatBallot(ballot)} does not belong to proposer ${owner.proposer} in its start ${owner.incarnation}`,
+  );
+}
+
+/** Joins neighbouring acknowledgements to ranges. At a fast ballot each names its value, and stays. */
+function joinAccepted(messages: readonly FromAcceptor[]): readonly FromAcceptor[] {
+  const out: FromAcceptor[] = [];
+  for (const message of messages) {
+    const last = out.at(-1);
+    if (
+      message.kind === 'accepted' &&
+      last?.kind === 'accepted' &&
+      last.log === message.log &&
+      last.first + last.count === message.first &&
+      sameBallot(last.ballot, message.ballot) &&
+      !isFast(message.ballot)
+    )
+      out[out.length - 1] = { ...last, count: last.count + message.count };
+    else out.push(message);
+  }
+  return out;
+}
+
+function bytesOf(message: FromAcceptor): number {
+  if (message.kind === 'promised') return message.votes.reduce((sum, { batch }) => sum + 64 + batch.bytes.length, 128);
+  return 128 + ('voted' in message ? (message.voted?.length ?? 0) : 0);
+}

@@ -1,0 +1,120 @@
+/** An acceptor drops votes once enough learner disks hold them (R10), and whole logs once enough say that they were ended. */
+import type { Held } from '../messages.ts';
+import type { LogRecord } from './log.ts';
+import type { Output } from './output.ts';
+import type { AcceptorState } from './state.ts';
+import type { AcceptorOptions, NotForgotten, Returned } from './types.ts';
+
+export class Trimming {
+  /** The journal may have dropped what is below this position. */
+  trimmedBelow = 0;
+  readonly #state: AcceptorState;
+  readonly #out: Output;
+  readonly #options: AcceptorOptions;
+  /** The logs whose floors may rise. */
+  readonly #dirty = new Set<string>();
+  /** The learners of which the journal does not know yet. */
+  readonly #unwritten = new Set<number>();
+  /** By log: the disks that say that it was ended, each with its stream, until there are enough of them. */
+  readonly #ending = new Map<string, Map<string, string>>();
+  #trimAt = 0;
+
+  constructor(state: AcceptorState, out: Output, options: AcceptorOptions) {
+    this.#state = state;
+    this.#out = out;
+    this.#options = options;
+  }
+
+  /** Its disk counts again, and its disk before does not. It tells anew what it holds: an older copy may hold less. */
+  onJoined({ disk, learner }: Returned): void {
+    const before = learner === undefined ? disk : this.#state.learnerDisks.get(learner);
+    for (const each of new Set([disk, before ?? disk])) this.#dropReports(each);
+    if (learner === undefined || before === disk) return;
+    this.#state.recordLearner({ learner, disk });
+    this.#unwritten.add(learner);
+    this.#writeLearners();
+  }
+
+  onHeld(disk: string, held: Held): void {
+    const log = this.#state.logs.get(held.log);
+    if (log === undefined || this.#state.forgotten.has(disk)) return;
+    log.holders.set(disk, held);
+    this.#dirty.add(log.name);
+  }
+
+  /**
+   * It takes as many disks as for any other votes, so no single learner, such as one of a copy of this cluster, can remove
+   * data. Returns the log if it is dropped now.
+   */
+  onEnded(from: string, disk: string, name: string): LogRecord | undefined {
+    const [state, out] = [this.#state, this.#out];
+    if (state.isEnded(name)) return void out.replyLearner(from, { kind: 'ended', log: name });
+    // Learners say it again until they have an answer.
+    if (!out.fitsTrimming || state.forgotten.has(disk)) return undefined;
+    const disks = this.#ending.get(name) ?? new Map<string, string>();
+    this.#ending.set(name, disks.set(disk, from));
+    if (disks.size < this.#options.holders) return undefined;
+    const log = state.logs.get(name);
+    out.persist({ kind: 'ended', log: name });
+    out.note({ kind: 'trimmed', log: name, floor: (log?.highest ?? -1) + 1 });
+    state.end(name);
+    this.#ending.delete(name);
+    for (const to of new Set(disks.values())) out.replyLearner(to, { kind: 'ended', log: name });
+    return log;
+  }
+
+  /** An operator drops a learner disk. Returns why not, if it stays. */
+  onForget(disk: string, force: boolean): NotForgotten | undefined {
+    for (const { name, floor, holders } of force ? [] : this.#state.logs.values()) {
+      const others = [...holders].filter(([other, { held }]) => other !== disk && held >= floor);
+      if (floor > 0 && others.length < this.#options.holders) return { kind: 'needed', log: name, floor };
+    }
+    if (!this.#out.fits()) return { kind: 'space' };
+    if (!this.#state.forgotten.has(disk)) this.#out.persist({ kind: 'forget', learnerDisk: disk });
+    this.#state.forgetLearner(disk);
+    this.#dropReports(disk);
+    return undefined;
+  }
+
+  tick(now: number): void {
+    if (now - this.#trimAt < this.#options.trimMs) return;
+    this.#trimAt = now;
+    // R10: before the floors that rise on their word.
+    this.#writeLearners();
+    for (const name of this.#dirty) {
+      if (!this.#out.fitsTrimming) break;
+      this.#dirty.delete(name);
+      const log = this.#state.logs.get(name);
+      if (log !== undefined) this.#raiseFloor(log);
+    }
+    let oldest = this.#out.position;
+    for (const { index } of this.#state.logs.values()) oldest = Math.min(oldest, index.oldest ?? oldest);
+    if (oldest <= this.trimmedBelow) return;
+    this.trimmedBelow = oldest;
+    this.#out.push({ kind: 'trim', below: oldest });
+  }
+
+  #raiseFloor(log: LogRecord): void {
+    const agreed = [...log.holders.values()].map((h) => Math.min(h.held, h.agreed)).sort((a, b) => b - a);
+    const floor = Math.min(agreed[this.#options.holders - 1] ?? 0, log.highest + 1);
+    if (floor <= log.floor) return;
+    // R10: the floor is durable before the votes are dropped, because `trim` waits for all records before it.
+    this.#out.persist({ kind: 'floor', log: log.name, floor });
+    this.#state.setFloor(log, floor);
+    this.#out.note({ kind: 'trimmed', log: log.name, floor });
+  }
+
+  #writeLearners(): void {
+    for (const learner of this.#unwritten) {
+      if (!this.#out.fitsTrimming) return;
+      this.#unwritten.delete(learner);
+      const disk = this.#state.learnerDisks.get(learner);
+      if (disk !== undefined) this.#out.persist({ kind: 'learner', learner, disk });
+    }
+  }
+
+  #dropReports(disk: string): void {
+    for (const [log, disks] of this.#ending) if (disks.delete(disk) && disks.size === 0) this.#ending.delete(log);
+    for (const { holders } of this.#state.logs.values()) holders.delete(disk);
+  }
+}

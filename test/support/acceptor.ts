@@ -1,0 +1,18 @@
+/** What the parts of an acceptor need around them in a test. */
+import { limitsOf, type Limits } from '../../services/acceptor/limits.ts';
+import { memoryOf } from '../../shared/base/budget.ts';
+import type { Clock } from '../../shared/base/clock.ts';
+import { Scheduler } from '../../shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { silentLog } from './silent-log.ts';
+
+const STILL: Clock = { now: () => 0, after: () => () => undefined };
+
+/** Those of a process with so much memory. */
+export function acceptorLimits(bytes = 2 ** 30): Limits {
+  return limitsOf(memoryOf(bytes, silentLog, STILL), DEFAULT_TIMING);
+}
+
+export function schedulerOn(clock: Clock): Scheduler {
+  return new Scheduler({ now: () => clock.now(), nextTick: (tick) => void clock.after(0, tick) });
+}
