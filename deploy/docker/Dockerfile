@@ -24,7 +24,8 @@ COPY services services
 RUN npm run build
 # What gRPC reflection answers from.
 RUN npx --no-install buf build --output dist/synod.binpb
-RUN find dist -name '*.map' -delete && find dist -name '*.d.ts' -delete && rm -f dist/.tsbuildinfo
+# A local cluster is not for containers: `synod start` says so.
+RUN find dist -name '*.map' -delete && find dist -name '*.d.ts' -delete && rm -f dist/.tsbuildinfo && rm -r dist/services/local
 
 # The root file system: Node without npm, yarn and headers, and what of Synod runs. All of it belongs to root, and no program lends
 # anybody its rights.
