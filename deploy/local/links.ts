@@ -1,12 +1,13 @@
 /**
  * `npm run links`: the links from docs/learn to the lines that keep each rule. A page says `[R8]` or `[some words][promise]`; this program
- * looks the label up in PLACES, and writes the line numbers at the end of the page. test/tidy/links.test.ts fails while they are stale.
+ * looks the label up in PLACES, and writes the line numbers at the end of the page. test/tidy/links.test.ts fails while
+ * they are stale.
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 
 /**
- * A file, a text that only the first line holds, and a text of the last line. Without the last, the place is the function
- * that begins in the first line, with its comment.
+ * A file, a text that only the first line holds, and a text of the last line. Without the last, the place is the
+ * function that begins in the first line, with its comment.
  */
 export type Place = readonly [file: string, first: string, last?: string];
 

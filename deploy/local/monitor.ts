@@ -89,8 +89,8 @@ export interface Monitor {
 }
 
 /**
- * Starts it. Throws FAILED_PRECONDITION where Prometheus is not installed or has no certificate, UNAVAILABLE where it cannot listen or
- * does not start.
+ * Starts it. Throws FAILED_PRECONDITION where Prometheus is not installed or has no certificate, UNAVAILABLE where it
+ * cannot listen or does not start.
  */
 export async function startMonitor(options: MonitorOptions, root: string): Promise<Monitor> {
   const tls = options.tls ? certificateIn(options.data) : undefined;

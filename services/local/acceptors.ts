@@ -1,6 +1,7 @@
 /**
- * The acceptors of a local cluster after they were changed (R17). The first ones always run, also when they are removed: the flags of all
- * roles name them as where to ask. A further one runs while it has a folder, or is a member at the address that it would get here.
+ * The acceptors of a local cluster after they were changed (R17). The first ones always run, also when they are
+ * removed: the flags of all roles name them as where to ask. A further one runs while it has a folder, or is a member
+ * at the address that it would get here.
  */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -28,7 +29,10 @@ export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [], elsewhere: [] }
 export interface OnDisk {
   /** The newest configuration that an acceptor of this cluster has stored; undefined while that is the first. */
   readonly later: Configuration | undefined;
-  /** The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. None is in `elsewhere`. */
+  /**
+   * The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. None is in
+   * `elsewhere`.
+   */
   readonly ids: readonly number[];
   /** Members that somebody else runs: they have another address, and their data is not here. */
   readonly elsewhere: readonly number[];
@@ -62,7 +66,10 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   };
 }
 
-/** The newest configuration in an acceptor's folder and the id of its disk, if it has one and is known to belong to this cluster. */
+/**
+ * The newest configuration in an acceptor's folder and the id of its disk, if it has one and is known to belong to this
+ * cluster.
+ */
 async function knownIn(
   folder: string,
   cluster: string | undefined,
@@ -74,7 +81,10 @@ async function knownIn(
   return stamp?.cluster === cluster ? { newest, disk: stamp.disk } : undefined;
 }
 
-/** Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it would run on as a standby. */
+/**
+ * Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it
+ * would run on as a standby.
+ */
 export function isLeaving({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
   return role === 'acceptor' && id > first && !members.includes(id) && !existsSync(data);
 }
@@ -154,7 +164,10 @@ export class AcceptorFollower {
   readonly #options: FollowerOptions;
   /** The last line on each subject. One that is the same is not said again. */
   readonly #said = new Map<string, string>();
-  /** Of each acceptor, its pid and the configuration when it was last found ready. Only with one of them can it become a standby. */
+  /**
+   * Of each acceptor, its pid and the configuration when it was last found ready. Only with one of them can it become a
+   * standby.
+   */
   readonly #readyAt = new Map<number, string>();
   #isFollowing = false;
 

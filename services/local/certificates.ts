@@ -1,4 +1,7 @@
-/** The certificates of a local cluster with TLS. They are in its data folder, `tls`, and are made and renewed when it starts. */
+/**
+ * The certificates of a local cluster with TLS. They are in its data folder, `tls`, and are made and renewed when it
+ * starts.
+ */
 import { createPrivateKey } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -18,7 +21,10 @@ export type Person = (typeof PEOPLE)[number];
 /** Certificates that expire sooner are renewed. Milliseconds. */
 const LEFT_MS_MIN = 60 * 86_400_000;
 
-/** Makes what is missing, damaged, or expires soon, for these members and for people. Only that needs the authority's key. */
+/**
+ * Makes what is missing, damaged, or expires soon, for these members and for people. Only that needs the authority's
+ * key.
+ */
 export async function certify(
   folder: string,
   cluster: string,
@@ -45,7 +51,10 @@ export async function certify(
     );
 }
 
-/** An authority that is only damaged is not replaced: that would shut out the certificates that people have issued with it. */
+/**
+ * An authority that is only damaged is not replaced: that would shut out the certificates that people have issued with
+ * it.
+ */
 function authorityFor(dir: string, name: string): Pair {
   try {
     return authorityIn(dir).authority;

@@ -1,4 +1,7 @@
-/** A process of `npm start`: it writes to a log file, ends with its supervisor, and its last words are found in that file. */
+/**
+ * A process of `npm start`: it writes to a log file, ends with its supervisor, and its last words are found in that
+ * file.
+ */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, constants, existsSync, fstatSync, mkdirSync, openSync, readSync, statSync } from 'node:fs';
@@ -70,8 +73,8 @@ export function startChild({ command, arguments: given, env, logFile, hasChannel
 }
 
 /**
- * Opens a log file. Returns undefined if that is impossible, as on a full disk, or if its place is taken by something else, such as a
- * pipe that no one reads. A role also runs without a log.
+ * Opens a log file. Returns undefined if that is impossible, as on a full disk, or if its place is taken by something
+ * else, such as a pipe that no one reads. A role also runs without a log.
  */
 export function openLog(file: string): number | undefined {
   try {
@@ -86,8 +89,8 @@ export function openLog(file: string): number | undefined {
 }
 
 /**
- * The last output of a process: its last lines of text, or else its newest error. What came before a fatal error is left out. If there is
- * nothing, says that the disk is full if that is the case.
+ * The last output of a process: its last lines of text, or else its newest error. What came before a fatal error is
+ * left out. If there is nothing, says that the disk is full if that is the case.
  */
 export function lastWords(file: string, begin: number, hasRefused = false): string {
   const all = readEnd(file, begin)
@@ -98,7 +101,8 @@ export function lastWords(file: string, begin: number, hasRefused = false): stri
   const stack = hasRefused ? all.slice(0, -1).findLastIndex((line) => /^\s+at |^}$/.test(line)) : -1;
   const lines = all.slice(Math.max(0, fatal, stack + 1));
   const plain = lines.filter((line) => !line.startsWith('{'));
-  // For an uncaught exception, the line with the error; otherwise all lines. A role that refuses to run has thrown nothing.
+  // For an uncaught exception, the line with the error; otherwise all lines. A role that refuses to run has thrown
+  // nothing.
   const thrown = hasRefused ? undefined : plain.find((line) => /^\w*Error\b/.test(line));
   if (thrown !== undefined) return thrown;
   if (plain.length > 0) return plain.slice(-20).join('\n');
@@ -135,7 +139,10 @@ function readEnd(file: string, begin: number): string {
 
 const LOG_LINE = z.object({ level: z.string(), msg: z.string() });
 
-/** The fields of a line that a role has logged. Undefined for any other line: a module writes to the same file, in any form. */
+/**
+ * The fields of a line that a role has logged. Undefined for any other line: a module writes to the same file, in any
+ * form.
+ */
 function parseLine(line: string): z.output<typeof LOG_LINE> | undefined {
   try {
     return LOG_LINE.safeParse(JSON.parse(line)).data;

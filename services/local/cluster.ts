@@ -34,7 +34,9 @@ export type { RoleCommand } from './role-process.ts';
 export interface ClusterOptions extends Partial<Shape> {
   /** The folder for all data. */
   readonly data: string;
-  /** gRPC ports are base + 101, 201 and 301 upwards, HTTP ports 1000 above. Default 7000; `free` finds an unused base. */
+  /**
+   * gRPC ports are base + 101, 201 and 301 upwards, HTTP ports 1000 above. Default 7000; `free` finds an unused base.
+   */
   readonly portBase?: number | 'free';
   /** Arguments added to those of a role. */
   readonly roleArguments?: Partial<Readonly<Record<Role, readonly string[]>>>;
@@ -48,18 +50,25 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly env?: Readonly<Record<string, string>>;
   /** Restart processes that end unexpectedly. Default true. */
   readonly restart?: boolean;
-  /** The acceptors' `replace.after`, such as `5s`. Default: an acceptor that has lost its disk waits for an operator. */
+  /**
+   * The acceptors' `replace.after`, such as `5s`. Default: an acceptor that has lost its disk waits for an operator.
+   */
   readonly replaceAfter?: string | undefined;
-  /** Starts and stops further acceptors as their folders come and go, and says what to do about standbys. Default false. */
+  /**
+   * Starts and stops further acceptors as their folders come and go, and says what to do about standbys. Default false.
+   */
   readonly watches?: boolean;
   /** Lines for a person. Default: none. */
   readonly say?: (line: string) => void;
-  /** Time limit until a proposal must succeed. Afterwards, the error says what is missing. Milliseconds, default 300,000. */
+  /**
+   * Time limit until a proposal must succeed. Afterwards, the error says what is missing. Milliseconds, default
+   * 300,000.
+   */
   readonly readyMsMax?: number;
   /**
-   * How long to wait for members that are not ready, such as a learner that is catching up, once the others are enough for proposals.
-   * With it, a cluster that has run before, or was restored, is not given up after `readyMsMax`: the start says what is missing, and waits on.
-   * Milliseconds. Default: wait for all.
+   * How long to wait for members that are not ready, such as a learner that is catching up, once the others are enough
+   * for proposals. With it, a cluster that has run before, or was restored, is not given up after `readyMsMax`: the
+   * start says what is missing, and waits on. Milliseconds. Default: wait for all.
    */
   readonly laggardsMsMax?: number;
   /** Time limit for a role to stop before it is killed. Milliseconds, default 10,000. */
@@ -89,7 +98,10 @@ export interface Cluster {
   addresses(role: Role): string[];
   /** The pid of a member's process, undefined while it does not run. */
   pid(role: Role, id: number): number | undefined;
-  /** Sends a signal to a member's process; false if it does not run. With `restart`, a process that ends is started again. */
+  /**
+   * Sends a signal to a member's process; false if it does not run. With `restart`, a process that ends is started
+   * again.
+   */
   kill(role: Role, id: number, signal?: NodeJS.Signals): boolean;
   /** Kills a member, which stays down until `restart`. */
   keepDown(role: Role, id: number): Promise<void>;
@@ -99,22 +111,32 @@ export interface Cluster {
   lastEnd(role: Role, id: number): string;
   /** Starts a member. If it runs, it is killed first. */
   restart(role: Role, id: number): Promise<void>;
-  /** Kills a member, deletes its folder and starts it again. For an acceptor, resolves when it answers: as a standby, until it is replaced. */
+  /**
+   * Kills a member, deletes its folder and starts it again. For an acceptor, resolves when it answers: as a standby,
+   * until it is replaced.
+   */
   wipe(role: 'acceptor' | 'learner', id: number): Promise<void>;
-  /** Starts a further acceptor, with an id up to 20. Resolves when it answers: as a standby, until it is added to the configuration. */
+  /**
+   * Starts a further acceptor, with an id up to 20. Resolves when it answers: as a standby, until it is added to the
+   * configuration.
+   */
   addAcceptor(id: number): Promise<Member>;
   /** Stops an acceptor, deletes its folder, and takes it out of `members`. The configuration does not change. */
   dropAcceptor(id: number): Promise<void>;
   /** Why a member refuses to run, undefined if it does not. */
   refusal(role: Role, id: number): string | undefined;
   /**
-   * Resolves when every member, or each of those given, is ready. Without a list, standbys and members that refuse to run are ignored as long as the
-   * others are enough. Throws UNAVAILABLE with what is not ready and why, or FAILED_PRECONDITION with a refusal.
+   * Resolves when every member, or each of those given, is ready. Without a list, standbys and members that refuse to
+   * run are ignored as long as the others are enough. Throws UNAVAILABLE with what is not ready and why, or
+   * FAILED_PRECONDITION with a refusal.
    */
   ready(members?: readonly Pick<Member, 'role' | 'id'>[]): Promise<void>;
   /** Stops proposers, then learners, then acceptors, and frees the folder. Fails only if its lock cannot be removed. */
   stop(): Promise<void>;
-  /** Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no quorum is left, or when the cluster's folder is gone. */
+  /**
+   * Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no
+   * quorum is left, or when the cluster's folder is gone.
+   */
   readonly refused: Promise<string>;
 }
 
@@ -206,7 +228,8 @@ class Supervisor implements Cluster {
     await launcher.startMembers();
     onStarting?.(this);
     await this.#readAcceptors();
-    // Members that are not ready may still serve reads, and an operator needs them, and perhaps new acceptors, to repair the cause.
+    // Members that are not ready may still serve reads, and an operator needs them, and perhaps new acceptors, to
+    // repair the cause.
     const waitOn = (text: string): void => {
       this.#say(`Its members keep running until Ctrl-C, but ${text}`);
       this.#follow();
@@ -377,7 +400,8 @@ async function claimSite(options: ClusterOptions, shape: Shape, held: Held): Pro
 
 /** The port base of a cluster: as requested, or one that is reserved while the cluster runs. */
 async function claimPorts(portBase: number | 'free', shape: Shape, held: Held): Promise<number> {
-  // synodctl takes whoever listens on the first ports of a role for its members, so these ranges of two clusters must not overlap.
+  // synodctl takes whoever listens on the first ports of a role for its members, so these ranges of two clusters must
+  // not overlap.
   if (portBase !== 'free' && portBase % LOOKED_AT !== 0)
     throw new SynodError(
       'INVALID_ARGUMENT',

@@ -165,7 +165,10 @@ class HurtMembers {
     return this.#hurt.map(({ role, id, what }) => ({ role, id, what }));
   }
 
-  /** Resolves with whether anything changed. Throws NOT_FOUND for an unknown member, FAILED_PRECONDITION for one that does not run. */
+  /**
+   * Resolves with whether anything changed. Throws NOT_FOUND for an unknown member, FAILED_PRECONDITION for one that
+   * does not run.
+   */
   async obey({ what, role, id }: Order): Promise<boolean> {
     const cluster = this.#cluster;
     const pid = cluster.pid(role, id);

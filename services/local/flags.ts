@@ -15,7 +15,10 @@ export const portBase = integer({
   max: 63_900,
 });
 
-/** Reads the flags that follow `script`, such as `npm start --`. Returns the text of `--help` if asked for. Throws a ConfigError with every fault. */
+/**
+ * Reads the flags that follow `script`, such as `npm start --`. Returns the text of `--help` if asked for. Throws a
+ * ConfigError with every fault.
+ */
 export function readFlags<S extends z.ZodObject>(
   script: string,
   schema: S,

@@ -62,8 +62,8 @@ export interface ClaimedFolder extends ClusterRecord {
 }
 
 /**
- * Locks the folder for this process, and creates it if it is missing or empty. Rejects with FAILED_PRECONDITION, and writes nothing, if it
- * contains something else or a cluster of another shape, or if another supervisor uses it.
+ * Locks the folder for this process, and creates it if it is missing or empty. Rejects with FAILED_PRECONDITION, and
+ * writes nothing, if it contains something else or a cluster of another shape, or if another supervisor uses it.
  */
 export async function claimFolder(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
   for (let claims = 1; ; claims++) {
@@ -131,7 +131,10 @@ async function takeFolder(
   }
 }
 
-/** The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by another. */
+/**
+ * The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by
+ * another.
+ */
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
   const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
@@ -223,7 +226,10 @@ function noteIn(folder: string): string {
   return join(folder, 'supervisor.lock');
 }
 
-/** Allowed contents of a folder without a cluster: the remains of an interrupted start, and the data of `npm run monitor`. */
+/**
+ * Allowed contents of a folder without a cluster: the remains of an interrupted start, and the data of `npm run
+ * monitor`.
+ */
 const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|cluster\.json\.tmp|never-ready(\.tmp)?|prometheus)$/;
 
 /** The id of the cluster in the folder, undefined if there is none yet. */

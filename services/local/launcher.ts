@@ -1,6 +1,7 @@
 /**
- * A whole cluster on this machine: it gives its members their settings, starts them, creates the cluster if it is new, waits until it is
- * ready, and stops it in order. A member is a process (`role-process.ts`, for `npm start`) or runs in this one (`embedded/member.ts`).
+ * A whole cluster on this machine: it gives its members their settings, starts them, creates the cluster if it is new,
+ * waits until it is ready, and stops it in order. A member is a process (`role-process.ts`, for `npm start`) or runs in
+ * this one (`embedded/member.ts`).
  */
 import { resolve } from 'node:path';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
@@ -49,7 +50,10 @@ export class Held {
     this.#releases.unshift(release);
   }
 
-  /** Once, and the newest first. A step that fails does not keep the others from being done; afterwards its error is thrown. */
+  /**
+   * Once, and the newest first. A step that fails does not keep the others from being done; afterwards its error is
+   * thrown.
+   */
   release(): Promise<void> {
     return (this.#released ??= Promise.resolve().then(async () => {
       const errors: unknown[] = [];
@@ -144,12 +148,17 @@ export class Launcher<M extends Launched> {
     this.#failure ??= error;
   }
 
-  /** A member that finds nobody at an address waits before its next try, so the members that others call start first. */
+  /**
+   * A member that finds nobody at an address waits before its next try, so the members that others call start first.
+   */
   async startMembers(): Promise<void> {
     for (const role of ['acceptor', 'learner', 'proposer'] as const) await this.#all(role, (each) => each.start());
   }
 
-  /** Waits for a first start. A new cluster is created meanwhile: only the wait notices a member that crashes or refuses to run. */
+  /**
+   * Waits for a first start. A new cluster is created meanwhile: only the wait notices a member that crashes or refuses
+   * to run.
+   */
   async becomeReady(patience: Patience): Promise<void> {
     if (this.#hasRun) return this.wait(undefined, patience);
     const { record, tls } = this.#plan;

@@ -88,8 +88,8 @@ export interface PortClaim {
 export const CLAIMED_MEMBERS_MAX = 20;
 
 /**
- * All bases that can be reserved, from 10000 on. The ports of their members do not overlap, and are below the range for outgoing
- * connections, so that a member that is down for a moment finds its port free when it comes back.
+ * All bases that can be reserved, from 10000 on. The ports of their members do not overlap, and are below the range for
+ * outgoing connections, so that a member that is down for a moment finds its port free when it comes back.
  */
 const BASES = Array.from(
   { length: 11 * 5 },
@@ -97,9 +97,9 @@ const BASES = Array.from(
 );
 
 /**
- * Reserves a port base for a cluster of up to 20 members per role. A socket listens on the base itself, which no member uses: the
- * reservation is visible to all processes, continues while members are down, and ends with this process. Throws UNAVAILABLE if all bases
- * are taken.
+ * Reserves a port base for a cluster of up to 20 members per role. A socket listens on the base itself, which no member
+ * uses: the reservation is visible to all processes, continues while members are down, and ends with this process.
+ * Throws UNAVAILABLE if all bases are taken.
  */
 export async function claimPortBase(): Promise<PortClaim> {
   const shape = { acceptors: CLAIMED_MEMBERS_MAX, proposers: CLAIMED_MEMBERS_MAX, learners: CLAIMED_MEMBERS_MAX };

@@ -152,8 +152,9 @@ export function readOptions(
 }
 
 /**
- * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until they
- * are ready, because only then do they know all that they lack. While one that runs is unreachable, it says nothing, because that one may have the values.
+ * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew.
+ * It asks until they are ready, because only then do they know all that they lack. While one that runs is unreachable,
+ * it says nothing, because that one may have the values.
  */
 async function sayMissingValues(
   cluster: Cluster,

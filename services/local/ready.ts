@@ -74,7 +74,10 @@ function mayServe({ refusal, standby }: Launched): boolean {
   return refusal === undefined && standby?.isLost !== true;
 }
 
-/** Whether a quorum of acceptors, a proposer and a learner are among the given members; by default, all that may yet serve. */
+/**
+ * Whether a quorum of acceptors, a proposer and a learner are among the given members; by default, all that may yet
+ * serve.
+ */
 export function suffices(
   { ids, quorum, elsewhere = [] }: Deciders,
   processes: readonly Launched[],
@@ -141,8 +144,8 @@ const RESTARTS_MAX = 3;
 const LONG_MS = 10_000;
 
 /**
- * Asks members until they are ready: the chosen ones, or all but standbys and those that refuse to run. A ready proposer reaches a quorum
- * and a learner.
+ * Asks members until they are ready: the chosen ones, or all but standbys and those that refuse to run. A ready
+ * proposer reaches a quorum and a learner.
  */
 export async function waitReady(
   present: Present,
@@ -212,7 +215,8 @@ function requireStaysUp({ deciders, members }: Present, asked: readonly Launched
 function graceMs({ deciders, members }: Present, ready: readonly Launched[], patience: Patience): number {
   const { laggardsMsMax = Infinity, learnersMsMax = Infinity } = patience;
   if (suffices(deciders, members, (each) => ready.includes(each))) return laggardsMsMax;
-  // One bad log can keep every learner from being ready. They serve all other logs, and only a running cluster can end that one.
+  // One bad log can keep every learner from being ready. They serve all other logs, and only a running cluster can end
+  // that one.
   const serves = (each: Launched): boolean =>
     ready.includes(each) || (each.member.role === 'learner' && mayServe(each));
   return suffices(deciders, members, serves) ? learnersMsMax : Infinity;

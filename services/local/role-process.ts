@@ -39,13 +39,16 @@ export interface RoleProcessOptions {
   readonly say: (line: string) => void;
   /** The role refused its configuration or data. It is not restarted; `refusal` says why. */
   readonly onRefused: (who: RoleProcess) => void;
-  /** Asked when a process that has ended is due to start again. With `later`, it is asked again after the same wait. Default: now. */
+  /**
+   * Asked when a process that has ended is due to start again. With `later`, it is asked again after the same wait.
+   * Default: now.
+   */
   readonly whenToRestart?: () => 'now' | 'later' | 'never';
 }
 
 /**
- * The first restart comes after this time, each further one after twice as long. The count starts again after the role has run for a
- * while.
+ * The first restart comes after this time, each further one after twice as long. The count starts again after the role
+ * has run for a while.
  */
 const RESTART_MS_MIN = 2 * DEFAULT_TIMING.heartbeatMs;
 const RESTART_MS_MAX = DEFAULT_TIMING.callMs;
@@ -137,7 +140,10 @@ export class RoleProcess implements Launched {
     return this.#exited;
   }
 
-  /** Replaces the process by a new one; `between` runs while there is none. Callers that ask at the same time share the new one. */
+  /**
+   * Replaces the process by a new one; `between` runs while there is none. Callers that ask at the same time share the
+   * new one.
+   */
   restartNow(between?: () => void): Promise<void> {
     this.#replacing ??= this.#replace(between).finally(() => (this.#replacing = undefined));
     return this.#replacing;

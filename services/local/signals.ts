@@ -14,8 +14,8 @@ interface Signals {
 }
 
 /**
- * Resolves when the cluster must stop: at the first SIGINT or SIGTERM, when its terminal closes, or when npm is gone. Later signals have no
- * effect, because every wait during a stop is limited.
+ * Resolves when the cluster must stop: at the first SIGINT or SIGTERM, when its terminal closes, or when npm is gone.
+ * Later signals have no effect, because every wait during a stop is limited.
  */
 export function stopRequest(
   abort: AbortController,
@@ -34,14 +34,15 @@ export function stopRequest(
     closeStrayDebugger();
     let hungUpAt = -Infinity;
     signals.on('SIGHUP', hasTerminal ? stop : () => (hungUpAt = performance.now()));
-    // npm signals the shell between it and this process; the shell dies without passing the signal on. The only trace of that is a
-    // changed parent process.
+    // npm signals the shell between it and this process; the shell dies without passing the signal on. The only trace
+    // of that is a changed parent process.
     if (process.env['npm_lifecycle_event'] === undefined) return;
     const parent = process.ppid;
     const timer = setInterval(() => {
       if (process.ppid === parent) return;
       clearInterval(timer);
-      // npm ends on SIGHUP even under nohup, and that is no request to stop. The signal may reach this process a moment later.
+      // npm ends on SIGHUP even under nohup, and that is no request to stop. The signal may reach this process a moment
+      // later.
       setTimeout(() => performance.now() - hungUpAt > HANG_UP_MS && stop(), 2 * DEFAULT_TIMING.heartbeatMs).unref();
     }, 2 * DEFAULT_TIMING.heartbeatMs).unref();
   });

@@ -1,5 +1,6 @@
 /** The scaler's port: probes, and the pods that ask whether they may stop. Only acceptors may ask. */
-import type { TlsOptions, TLSSocket } from 'node:tls';
+import { TLSSocket } from 'node:tls';
+import type { TlsOptions } from 'node:tls';
 import { HttpServer } from '../../shared/rpc/http.ts';
 import type { HttpHandler } from '../../shared/rpc/http.ts';
 import { FULL_HANDSHAKES } from '../../shared/rpc/server/handshakes.ts';
@@ -56,7 +57,7 @@ export function serverOf(scaler: Served, { files, identities }: ScalerTls, log: 
   const mayStop: HttpHandler = async ({ path, request: { method, socket }, response }) => {
     const id = Number(/^\/may-stop\/([1-9]\d{0,4})$/.exec(path)?.[1] ?? 0);
     if (method !== 'POST' || id === 0) return { code: 404, body: 'there are /livez, /readyz and POST /may-stop/ID\n' };
-    const why = whyNot(socket as TLSSocket, id);
+    const why = socket instanceof TLSSocket ? whyNot(socket, id) : 'it has no TLS';
     if (why !== undefined) {
       log.warn(
         { acceptor: id, peer: socket.remoteAddress, why },

@@ -18,7 +18,10 @@ export interface OpenedJournal {
   /** The head of the oldest segment. The owner's state consists of this and all entries from `journal.first` on. */
   readonly heads: Uint8Array[];
   readonly verdict: Verdict;
-  /** Of a new journal: resolves when its second segment is written, too. Until then, that slows down all syncs of the disk. */
+  /**
+   * Of a new journal: resolves when its second segment is written, too. Until then, that slows down all syncs of the
+   * disk.
+   */
   readonly prepared?: Promise<void>;
 }
 
@@ -26,9 +29,10 @@ const SEGMENT_BYTES_MIN = 16 * 1024;
 const SEGMENT_BYTES_MAX = 1024 * 1024 * 1024;
 
 /**
- * Opens the journal in a folder, or creates one if `create` allows it. All its entries are durable when the promise resolves. Rejects
- * with DATA_LOSS if the journal is damaged, missing, or belongs to someone else, with RESOURCE_EXHAUSTED if there is no space for a
- * segment, and with INVALID_ARGUMENT for options that contradict each other.
+ * Opens the journal in a folder, or creates one if `create` allows it. All its entries are durable when the promise
+ * resolves. Rejects with DATA_LOSS if the journal is damaged, missing, or belongs to someone else, with
+ * RESOURCE_EXHAUSTED if there is no space for a segment, and with INVALID_ARGUMENT for options that contradict each
+ * other.
  */
 export async function openJournal(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
   checkOptions(options);
@@ -101,7 +105,8 @@ async function goOn(disk: Disk, options: JournalOptions, scanned: Scanned): Prom
   const heads = await readHead(oldest, seed);
   const segments = kept.map(({ segment }) => segment);
   let tail = end.tail === 'clean' ? await keepTail(scanned, segments) : undefined;
-  // A segment from before `segmentBytes` was lowered could fill a limit that was lowered with it, so it is left at once.
+  // A segment from before `segmentBytes` was lowered could fill a limit that was lowered with it, so it is left at
+  // once.
   const isOversize = (segments[segments.length - 1]?.size ?? 0) > options.segmentBytes;
   if (tail === undefined || isOversize) tail = await moveTail(disk, options, scanned, segments);
   // Left over from an interrupted trim. The oldest is deleted first, so that a crash leaves no gap.
@@ -120,8 +125,8 @@ async function keepTail(scanned: Scanned, segments: Segment[]): Promise<Tail> {
   const { end, seed } = scanned;
   const segment = segments[segments.length - 1];
   if (segment !== undefined && end.last.type === 'mark') {
-    // The mark itself may only be in the page cache, and a gap before later records would be refused. It contains nothing that was
-    // reported to anyone, so it is simply written again.
+    // The mark itself may only be in the page cache, and a gap before later records would be refused. It contains
+    // nothing that was reported to anyone, so it is simply written again.
     const bytes = new Uint8Array(recordBytes(0, 0));
     writeRecord(bytes, 'mark', end.last.header, [], seed);
     await segment.file.write(end.last.offset, bytes);
@@ -131,8 +136,9 @@ async function keepTail(scanned: Scanned, segments: Segment[]): Promise<Tail> {
 }
 
 /**
- * The last write may not be durable, or is torn. The journal continues in a new segment, which records where the previous one ends and
- * begins with the entries of the last whole write (R6). It has no head, because the owner's state has not been read yet.
+ * The last write may not be durable, or is torn. The journal continues in a new segment, which records where the
+ * previous one ends and begins with the entries of the last whole write (R6). It has no head, because the owner's state
+ * has not been read yet.
  */
 async function moveTail(disk: Disk, options: JournalOptions, scanned: Scanned, segments: Segment[]): Promise<Tail> {
   const { end, seed } = scanned;
@@ -179,9 +185,9 @@ async function blankOrNone(disk: Disk, number: number, size: number, seed: numbe
 }
 
 /**
- * The same on a full disk: the last write is repeated in place with the same bytes, and a torn write after it becomes blank again.
- * Whatever a crash leaves of this, the next start finds the same write and reaches the same verdict. Moving to a new segment remains the
- * rule, because a drive that loses power may damage the sector that it is writing.
+ * The same on a full disk: the last write is repeated in place with the same bytes, and a torn write after it becomes
+ * blank again. Whatever a crash leaves of this, the next start finds the same write and reaches the same verdict.
+ * Moving to a new segment remains the rule, because a drive that loses power may damage the sector that it is writing.
  */
 async function repairTail({ end, seed }: Scanned, segments: Segment[], segment: Segment): Promise<Tail> {
   await withSpace(async () => {

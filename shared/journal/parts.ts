@@ -44,8 +44,9 @@ export function isObsolete({ history, journals }: ConfigurationState, number: nu
 }
 
 /**
- * Whether this journal is damaged, and was only made ready for a change, so that nobody has relied on it. An acceptor lists a journal before it
- * writes to it. In case the list is an old copy, a roster, a second segment or an entry that can still be read keeps it, too.
+ * Whether this journal is damaged, and was only made ready for a change, so that nobody has relied on it. An acceptor
+ * lists a journal before it writes to it. In case the list is an old copy, a roster, a second segment or an entry that
+ * can still be read keeps it, too.
  */
 export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;

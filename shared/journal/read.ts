@@ -19,8 +19,8 @@ export interface Readable {
 type Visit = (position: number, entry: Uint8Array) => boolean;
 
 /**
- * Visits the entries of [from, to] in order. Rejects with DATA_LOSS if a record has changed since it was written, and with UNAVAILABLE if
- * the journal was closed before the read reached its last segment.
+ * Visits the entries of [from, to] in order. Rejects with DATA_LOSS if a record has changed since it was written, and
+ * with UNAVAILABLE if the journal was closed before the read reached its last segment.
  */
 export async function readEntries(readable: Readable, from: number, to: number, visit: Visit): Promise<void> {
   let position = from;

@@ -1,7 +1,7 @@
 /**
- * One record, which is one write (R6): a header of 64 bytes, the entries, and zeros up to the end of a sector. A record begins at a
- * sector boundary, and no other record shares its sectors: a later write never touches a sector with durable data. README.md has a
- * drawing.
+ * One record, which is one write (R6): a header of 64 bytes, the entries, and zeros up to the end of a sector. A record
+ * begins at a sector boundary, and no other record shares its sectors: a later write never touches a sector with
+ * durable data. README.md has a drawing.
  */
 import { crc32 } from 'node:zlib';
 
@@ -11,7 +11,10 @@ export const HEADER = 64;
 export const VERSION = 1;
 const MAGIC = 0x4a4e5953; // 'SYNJ'
 
-/** `start` and `head` begin a segment, `entries` contain the log, and a `mark` only says that everything before it is synced. */
+/**
+ * `start` and `head` begin a segment, `entries` contain the log, and a `mark` only says that everything before it is
+ * synced.
+ */
 export type RecordType = 'start' | 'head' | 'entries' | 'mark';
 const TYPES: readonly (RecordType | undefined)[] = [undefined, 'start', 'head', 'entries', 'mark'];
 
@@ -54,8 +57,8 @@ export function seedOf(disk: string): number {
 }
 
 /**
- * The contents of preallocated space: eight bytes, repeated, derived from the disk id and the segment number. Unlike zeros, a whole
- * sector of them never appears in a record by accident, and no client can know them.
+ * The contents of preallocated space: eight bytes, repeated, derived from the disk id and the segment number. Unlike
+ * zeros, a whole sector of them never appears in a record by accident, and no client can know them.
  */
 export function patternWord(seed: number, segment: number): Uint8Array {
   const word = new Uint8Array(8);
@@ -115,7 +118,8 @@ export function writeRecord(
   view.setUint32(16, at - HEADER, true);
   view.setUint32(20, entries.length, true);
   setUint64(view, 24, place.first);
-  // R6: only one write is ever in flight, so all entries before this record are synced. Stored plus one, because −1 stands for none.
+  // R6: only one write is ever in flight, so all entries before this record are synced. Stored plus one, because −1
+  // stands for none.
   setUint64(view, 32, place.first);
   view.setUint32(40, place.previous, true);
   // The padding is covered too, so that no byte of a record can change unnoticed.

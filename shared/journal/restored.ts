@@ -1,6 +1,7 @@
 /**
- * Creates the folder of an acceptor in a restored cluster, without its process. Its disk has promised a ballot above zero in every log,
- * and has dropped everything below the end of the log, which is what learners hold. Therefore, no slot below is ever decided again (R10).
+ * Creates the folder of an acceptor in a restored cluster, without its process. Its disk has promised a ballot above
+ * zero in every log, and has dropped everything below the end of the log, which is what learners hold. Therefore, no
+ * slot below is ever decided again (R10).
  */
 import { assert } from '../base/assert.ts';
 import { tombstonePages } from '../base/tombstone.ts';
@@ -30,8 +31,9 @@ export interface RestoredAcceptor {
 const SEGMENT_BYTES_MIN = 64 * 1024;
 const SECTOR = 512;
 /**
- * The restore counts as a start, with a nonce that no process has: a learner with this record accepts no other disk for this one (R5).
- * Its number is far above the starts of any disk that began empty, so a wiped acceptor never looks like a later start of a restored one.
+ * The restore counts as a start, with a nonce that no process has: a learner with this record accepts no other disk for
+ * this one (R5). Its number is far above the starts of any disk that began empty, so a wiped acceptor never looks like
+ * a later start of a restored one.
  */
 const STARTS = 1_000_000;
 const DRAW = 0;
@@ -39,10 +41,10 @@ const DRAW = 0;
 const AT_ONCE = 1_000;
 
 /**
- * Writes journal, roster and stamp into an empty folder. Rejects like `openStamp` if the folder is not empty. The roster is pending, not
- * complete: the acceptor takes part once all other disks on the roster hold the same one (R5), so that no empty or older disk can take
- * its place. The stamp comes last, because no acceptor starts on a folder without one. Resolves with the record that the restored learner
- * must keep about this acceptor.
+ * Writes journal, roster and stamp into an empty folder. Rejects like `openStamp` if the folder is not empty. The
+ * roster is pending, not complete: the acceptor takes part once all other disks on the roster hold the same one (R5),
+ * so that no empty or older disk can take its place. The stamp comes last, because no acceptor starts on a folder
+ * without one. Resolves with the record that the restored learner must keep about this acceptor.
  */
 export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Promise<Remembered> {
   const { owner, disks, ends, ended, incarnation } = acceptor;

@@ -1,4 +1,7 @@
-/** Reads segments record by record and determines how each ends. Used at a start, by `verify` and by `dump`. It changes nothing. */
+/**
+ * Reads segments record by record and determines how each ends. Used at a start, by `verify` and by `dump`. It changes
+ * nothing.
+ */
 import type { Disk, DiskFile } from '../base/disk.ts';
 import type { Header, RecordType } from './record.ts';
 import {
@@ -122,13 +125,17 @@ export interface SegmentEnd {
   /** The last whole record, and the checksum of the one before it. */
   readonly last: Found;
   readonly beforeLast: number;
-  /** For the newest segment: what follows the last whole record. Undefined if the owner kept writing while a reader looked. */
+  /**
+   * For the newest segment: what follows the last whole record. Undefined if the owner kept writing while a reader
+   * looked.
+   */
   readonly tail: TailVerdict | undefined;
 }
 
 /**
- * Reads the records of a segment. `until`: where it ends according to the next segment; undefined for the newest segment, whose end is
- * judged. Sets `end` and the index of the segment. In mode `read`, it leaves out what is written while the end is judged.
+ * Reads the records of a segment. `until`: where it ends according to the next segment; undefined for the newest
+ * segment, whose end is judged. Sets `end` and the index of the segment. In mode `read`, it leaves out what is written
+ * while the end is judged.
  */
 export async function scanSegment(
   open: OpenSegment,
@@ -200,7 +207,8 @@ export async function scanSegment(
 }
 
 /**
- * The record at an offset: its header, if that is whole, and whether the whole record is. A record in the wrong place counts as whole.
+ * The record at an offset: its header, if that is whole, and whether the whole record is. A record in the wrong place
+ * counts as whole.
  */
 async function recordAt(
   window: Window,
@@ -273,8 +281,8 @@ export interface Scanned {
 }
 
 /**
- * Reads a whole journal, oldest segment first. Returns undefined if the folder contains none. Without an identity, that of the first
- * segment counts. The files of the result stay open; those of a refused journal are closed.
+ * Reads a whole journal, oldest segment first. Returns undefined if the folder contains none. Without an identity, that
+ * of the first segment counts. The files of the result stay open; those of a refused journal are closed.
  */
 export async function scanJournal(
   disk: Disk,

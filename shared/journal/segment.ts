@@ -1,7 +1,7 @@
 /**
- * A segment: one file of fixed size with consecutive records. It is created as a temporary file, preallocated, synced, given its start
- * and head, synced again, and only then renamed to the name under which a start looks for it. A visible segment therefore always has a
- * whole beginning, and a lack of space shows before any record depends on it (R4).
+ * A segment: one file of fixed size with consecutive records. It is created as a temporary file, preallocated, synced,
+ * given its start and head, synced again, and only then renamed to the name under which a start looks for it. A visible
+ * segment therefore always has a whole beginning, and a lack of space shows before any record depends on it (R4).
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
@@ -56,7 +56,9 @@ export interface Tail {
   readonly marked: boolean;
 }
 
-/** Space after the last entries of a segment that is reserved for marks: trimming must be possible when nothing else is. */
+/**
+ * Space after the last entries of a segment that is reserved for marks: trimming must be possible when nothing else is.
+ */
 export const MARK_RESERVE = 8 * SECTOR;
 const INDEX_EVERY = 64 * 1024;
 const FILL_BYTES = 1024 * 1024;
@@ -98,8 +100,8 @@ export interface Blank {
 }
 
 /**
- * Preallocates the file of a segment. It is synced in small pieces, so that the syncs of records written at the same time never wait for
- * the whole file.
+ * Preallocates the file of a segment. It is synced in small pieces, so that the syncs of records written at the same
+ * time never wait for the whole file.
  */
 export async function prepareBlank(disk: Disk, number: number, size: number, seed: number): Promise<Blank> {
   const name = temporaryName(number);
@@ -146,7 +148,10 @@ export interface Beginning {
   readonly entries: readonly Uint8Array[];
 }
 
-/** Writes the beginning of a segment into a blank file, syncs it and gives it its name. `headBytes`: before its first entry. */
+/**
+ * Writes the beginning of a segment into a blank file, syncs it and gives it its name. `headBytes`: before its first
+ * entry.
+ */
 export async function beginSegment(
   disk: Disk,
   blank: Blank,

@@ -1,7 +1,7 @@
 /**
- * A small file beside the journal, replaced as a whole: written aside, synced, renamed, and the folder synced, so that a crash leaves the
- * old or the new. The file for the next replacement is made before it is needed: a full disk refuses new slots (R4), and does not end a
- * process that only has to remember what it heard of others.
+ * A small file beside the journal, replaced as a whole: written aside, synced, renamed, and the folder synced, so that
+ * a crash leaves the old or the new. The file for the next replacement is made before it is needed: a full disk refuses
+ * new slots (R4), and does not end a process that only has to remember what it heard of others.
  *
  *   4 bytes  CRC-32 of the rest, big-endian
  *   rest     the record
@@ -57,8 +57,8 @@ export async function replaceFile(disk: Disk, draft: string, name: string, bytes
 }
 
 /**
- * Creates the file for the next replacement, from the space that the last one freed. Without space, the next one may still find some. It is
- * not synced, like its name: a write is enough to take the space, and the caller waits.
+ * Creates the file for the next replacement, from the space that the last one freed. Without space, the next one may
+ * still find some. It is not synced, like its name: a write is enough to take the space, and the caller waits.
  */
 async function reserveDraft(disk: Disk, temporary: string): Promise<void> {
   try {

@@ -1,6 +1,6 @@
 /**
- * The stamp of a data folder says whose disk this is (R5). It is written once, in two copies, and compared at every start, so that no
- * process uses another member's disk, or a disk that has lost its journal.
+ * The stamp of a data folder says whose disk this is (R5). It is written once, in two copies, and compared at every
+ * start, so that no process uses another member's disk, or a disk that has lost its journal.
  */
 import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
@@ -42,8 +42,9 @@ const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
 
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns.
- * Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
- * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space to write both again.
+ * Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies
+ * are damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space to
+ * write both again.
  */
 export async function openStamp(
   disk: Disk,
@@ -64,7 +65,8 @@ export async function openStamp(
   requireOneDisk(whole);
   const format = Math.max(...whole.map((copy) => copy.format));
   const stamp = { ...one, format, begun: whole.some((copy) => copy.begun) };
-  // A copy that is damaged, missing, or outdated after a crash is written again from the good one. An outdated one must not stay.
+  // A copy that is damaged, missing, or outdated after a crash is written again from the good one. An outdated one must
+  // not stay.
   if (two === undefined) await mend(disk, stamp, onUnmended);
   else if (one.begun !== two.begun || one.format !== two.format) await write(disk, stamp);
   return stamp;
@@ -152,7 +154,10 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
   refuseUsed(names, role);
 }
 
-/** The folder has a journal, and no stamp that can be read. The stamp never changes after the first start, so an old copy will do. */
+/**
+ * The folder has a journal, and no stamp that can be read. The stamp never changes after the first start, so an old
+ * copy will do.
+ */
 export function lostStampError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
@@ -226,7 +231,10 @@ function parse(text: string): Stamp | 'damaged' {
   return { format, cluster, configuration, role, id, disk, begun };
 }
 
-/** Covers all fields except itself, in their order, whatever they are, so that newer formats are checked in the same way. */
+/**
+ * Covers all fields except itself, in their order, whatever they are, so that newer formats are checked in the same
+ * way.
+ */
 function checkOf(fields: object): string {
   return crc32(JSON.stringify(fields)).toString(16).padStart(8, '0');
 }

@@ -1,6 +1,7 @@
 /**
- * The ways in which a journal can end, as a closed list (R6). `judgeTail` covers everything that a scan can find after the last whole
- * record of the newest segment. Whatever it neither keeps nor cuts is refused, because it may be a promise or a vote that was sent.
+ * The ways in which a journal can end, as a closed list (R6). `judgeTail` covers everything that a scan can find after
+ * the last whole record of the newest segment. Whatever it neither keeps nor cuts is refused, because it may be a
+ * promise or a vote that was sent.
  */
 import { assertNever } from '../base/assert.ts';
 import { SynodError } from '../base/errors.ts';
@@ -11,11 +12,13 @@ export type Verdict =
   | { readonly kind: 'new' }
   /** Everything is whole, and the last write is certainly synced. */
   | { readonly kind: 'clean' }
-  /** The last write is whole, but no mark follows: it may only be in the page cache, so it is written again elsewhere. */
+  /**
+   * The last write is whole, but no mark follows: it may only be in the page cache, so it is written again elsewhere.
+   */
   | { readonly kind: 'unmarked'; readonly file: string; readonly offset: number; readonly position: number }
   /**
-   * The last write was torn: some of its sectors were never written, so its sync never returned and its contents were never reported. It
-   * is cut off.
+   * The last write was torn: some of its sectors were never written, so its sync never returned and its contents were
+   * never reported. It is cut off.
    */
   | { readonly kind: 'torn'; readonly file: string; readonly offset: number; readonly position: number }
   | Refusal;
@@ -47,8 +50,8 @@ export interface TailEvidence {
   /** The type of the last whole record. */
   readonly last: 'prologue' | 'entries' | 'mark';
   /**
-   * The sector where the next record would begin. `none`: the file ends there. `blank`: preallocated contents. `header`: a whole header
-   * with a damaged payload. `garbage`: anything else.
+   * The sector where the next record would begin. `none`: the file ends there. `blank`: preallocated contents.
+   * `header`: a whole header with a damaged payload. `garbage`: anything else.
    */
   readonly next: 'none' | 'blank' | 'header' | 'garbage';
   /** With `header`: at least one whole sector of that record still has preallocated contents. */
@@ -95,7 +98,10 @@ const WHAT: Record<Damage, string> = {
   'malformed-record': 'the record is whole but its entries do not fill it',
 };
 
-/** What to do about a journal that has lost something. An older copy of the disk knows less than it has told others (R5). */
+/**
+ * What to do about a journal that has lost something. An older copy of the disk knows less than it has told others
+ * (R5).
+ */
 export const ENTRIES_LOST = `Entries that others rely on may be lost, so it does not start. Do not put an older copy in its place: that is refused. ${REPLACE_DISK}`;
 
 /** The error of a start whose journal is refused. */

@@ -1,6 +1,6 @@
 /**
- * Reads a journal from outside, for `synodctl journal verify` and `dump`. It changes nothing and works while the owner writes, rotates
- * and trims.
+ * Reads a journal from outside, for `synodctl journal verify` and `dump`. It changes nothing and works while the owner
+ * writes, rotates and trims.
  */
 import { decodeText } from '../base/text.ts';
 import type { Disk } from '../base/disk.ts';
@@ -63,8 +63,8 @@ export type DumpItem =
 const TRIES = 5;
 
 /**
- * Reads all records and returns the verdict that a start would reach. A half-written record of a running owner can look like damage, so
- * damage counts only if a second look finds the same in the same place.
+ * Reads all records and returns the verdict that a start would reach. A half-written record of a running owner can look
+ * like damage, so damage counts only if a second look finds the same in the same place.
  */
 export async function verifyJournal(disk: Disk): Promise<JournalReport> {
   let before: JournalReport | undefined;
@@ -81,7 +81,10 @@ export async function verifyJournal(disk: Disk): Promise<JournalReport> {
   }
 }
 
-/** Visits all records, oldest first, up to the end or the first damage, and returns the verdict that a start would reach. */
+/**
+ * Visits all records, oldest first, up to the end or the first damage, and returns the verdict that a start would
+ * reach.
+ */
 export async function dumpJournal(disk: Disk, visit: (item: DumpItem) => void): Promise<JournalReport> {
   return look(disk, (found) => {
     dumpRecord(found, visit);

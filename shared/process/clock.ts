@@ -19,8 +19,8 @@ export const realClock: Clock = {
 export const realRandom: Random = { next: () => Math.random() };
 
 /**
- * The 64 random bits that a start of a process goes by, as 16 hex digits. No two starts share them, so no two starts ever
- * share a ballot and proposers need no disk.
+ * The 64 random bits that a start of a process goes by, as 16 hex digits. No two starts share them, so no two starts
+ * ever share a ballot and proposers need no disk.
  */
 export function newIncarnation(): string {
   return randomBytes(8).toString('hex');
@@ -31,7 +31,9 @@ export function newId(): string {
   return randomBytes(16).toString('hex');
 }
 
-/** Waits for the work, but not longer than `ms` milliseconds. Returns whether it is done; rejects if it failed by then. */
+/**
+ * Waits for the work, but not longer than `ms` milliseconds. Returns whether it is done; rejects if it failed by then.
+ */
 export async function within(clock: Clock, ms: number, work: Promise<unknown>): Promise<boolean> {
   let cancel = (): void => undefined;
   const late = new Promise<boolean>((resolve) => {

@@ -51,8 +51,8 @@ export function spaceText(folder: string): string {
 }
 
 /**
- * Why a start cannot use its data folder. A shortage, a read-only file system or an error of the disk may pass, so another start can
- * help (RESOURCE_EXHAUSTED, UNAVAILABLE); anything else needs a person (FAILED_PRECONDITION).
+ * Why a start cannot use its data folder. A shortage, a read-only file system or an error of the disk may pass, so
+ * another start can help (RESOURCE_EXHAUSTED, UNAVAILABLE); anything else needs a person (FAILED_PRECONDITION).
  */
 export function folderError(what: string, error: unknown, folder: string): SynodError {
   const passes = ['EROFS', 'EIO'].includes(diskErrorCode(error)) ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
@@ -86,7 +86,10 @@ export function diskErrorText(error: unknown, folder: string): string {
   }
 }
 
-/** The same error, with its code, and with that text. `path`: of the file, which the system does not name in calls with a descriptor. */
+/**
+ * The same error, with its code, and with that text. `path`: of the file, which the system does not name in calls with
+ * a descriptor.
+ */
 export function explained(error: unknown, folder: string, path = folder): Error {
   const text = diskErrorText(error, folder);
   const message = text.includes(folder) || isShortage(error) ? text : `${text} '${path}'`;

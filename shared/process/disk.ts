@@ -7,7 +7,10 @@ import type { Disk, DiskFile, OpenMode } from '../base/disk.ts';
 import { explained, folderError } from './disk-error.ts';
 import { makeFolder } from './files.ts';
 
-/** A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a `FileHandle`. */
+/**
+ * A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a
+ * `FileHandle`.
+ */
 const calls = {
   open: promisify(fs.open),
   fstat: promisify(fs.fstat),
@@ -25,12 +28,14 @@ const FLAGS: Record<OpenMode, number> = {
   create: fs.constants.O_RDWR | fs.constants.O_CREAT,
 };
 
-/** Writes up to this size are done at once: handing them to a thread costs more than copying them into the page cache. */
+/**
+ * Writes up to this size are done at once: handing them to a thread costs more than copying them into the page cache.
+ */
 const WRITE_AT_ONCE_BYTES = 64 * 1024;
 
 /**
- * Opens a data folder, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder, belongs to
- * another user, or can be written by group or others: who can write there can undo promises.
+ * Opens a data folder, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder,
+ * belongs to another user, or can be written by group or others: who can write there can undo promises.
  */
 export async function openFolder(path: string): Promise<Disk & { close(): Promise<void> }> {
   const folder = resolve(path);
@@ -73,8 +78,8 @@ async function syncPath(path: string): Promise<void> {
 class FolderDisk implements Disk {
   readonly #folder: string;
   /**
-   * The folder's descriptor, opened before the first file that is written, and kept until `close`: when no more files can be
-   * opened, what was begun can still be given its name.
+   * The folder's descriptor, opened before the first file that is written, and kept until `close`: when no more files
+   * can be opened, what was begun can still be given its name.
    */
   #names: Promise<number> | undefined;
 

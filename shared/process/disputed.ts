@@ -1,4 +1,7 @@
-/** The logs that a learner has stopped because their digests differ (R11). A restore has nobody to compare with, and a start may have nobody. */
+/**
+ * The logs that a learner has stopped because their digests differ (R11). A restore has nobody to compare with, and a
+ * start may have nobody.
+ */
 import type { ListKind } from './kept-list.ts';
 
 /** Digests in hex: this learner's, and those of the others by their ids. */

@@ -1,4 +1,7 @@
-/** Files and folders by their paths. Above all, the one way to replace a file: a crash or a loss of power leaves the old or the new. */
+/**
+ * Files and folders by their paths. Above all, the one way to replace a file: a crash or a loss of power leaves the old
+ * or the new.
+ */
 import {
   chmodSync,
   chownSync,
@@ -29,7 +32,10 @@ export function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** The device and number of a file's inode; undefined if there is no file. A snapshot of a file system has the same numbers on another device. */
+/**
+ * The device and number of a file's inode; undefined if there is no file. A snapshot of a file system has the same
+ * numbers on another device.
+ */
 export function inodeOf(path: string): string | undefined {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
   return found === undefined ? undefined : `${found.dev}:${found.ino}`;
@@ -70,7 +76,10 @@ export function replaceFiles(files: readonly NewFile[]): void {
   for (const folder of new Set(files.map(({ path }) => dirname(path)))) syncFolder(folder);
 }
 
-/** The same without blocking the thread, for a role that serves or a file that is written in pieces. Resolves as `write` does. */
+/**
+ * The same without blocking the thread, for a role that serves or a file that is written in pieces. Resolves as `write`
+ * does.
+ */
 export async function replaceFileWith<T>(
   path: string,
   write: (file: FileHandle) => Promise<T>,
@@ -127,8 +136,8 @@ export function syncFolder(path: string): void {
 }
 
 /**
- * Makes a folder, after those above it that are missing, and returns what it made, uppermost first. Throws the error of the system. Node's
- * own `recursive` never ends where the system refuses a folder with ENOENT, as in /proc.
+ * Makes a folder, after those above it that are missing, and returns what it made, uppermost first. Throws the error of
+ * the system. Node's own `recursive` never ends where the system refuses a folder with ENOENT, as in /proc.
  */
 export function makeFolder(path: string, mode = 0o700): readonly string[] {
   const folder = resolve(path);
@@ -149,7 +158,10 @@ function isFolder(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-/** Whether the folder of a member is there, and holds more than a lock and what systems leave in folders. Throws the errors of the system. */
+/**
+ * Whether the folder of a member is there, and holds more than a lock and what systems leave in folders. Throws the
+ * errors of the system.
+ */
 export function holdsData(folder: string): boolean {
   return (
     statSync(folder, { throwIfNoEntry: false }) !== undefined &&
@@ -157,7 +169,9 @@ export function holdsData(folder: string): boolean {
   );
 }
 
-/** Gives a file that root has just made to the owner of another one, so that `sudo synodctl` does not keep a role out. */
+/**
+ * Gives a file that root has just made to the owner of another one, so that `sudo synodctl` does not keep a role out.
+ */
 export function giveToOwner(file: string, { uid, gid }: Pick<Stats, 'uid' | 'gid'>): void {
   try {
     if (process.getuid?.() === 0 && uid !== 0) lchownSync(file, uid, gid);
@@ -167,8 +181,8 @@ export function giveToOwner(file: string, { uid, gid }: Pick<Stats, 'uid' | 'gid
 }
 
 /**
- * A restore marks the data directory of each member until all of them are complete. After kill -9 or a loss of power, they could otherwise
- * start as a cluster that lacks logs, or gives fencing tokens again.
+ * A restore marks the data directory of each member until all of them are complete. After kill -9 or a loss of power,
+ * they could otherwise start as a cluster that lacks logs, or gives fencing tokens again.
  */
 export function isIncomplete(folder: string): boolean {
   return existsSync(join(folder, INCOMPLETE));

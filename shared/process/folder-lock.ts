@@ -1,11 +1,12 @@
 /**
- * One process per data folder. Node has no file locks, so a process holds a folder by listening on a unix socket inside it: the
- * kernel closes it however the process ends, kill -9 included, and it is seen by every container that mounts the folder on this host.
+ * One process per data folder. Node has no file locks, so a process holds a folder by listening on a unix socket inside
+ * it: the kernel closes it however the process ends, kill -9 included, and it is seen by every container that mounts
+ * the folder on this host.
  *
- * Each process binds a name of its own, then looks at all other names. A socket that takes a connection is a living owner, and
- * the one who looks gives up. Both of two that start at once may give up; never do both go on, because each listens before it
- * looks. A socket that refuses is a dead owner's, or not yet listening; it is removed, so each checks after listening that its
- * own name is still there.
+ * Each process binds a name of its own, then looks at all other names. A socket that takes a connection is a living
+ * owner, and the one who looks gives up. Both of two that start at once may give up; never do both go on, because each
+ * listens before it looks. A socket that refuses is a dead owner's, or not yet listening; it is removed, so each checks
+ * after listening that its own name is still there.
  */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -27,8 +28,8 @@ const NAME = /^lock\.[0-9a-f]+\.sock$/;
 const ADDRESS_BYTES_MAX = 100;
 
 /**
- * Takes a folder for this process. Rejects with FAILED_PRECONDITION while another one holds it. `onLost`: the socket is gone, so another
- * process could take the folder, and this one must end.
+ * Takes a folder for this process. Rejects with FAILED_PRECONDITION while another one holds it. `onLost`: the socket is
+ * gone, so another process could take the folder, and this one must end.
  */
 export async function lockFolder(path: string, onLost?: (reason: string) => void): Promise<FolderLock> {
   const folder = resolve(path);
@@ -51,8 +52,8 @@ export async function lockFolder(path: string, onLost?: (reason: string) => void
 }
 
 /**
- * As `lockFolder`, for one who only reads. A folder that is mounted read-only takes no lock: it is refused while a process holds it, but
- * nothing keeps one from starting there through another mount.
+ * As `lockFolder`, for one who only reads. A folder that is mounted read-only takes no lock: it is refused while a
+ * process holds it, but nothing keeps one from starting there through another mount.
  */
 export async function lockToRead(path: string): Promise<FolderLock> {
   try {
@@ -104,7 +105,9 @@ async function take(folder: string, fd: number): Promise<Socket> {
   return { name, server };
 }
 
-/** The address of a socket in the folder. Long paths go through the folder's descriptor, where the system offers that. */
+/**
+ * The address of a socket in the folder. Long paths go through the folder's descriptor, where the system offers that.
+ */
 function socketAddress(folder: string, fd: number, name: string): string {
   const path = join(folder, name);
   if (Buffer.byteLength(path) <= ADDRESS_BYTES_MAX) return path;

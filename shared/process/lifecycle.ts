@@ -1,9 +1,10 @@
 /**
  * How a process ends: in order when it is asked to, at once when something is wrong.
  *
- * SIGTERM and SIGINT run the stop steps one after the other, all within one grace; a second signal does not wait. An error that
- * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
- * made to live with processes that die. The exception is a process that runs a user's module: see `MODULES`.
+ * SIGTERM and SIGINT run the stop steps one after the other, all within one grace; a second signal does not wait. An
+ * error that nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be
+ * trusted, and the protocol is made to live with processes that die. The exception is a process that runs a user's
+ * module: see `MODULES`.
  */
 import { isatty } from 'node:tty';
 import { InvariantError } from '../base/assert.ts';
@@ -39,7 +40,10 @@ export interface LifecycleOptions {
 /** A signal that comes this soon after the first is its echo: a terminal and npm both pass Ctrl-C on. */
 const SAME_SIGNAL_MS = 500;
 
-/** Node's pool for small buffers, as in Node 20. One small buffer of a waiting call keeps a whole pool alive, and Node 24 makes it 64 KiB. */
+/**
+ * Node's pool for small buffers, as in Node 20. One small buffer of a waiting call keeps a whole pool alive, and Node
+ * 24 makes it 64 KiB.
+ */
 const POOL_BYTES = 8 * 1024;
 
 interface Step {
@@ -48,10 +52,11 @@ interface Step {
 }
 
 /**
- * The files of modules that users bring along. If there is one, an uncaught error ends the process only if it is a broken invariant. Otherwise a
- * promise or timer that a module forgets would end every learner, at every start. A stack does not show whose error it is: a module may have many
- * files, call Synod's code, turn stacks off, or quote a client's text. Applying, saving and the timers of a learner's node catch their own errors,
- * and end the process themselves.
+ * The files of modules that users bring along. If there is one, an uncaught error ends the process only if it is a
+ * broken invariant. Otherwise a promise or timer that a module forgets would end every learner, at every start. A stack
+ * does not show whose error it is: a module may have many files, call Synod's code, turn stacks off, or quote a
+ * client's text. Applying, saving and the timers of a learner's node catch their own errors, and end the process
+ * themselves.
  */
 export const MODULES = new Set<string>();
 
@@ -87,8 +92,9 @@ export class Lifecycle {
         if (!this.#stopping) void this.stop(signal, EXIT.ok);
         else if (performance.now() - this.#stoppingSince > SAME_SIGNAL_MS) this.#exit(EXIT.failed);
       });
-    // Without a listener, Node opens its debugger on SIGUSR1, and whoever connects to it runs code in this process. The other two would end
-    // it, and programs that rotate logs or renew certificates send them by habit. Only a terminal that closes means its SIGHUP.
+    // Without a listener, Node opens its debugger on SIGUSR1, and whoever connects to it runs code in this process. The
+    // other two would end it, and programs that rotate logs or renew certificates send them by habit. Only a terminal
+    // that closes means its SIGHUP.
     for (const signal of ['SIGUSR1', 'SIGUSR2', ...(hasTerminal ? [] : ['SIGHUP'])])
       this.#signals.on(signal, () => {
         this.#log.info({}, `${signal} does nothing here`);
@@ -109,7 +115,10 @@ export class Lifecycle {
     if (process.env['SYNOD_SUPERVISED'] === '1') this.#followSupervisor();
   }
 
-  /** Runs the stop steps and exits. A step that fails or does not end within the grace is logged and does not stop the rest. */
+  /**
+   * Runs the stop steps and exits. A step that fails or does not end within the grace is logged and does not stop the
+   * rest.
+   */
   async stop(reason: string, code: number): Promise<void> {
     if (this.#stopping) return;
     this.#stopping = true;
@@ -149,7 +158,10 @@ export class Lifecycle {
     return true;
   }
 
-  /** Nothing is harmed: the client tries again. Nobody says when descriptors suffice again, so the shortage ends when refusals do. */
+  /**
+   * Nothing is harmed: the client tries again. Nobody says when descriptors suffice again, so the shortage ends when
+   * refusals do.
+   */
   #refusedConnection(error: Error): void {
     this.#descriptors.begin({ error: error.message, limit: 'ulimit -n', effect: 'no connection can be taken' });
     this.#descriptors.end();
@@ -192,8 +204,8 @@ export function exitProcess(code: number): never {
 }
 
 /**
- * Node's exit waits for libuv's threads, and so for a lookup that hangs. A signal does not. A lookup ends by itself, so it is waited for
- * where the exit code says more than a signal would.
+ * Node's exit waits for libuv's threads, and so for a lookup that hangs. A signal does not. A lookup ends by itself, so
+ * it is waited for where the exit code says more than a signal would.
  */
 function killIfHeldUp(code: number): void {
   if (code !== EXIT.failed || !hasLookupOlderThan(DEFAULT_TIMING.tickMs)) return;
@@ -203,8 +215,8 @@ function killIfHeldUp(code: number): void {
 }
 
 /**
- * Anything can be thrown, also an object that throws when it is looked at, perhaps only the second time. A handler that throws ends the process
- * without a line. So the handlers get a copy.
+ * Anything can be thrown, also an object that throws when it is looked at, perhaps only the second time. A handler that
+ * throws ends the process without a line. So the handlers get a copy.
  */
 function readable(thrown: unknown): unknown {
   try {
@@ -217,12 +229,18 @@ function readable(thrown: unknown): unknown {
   }
 }
 
-/** A server that has no descriptor left for a connection says so as an error of its own, to which nobody listens, and goes on. */
+/**
+ * A server that has no descriptor left for a connection says so as an error of its own, to which nobody listens, and
+ * goes on.
+ */
 function isRefusedConnection(error: unknown): error is Error {
   return error instanceof Error && isShortage(error) && 'syscall' in error && error.syscall === 'accept';
 }
 
-/** Node opens its debugger on a SIGUSR1 that comes while it still loads the program. Closes it, unless a flag of Node asked for it. */
+/**
+ * Node opens its debugger on a SIGUSR1 that comes while it still loads the program. Closes it, unless a flag of Node
+ * asked for it.
+ */
 export function closeStrayDebugger(): void {
   const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ');
   if (!process.features.inspector || /--inspect(?!-p)/.test(flags)) return;
@@ -231,8 +249,8 @@ export function closeStrayDebugger(): void {
 }
 
 /**
- * Kubernetes shows what a container leaves here as the message of its end. The file is there in each of its containers, and nowhere
- * else (`terminationMessagePath`).
+ * Kubernetes shows what a container leaves here as the message of its end. The file is there in each of its containers,
+ * and nowhere else (`terminationMessagePath`).
  */
 const TERMINATION_LOG = '/dev/termination-log';
 /** Kubernetes shows no more. */

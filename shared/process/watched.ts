@@ -1,4 +1,7 @@
-/** A process that goes on with a file that was removed or replaced loses what it writes, and no call fails. So it looks, and ends. */
+/**
+ * A process that goes on with a file that was removed or replaced loses what it writes, and no call fails. So it looks,
+ * and ends.
+ */
 import { join } from 'node:path';
 import type { Disk } from '../base/disk.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
@@ -13,7 +16,10 @@ export function watchFile(file: string, onGone: OnGone): () => void {
   return watch(() => inodes, onGone);
 }
 
-/** The same for the files with this ending that are written through the returned disk, until they are removed through it. */
+/**
+ * The same for the files with this ending that are written through the returned disk, until they are removed through
+ * it.
+ */
 export function watchDisk(
   disk: Disk,
   folder: string,

@@ -91,7 +91,10 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
       isStopping = true;
     },
     renew: () => server.renew(),
-    close: () => Promise.resolve(server.close()),
+    close() {
+      server.close();
+      return Promise.resolve();
+    },
   };
 }
 

@@ -1,6 +1,6 @@
 /**
- * The one server for HTTP/1: the pages of a role, JSON at the port of a store, the console and the scaler. It listens on a port of its
- * own, or takes connections that the gRPC server has accepted.
+ * The one server for HTTP/1: the pages of a role, JSON at the port of a store, the console and the scaler. It listens
+ * on a port of its own, or takes connections that the gRPC server has accepted.
  */
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -131,7 +131,10 @@ export class HttpServer {
     }
   }
 
-  /** Serves a connection that another server has accepted and counts. It stays open while it is idle, as etcd's clients expect. */
+  /**
+   * Serves a connection that another server has accepted and counts. It stays open while it is idle, as etcd's clients
+   * expect.
+   */
   take(socket: Socket, identity: unknown): void {
     if (this.#state === 'closed') return void socket.destroy();
     if (this.#state === 'new') {
@@ -168,7 +171,10 @@ export class HttpServer {
     this.disconnect();
   }
 
-  /** Node never closes a response that waits behind another when its connection ends, so nothing may be begun for it until then. */
+  /**
+   * Node never closes a response that waits behind another when its connection ends, so nothing may be begun for it
+   * until then.
+   */
   #serveInOrder(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
     if (response.socket !== null) return void this.#serve(request, response);
@@ -260,7 +266,9 @@ export class Exchange {
     return permit !== undefined;
   }
 
-  /** Admits and reads the body. Throws INVALID_ARGUMENT if it is too long, and RESOURCE_EXHAUSTED without memory for it. */
+  /**
+   * Admits and reads the body. Throws INVALID_ARGUMENT if it is too long, and RESOURCE_EXHAUSTED without memory for it.
+   */
   async body(client: string, bytesMax: number): Promise<Buffer> {
     const { 'content-length': length = 0, 'transfer-encoding': encoding } = this.request.headers;
     const tooLong = (): Error => new SynodError('INVALID_ARGUMENT', `the body has more than ${bytesMax} bytes`);

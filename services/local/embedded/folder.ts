@@ -1,4 +1,7 @@
-/** The folder of an embedded cluster: one file that says which cluster it is, and a folder for each acceptor and learner. */
+/**
+ * The folder of an embedded cluster: one file that says which cluster it is, and a folder for each acceptor and
+ * learner.
+ */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -78,7 +81,10 @@ function identityIn(folder: string, options: ClusterOptions): Identity {
   return found;
 }
 
-/** A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are lost. */
+/**
+ * A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are
+ * lost.
+ */
 function requireData(folder: string, { acceptors, learners }: Identity): void {
   const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
     Array.from({ length: count }, (_, at) => `${role}-${at + 1}`).filter((name) => !isThere(join(folder, name)));

@@ -7,16 +7,19 @@ import type { Cluster, ClusterOptions } from './types.ts';
 export type { Cluster, ClusterClientOptions, ClusterOptions } from './types.ts';
 
 /**
- * Starts acceptors, proposers and learners in this process, and resolves when all are ready. They are the classes that run in production,
- * and talk gRPC on free ports of 127.0.0.1. Several clusters may run at once. A cluster keeps the process alive until `close()`.
+ * Starts acceptors, proposers and learners in this process, and resolves when all are ready. They are the classes that
+ * run in production, and talk gRPC on free ports of 127.0.0.1. Several clusters may run at once. A cluster keeps the
+ * process alive until `close()`.
  *
- * A learner that lacks only the module of a log is not waited for: it serves all other logs. In a cluster that has run before, the other
- * learners get 10 s once one is ready, and all get a minute if none is. The start then resolves, with a process warning that says why.
+ * A learner that lacks only the module of a log is not waited for: it serves all other logs. In a cluster that has run
+ * before, the other learners get 10 s once one is ready, and all get a minute if none is. The start then resolves, with
+ * a process warning that says why.
  *
- * Rejects with a TypeError for a wrong option; with FAILED_PRECONDITION if the folder is in use, holds a cluster of another size or an
- * acceptor's folder that was replaced, or has lost the data of at least half of its acceptors, or of all learners; with
- * DATA_LOSS if a member cannot open its damaged files; with UNAVAILABLE if a member fails or refuses to run; with
- * DEADLINE_EXCEEDED if members that it needs are not ready within a minute. After a rejection nothing runs.
+ * Rejects with a TypeError for a wrong option; with FAILED_PRECONDITION if the folder is in use, holds a cluster of
+ * another size or an acceptor's folder that was replaced, or has lost the data of at least half of its acceptors, or of
+ * all learners; with DATA_LOSS if a member cannot open its damaged files; with UNAVAILABLE if a member fails or refuses
+ * to run; with DEADLINE_EXCEEDED if members that it needs are not ready within a minute. After a rejection nothing
+ * runs.
  *
  * @example
  * ```js

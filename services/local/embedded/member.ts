@@ -1,4 +1,7 @@
-/** A member that runs in this process. It does for a role what `main.ts` does in a process, and outlives the role's starts. */
+/**
+ * A member that runs in this process. It does for a role what `main.ts` does in a process, and outlives the role's
+ * starts.
+ */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import type { RolePorts } from '../../../shared/host/host.ts';
@@ -86,7 +89,10 @@ export class Member implements Launched {
     });
   }
 
-  /** A missing module does not count: no wait brings it, and such a learner serves all other logs. Nor does a member that is down. */
+  /**
+   * A missing module does not count: no wait brings it, and such a learner serves all other logs. Nor does a member
+   * that is down.
+   */
   whyNotReady(): Promise<string | undefined> {
     const failed = (this.#run?.host.failedChecks() ?? []).flatMap(({ name, text }) => (name === 'modules' ? [] : text));
     this.standby = standbyOf(failed, this.#options.hasRun());

@@ -40,7 +40,10 @@ export class Members {
   readonly #onError: (error: Error) => void;
   #isStarted = false;
 
-  /** Resolves when the members are ready. A cluster that has run before may go on without its learners being ready. After a rejection nothing is left running. */
+  /**
+   * Resolves when the members are ready. A cluster that has run before may go on without its learners being ready.
+   * After a rejection nothing is left running.
+   */
   static async start(options: ClusterOptions, abilities: Abilities): Promise<Members> {
     // The process may change its working directory before a member restarts.
     const data = options.data === undefined ? undefined : resolve(options.data);
@@ -161,9 +164,13 @@ export class Members {
     this.#isStarted = true;
   }
 
-  /** Acceptors take an empty folder in place of a lost one by themselves, but never take the lost one back: no wait helps. */
+  /**
+   * Acceptors take an empty folder in place of a lost one by themselves, but never take the lost one back: no wait
+   * helps.
+   */
   #requireNoneReplaced(ready: readonly Launched[]): void {
-    // Once a learner is ready, the acceptor has had time to hear of a later configuration, which may name its disk again.
+    // Once a learner is ready, the acceptor has had time to hear of a later configuration, which may name its disk
+    // again.
     if (!ready.some(({ member }) => member.role === 'learner')) return;
     const replaced = this.all.find(({ standby }) => standby?.wasReplaced === true);
     if (replaced === undefined) return;
@@ -202,7 +209,10 @@ function inWords(error: unknown, data: string | undefined): unknown {
 
 const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
 
-/** An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of the whole cluster. */
+/**
+ * An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of
+ * the whole cluster.
+ */
 function withWayOut(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
   const cause = error.message.replaceAll(REPLACE_DISK, MOVE_FOLDER).replace(/\.$/, '');

@@ -1,7 +1,8 @@
 /**
- * A disk in memory that keeps what a real one keeps, and no more: beside what a process sees there is what would survive a loss
- * of power. Everything happens at the call, promises settle in microtasks, and chance comes from a seeded source, so that runs
- * repeat exactly. An embedded cluster without a folder keeps its journals here; so do the simulator and the journal's tests.
+ * A disk in memory that keeps what a real one keeps, and no more: beside what a process sees there is what would
+ * survive a loss of power. Everything happens at the call, promises settle in microtasks, and chance comes from a
+ * seeded source, so that runs repeat exactly. An embedded cluster without a folder keeps its journals here; so do the
+ * simulator and the journal's tests.
  */
 import type { Disk, DiskFile, OpenMode } from '../../../shared/base/disk.ts';
 
@@ -26,7 +27,9 @@ interface Inode {
   current: Uint8Array;
   /** What survives a loss of power. */
   durable: Uint8Array;
-  /** Sectors that the next sync makes durable. A failed sync forgets them, as real systems do: they stay readable only. */
+  /**
+   * Sectors that the next sync makes durable. A failed sync forgets them, as real systems do: they stay readable only.
+   */
   dirty: Set<number>;
 }
 
@@ -68,7 +71,9 @@ export class MemoryDisk implements Disk {
     return this.#dead;
   }
 
-  /** Kills the process; the machine lives on, so all that was written can be read. Returns the disk for the next start. */
+  /**
+   * Kills the process; the machine lives on, so all that was written can be read. Returns the disk for the next start.
+   */
   kill(): MemoryDisk {
     this.#dead = true;
     const next = new MemoryDisk();
@@ -79,7 +84,9 @@ export class MemoryDisk implements Disk {
     return next;
   }
 
-  /** Cuts the power: of what was not synced, sectors and names survive by chance. Returns the disk for the next start. */
+  /**
+   * Cuts the power: of what was not synced, sectors and names survive by chance. Returns the disk for the next start.
+   */
   crash(prng: Prng): MemoryDisk {
     this.#dead = true;
     const keep = prng.pick([0, 0.25, 0.5, 0.75, 1]);
@@ -319,7 +326,10 @@ function applyName(names: Names, op: NameOp): void {
   }
 }
 
-/** The same bytes, with zeros up to `size`. It leaves room behind them: a segment grows in many pieces, and each would copy all before it. */
+/**
+ * The same bytes, with zeros up to `size`. It leaves room behind them: a segment grows in many pieces, and each would
+ * copy all before it.
+ */
 function grown(bytes: Uint8Array, size: number): Uint8Array {
   if (size <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, size);
   const larger = new Uint8Array(new ArrayBuffer(Math.max(size, 2 * bytes.length)), 0, size);

@@ -1,6 +1,6 @@
 /**
- * The learner's store in memory, for embedded clusters, the simulator and tests: the core of production over rows that live in arrays.
- * A `MemoryDisk` outlives its stores; `crash()` takes back every transaction that was not flushed.
+ * The learner's store in memory, for embedded clusters, the simulator and tests: the core of production over rows that
+ * live in arrays. A `MemoryDisk` outlives its stores; `crash()` takes back every transaction that was not flushed.
  */
 import { createHash } from 'node:crypto';
 import { textOfBytes } from '../../../shared/base/bytes.ts';
@@ -81,7 +81,10 @@ export class MemoryDisk {
     };
   }
 
-  /** Ends the store that uses the rows, and loses what was not flushed; with `prng`, by chance only the latest part of it. */
+  /**
+   * Ends the store that uses the rows, and loses what was not flushed; with `prng`, by chance only the latest part of
+   * it.
+   */
   crash(prng?: { below(below: number): number }): void {
     this.#incarnation++;
     const lost = this.#undo.slice(prng?.below(this.#undo.length + 1) ?? 0);

@@ -1,4 +1,7 @@
-/** Keeps the renewals of all learners apart from advances of the virtual clock. An advance takes several steps, and must count as one. */
+/**
+ * Keeps the renewals of all learners apart from advances of the virtual clock. An advance takes several steps, and must
+ * count as one.
+ */
 export class Renewals {
   readonly #underWay = new Set<Promise<unknown>>();
   /** Resolves at the end of the advance that runs or waits. */

@@ -1,4 +1,7 @@
-/** Real time for one start of a member. A role leaves the time limits of its last calls behind: as a program, it exits after its stop. */
+/**
+ * Real time for one start of a member. A role leaves the time limits of its last calls behind: as a program, it exits
+ * after its stop.
+ */
 import { realClock, TIMER_MS_MAX } from '../../../shared/process/clock.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 
@@ -24,7 +27,10 @@ export class RunClock implements Clock {
     };
   }
 
-  /** The member has ended: its timers keep the process alive no more. They still fire, so whoever waits for one of its calls gets an answer. */
+  /**
+   * The member has ended: its timers keep the process alive no more. They still fire, so whoever waits for one of its
+   * calls gets an answer.
+   */
   readonly letGo = (): void => {
     this.#isOver = true;
     for (const timer of this.#timers) timer.unref();

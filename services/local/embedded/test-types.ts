@@ -7,8 +7,8 @@ export type MemberName = `${'acceptor' | 'proposer' | 'learner'}-${number}`;
 /** The options of `startTestCluster`: those of `startCluster`, and the clock. */
 export interface TestClusterOptions extends ClusterOptions {
   /**
-   * The time by which leases age in the store. `virtual`: it stands still, however long the test takes, until `clock.advance` moves it.
-   * Default `real`.
+   * The time by which leases age in the store. `virtual`: it stands still, however long the test takes, until
+   * `clock.advance` moves it. Default `real`.
    */
   readonly clock?: 'real' | 'virtual' | undefined;
 }
@@ -20,22 +20,25 @@ export interface WaitOptions {
 }
 
 /**
- * The time by which leases age in the stores of a cluster, and with them locks and elections. It governs nothing else. Heartbeats, the change
- * of leaders, `delay`, all time limits, the timers with which clients renew their leases, and your own timers run in real time.
+ * The time by which leases age in the stores of a cluster, and with them locks and elections. It governs nothing else.
+ * Heartbeats, the change of leaders, `delay`, all time limits, the timers with which clients renew their leases, and
+ * your own timers run in real time.
  */
 export interface VirtualClock {
   /**
-   * Lets `ms` milliseconds pass for all leases, and resolves when those that are over have ended and their keys are deleted. It is as if all
-   * holders had been frozen for so long. A holder hears of its loss at its next renewal, in real time, so its `signal` may not be aborted yet;
-   * its `held` fails at once.
+   * Lets `ms` milliseconds pass for all leases, and resolves when those that are over have ended and their keys are
+   * deleted. It is as if all holders had been frozen for so long. A holder hears of its loss at its next renewal, in
+   * real time, so its `signal` may not be aborted yet; its `held` fails at once.
    *
-   * Clients renew after each third of `ttlMs` in real time. Renewals wait while an advance runs, and one between two advances counts. So that
-   * none decides your test, choose a `ttlMs` much longer than the test takes, such as an hour.
+   * Clients renew after each third of `ttlMs` in real time. Renewals wait while an advance runs, and one between two
+   * advances counts. So that none decides your test, choose a `ttlMs` much longer than the test takes, such as an hour.
    *
-   * As in real time, a lease never ends early, and may end late: by one second, or by a quarter of its time to live if that is more.
+   * As in real time, a lease never ends early, and may end late: by one second, or by a quarter of its time to live if
+   * that is more.
    *
-   * Rejects with FAILED_PRECONDITION unless the cluster was started with `clock: 'virtual'`. The time goes through the store's log, so it
-   * needs a quorum, a proposer and a learner. Without them the call rejects, and its outcome says whether some of the time may have passed.
+   * Rejects with FAILED_PRECONDITION unless the cluster was started with `clock: 'virtual'`. The time goes through the
+   * store's log, so it needs a quorum, a proposer and a learner. Without them the call rejects, and its outcome says
+   * whether some of the time may have passed.
    *
    * @example
    * ```js
@@ -57,8 +60,8 @@ export interface VirtualClock {
 }
 
 /**
- * A cluster in this process that can be broken on purpose. Methods refuse a name that is no member with a TypeError, and every call after
- * `close()` with FAILED_PRECONDITION.
+ * A cluster in this process that can be broken on purpose. Methods refuse a name that is no member with a TypeError,
+ * and every call after `close()` with FAILED_PRECONDITION.
  */
 export interface TestCluster extends Cluster {
   /** The names of all members, also of those that are down: acceptors, proposers, learners. */
@@ -68,8 +71,9 @@ export interface TestCluster extends Cluster {
   /** The virtual clock. It needs the option `clock: 'virtual'`. */
   readonly clock: VirtualClock;
   /**
-   * Ends members at once, and resolves when they are down. Their connections close, calls in progress fail, and a leader hands nothing over.
-   * Their disks, in memory too, keep what was written: this is no loss of power. Naming one that is down does nothing.
+   * Ends members at once, and resolves when they are down. Their connections close, calls in progress fail, and a
+   * leader hands nothing over. Their disks, in memory too, keep what was written: this is no loss of power. Naming one
+   * that is down does nothing.
    *
    * @example
    * ```js
@@ -88,18 +92,20 @@ export interface TestCluster extends Cluster {
    */
   kill(...members: MemberName[]): Promise<void>;
   /**
-   * Starts members again, with their addresses and their disks. One that runs is killed first. Without names: all that are down. Resolves
-   * when they listen; `ready()` waits until they have caught up. Partitions and delays stay in force.
+   * Starts members again, with their addresses and their disks. One that runs is killed first. Without names: all that
+   * are down. Resolves when they listen; `ready()` waits until they have caught up. Partitions and delays stay in
+   * force.
    */
   restart(...members: MemberName[]): Promise<void>;
   /**
-   * Resolves with the proposer that leads a log, or the store if no log is named. It waits while there is none: a log gets its leader with a
-   * proposal. If a partition has left two that take themselves for the leader, it is the one with the higher ballot.
+   * Resolves with the proposer that leads a log, or the store if no log is named. It waits while there is none: a log
+   * gets its leader with a proposal. If a partition has left two that take themselves for the leader, it is the one
+   * with the higher ballot.
    */
   leader(log?: string, options?: WaitOptions): Promise<MemberName>;
   /**
-   * Kills the proposer that `leader(log)` finds, and resolves with its name. That is the leader of Paxos, not the winner of an election
-   * among your workers.
+   * Kills the proposer that `leader(log)` finds, and resolves with its name. That is the leader of Paxos, not the
+   * winner of an election among your workers.
    *
    * @example
    * ```js
@@ -116,8 +122,8 @@ export interface TestCluster extends Cluster {
    */
   killLeader(log?: string, options?: WaitOptions): Promise<MemberName>;
   /**
-   * Drops all messages between the members of `side` and those of `otherSide`, both ways, until `heal()`. `otherSide`: default, all other
-   * members. Clients still reach every member. Partitions add up.
+   * Drops all messages between the members of `side` and those of `otherSide`, both ways, until `heal()`. `otherSide`:
+   * default, all other members. Clients still reach every member. Partitions add up.
    *
    * @example
    * ```js
@@ -133,8 +139,8 @@ export interface TestCluster extends Cluster {
    */
   partition(side: readonly MemberName[], otherSide?: readonly MemberName[]): Promise<void>;
   /**
-   * Holds every message that these members send to other members for `ms` milliseconds of real time, 1 to 60,000, until `heal()`. The order
-   * of messages is kept. Answers to clients are not held. Delays add up.
+   * Holds every message that these members send to other members for `ms` milliseconds of real time, 1 to 60,000, until
+   * `heal()`. The order of messages is kept. Answers to clients are not held. Delays add up.
    *
    * @example
    * ```js
@@ -149,6 +155,9 @@ export interface TestCluster extends Cluster {
   delay(members: readonly MemberName[], ms: number): Promise<void>;
   /** Ends all partitions and delays. Members that are down stay so: see `restart`. */
   heal(): Promise<void>;
-  /** Resolves when all members that run are ready, as `/readyz` means it, or lack only a module. The error after the time limit says who is not, and why. */
+  /**
+   * Resolves when all members that run are ready, as `/readyz` means it, or lack only a module. The error after the
+   * time limit says who is not, and why.
+   */
   ready(options?: WaitOptions): Promise<void>;
 }

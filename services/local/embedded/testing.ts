@@ -1,4 +1,7 @@
-/** `synod/testing`: an embedded cluster with injected faults and a virtual clock, for your own tests. See README.md in this folder. */
+/**
+ * `synod/testing`: an embedded cluster with injected faults and a virtual clock, for your own tests. See README.md in
+ * this folder.
+ */
 import { checkOptions, oneOf } from '../../../shared/client/arguments.ts';
 import { CLUSTER_OPTIONS } from './cluster.ts';
 import { Members } from './members.ts';
@@ -9,8 +12,8 @@ import type { TestCluster, TestClusterOptions } from './test-types.ts';
 export type { MemberName, TestCluster, TestClusterOptions, VirtualClock, WaitOptions } from './test-types.ts';
 
 /**
- * Starts a cluster as `startCluster` of `synod/embedded` does, with the same errors. Its members can be killed, restarted, partitioned and
- * delayed, and its leases can run on a virtual clock.
+ * Starts a cluster as `startCluster` of `synod/embedded` does, with the same errors. Its members can be killed,
+ * restarted, partitioned and delayed, and its leases can run on a virtual clock.
  *
  * @example
  * ```js

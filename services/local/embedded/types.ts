@@ -4,8 +4,9 @@ import type { ClientOptions, SynodClient } from '../../../shared/client/index.ts
 /** The options of `startCluster`. */
 export interface ClusterOptions {
   /**
-   * The folder of the cluster; created if it is missing. A cluster that starts in the same folder has all that was acknowledged before. One
-   * cluster at a time may use it. Default: none. The cluster then keeps everything in memory, writes no file, and loses all at `close()`.
+   * The folder of the cluster; created if it is missing. A cluster that starts in the same folder has all that was
+   * acknowledged before. One cluster at a time may use it. Default: none. The cluster then keeps everything in memory,
+   * writes no file, and loses all at `close()`.
    */
   readonly data?: string | undefined;
   /** The number of acceptors, 3 to 7. Default 3, or what the folder has: a folder keeps its number. */
@@ -14,15 +15,24 @@ export interface ClusterOptions {
   readonly proposers?: number | undefined;
   /** The number of learners, 1 to 20. Default 2, or what the folder has: a folder keeps its number. */
   readonly learners?: number | undefined;
-  /** How many earlier revisions of the store are kept for watches; older ones are compacted within about a minute. Default 10,000. */
+  /**
+   * How many earlier revisions of the store are kept for watches; older ones are compacted within about a minute.
+   * Default 10,000.
+   */
   readonly keepRevisions?: number | undefined;
-  /** The path of a JavaScript module that exports your own state machines as `machines` (docs/state-machines.md). Default: none. */
+  /**
+   * The path of a JavaScript module that exports your own state machines as `machines` (docs/state-machines.md).
+   * Default: none.
+   */
   readonly machines?: string | undefined;
-  /** Gets the log of all members from level `info` up: one line of JSON each time, with its line break. If it throws, or returns a promise that rejects, the line is lost, and `onError` hears of it once. Default: nothing is logged. */
+  /**
+   * Gets the log of all members from level `info` up: one line of JSON each time, with its line break. If it throws, or
+   * returns a promise that rejects, the line is lost, and `onError` hears of it once. Default: nothing is logged.
+   */
   readonly onLog?: ((line: string) => unknown) | undefined;
   /**
-   * Hears that a member has failed and is stopped, for example because its disk cannot be written. The other members and your process go
-   * on. Default: a warning of the process (`process.emitWarning`).
+   * Hears that a member has failed and is stopped, for example because its disk cannot be written. The other members
+   * and your process go on. Default: a warning of the process (`process.emitWarning`).
    */
   readonly onError?: ((error: Error) => void) | undefined;
 }
@@ -33,8 +43,8 @@ export type ClusterClientOptions = Omit<ClientOptions, 'proposers' | 'learners' 
 /** A cluster that runs in this process. Its members listen on 127.0.0.1. */
 export interface Cluster {
   /**
-   * The addresses of all members and of the store, in the form of `SYNOD_ENDPOINTS` and of `synodctl --endpoints`. With it, other processes on this machine
-   * reach the cluster. The addresses differ from one `startCluster` to the next.
+   * The addresses of all members and of the store, in the form of `SYNOD_ENDPOINTS` and of `synodctl --endpoints`. With
+   * it, other processes on this machine reach the cluster. The addresses differ from one `startCluster` to the next.
    *
    * @example
    * ```js
@@ -49,14 +59,14 @@ export interface Cluster {
   /** `host:port` of the store's etcd API at each learner, for `etcdctl --endpoints` and other clients of etcd. */
   readonly stores: readonly string[];
   /**
-   * Creates a client of this cluster, as `connect` of `synod/client` does. Each call creates another one, and `close()` of the cluster
-   * closes them all. Throws FAILED_PRECONDITION after `close()`.
+   * Creates a client of this cluster, as `connect` of `synod/client` does. Each call creates another one, and `close()`
+   * of the cluster closes them all. Throws FAILED_PRECONDITION after `close()`.
    */
   connect(options?: ClusterClientOptions): SynodClient;
   /**
-   * Closes the clients that `connect` created, stops all members in order, and releases the ports and the folder. Afterwards nothing of the
-   * cluster keeps the process alive. It may be called again. The clients first release their leases and locks; in a cluster that cannot
-   * decide, they try that for their `timeoutMs`.
+   * Closes the clients that `connect` created, stops all members in order, and releases the ports and the folder.
+   * Afterwards nothing of the cluster keeps the process alive. It may be called again. The clients first release their
+   * leases and locks; in a cluster that cannot decide, they try that for their `timeoutMs`.
    */
   close(): Promise<void>;
   /** The same as `close()`, for `await using`. */

@@ -1,6 +1,6 @@
 /**
- * Makes certificates: an authority for each cluster, and by it those of members and people. Each has a SPIFFE id as its only URI, such as
- * `spiffe://shop/acceptor/3`. `synodctl cert`, a local cluster with TLS and tests use this.
+ * Makes certificates: an authority for each cluster, and by it those of members and people. Each has a SPIFFE id as its
+ * only URI, such as `spiffe://shop/acceptor/3`. `synodctl cert`, a local cluster with TLS and tests use this.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -33,8 +33,9 @@ export function makeAuthority(options: { cluster: string; days?: number; from?: 
 }
 
 /**
- * Makes a certificate for `acceptor/3`, `learner` (any of them), `operator/ann`, `client/shop` or `reader/prometheus`. Without `days` it is
- * valid for a year, or as long as its authority if that is less; more days than the authority has are refused.
+ * Makes a certificate for `acceptor/3`, `learner` (any of them), `operator/ann`, `client/shop` or `reader/prometheus`.
+ * Without `days` it is valid for a year, or as long as its authority if that is less; more days than the authority has
+ * are refused.
  */
 export async function issue(
   authority: Pair,

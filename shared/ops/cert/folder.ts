@@ -1,4 +1,6 @@
-/** The folder of an authority: its certificate and key, and those that it has signed, by the names that they are for. */
+/**
+ * The folder of an authority: its certificate and key, and those that it has signed, by the names that they are for.
+ */
 import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -18,7 +20,10 @@ export function fileOf(dir: string, name: string, kind: 'crt' | 'key'): string {
   return join(dir, `${name.replace('/', '-')}.${kind}`);
 }
 
-/** Reads the authority. Throws NOT_FOUND where it is not there, and FAILED_PRECONDITION where it was made for something else. */
+/**
+ * Reads the authority. Throws NOT_FOUND where it is not there, and FAILED_PRECONDITION where it was made for something
+ * else.
+ */
 export function authorityIn(dir: string): { readonly authority: Pair; readonly cluster: string } {
   const [path, keyPath] = [fileOf(dir, AUTHORITY, 'crt'), fileOf(dir, AUTHORITY, 'key')];
   const [certificate, key] = [textIn(path), textIn(keyPath)];
@@ -108,8 +113,8 @@ export function writeNew(dir: string, pairs: ReadonlyMap<string, Pair>): void {
 }
 
 /**
- * Writes pairs in the place of those that are there. All new files are complete before the first takes its place; then a certificate
- * follows its key at once. A role that reads one without the other keeps its old pair.
+ * Writes pairs in the place of those that are there. All new files are complete before the first takes its place; then
+ * a certificate follows its key at once. A role that reads one without the other keeps its old pair.
  */
 export function replace(dir: string, pairs: ReadonlyMap<string, Pair>): void {
   try {

@@ -1,4 +1,7 @@
-/** What there is to know of a certificate file: whom it is for, how long it is valid, and whether it fits the files beside it. */
+/**
+ * What there is to know of a certificate file: whom it is for, how long it is valid, and whether it fits the files
+ * beside it.
+ */
 import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';

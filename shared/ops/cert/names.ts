@@ -10,7 +10,10 @@ const FORMS =
   'acceptor/N, proposer/N or learner/N with a number from 1 to 65535, acceptor, proposer or learner for all members of a role, ' +
   'or operator/NAME, client/NAME or reader/NAME with 1 to 48 letters, digits, dots, dashes or underscores';
 
-/** Whether the path of an id, such as `acceptor/3` or `operator/ann`, is that of a member. Throws UsageError for what is no such path. */
+/**
+ * Whether the path of an id, such as `acceptor/3` or `operator/ann`, is that of a member. Throws UsageError for what is
+ * no such path.
+ */
 export function isMemberName(name: string): boolean {
   const [role, id, ...more] = name.split('/');
   const isMember = ROLES.some((each) => each === role);
@@ -23,8 +26,8 @@ export function isMemberName(name: string): boolean {
 }
 
 /**
- * The trust domain of a cluster: its id in lower case. Throws UsageError for what is no id, and for one with a dot too many, which
- * clients in Go would not read in a certificate.
+ * The trust domain of a cluster: its id in lower case. Throws UsageError for what is no id, and for one with a dot too
+ * many, which clients in Go would not read in a certificate.
  */
 export function domainOf(cluster: string): string {
   if (/^[A-Za-z0-9._-]{1,64}$/.test(cluster) && !cluster.split('.').includes('')) return cluster.toLowerCase();
@@ -38,7 +41,10 @@ const LABEL = '[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?';
 /** A name in DNS whose last part is no number; its first part may be `*`. */
 const DNS_NAME = new RegExp(`^(?=.{1,253}$)(?:\\*\\.)?(?:${LABEL}\\.)*(?!\\d+$)${LABEL}$`);
 
-/** Hosts as certificates have them: in lower case, without brackets or a last dot, each once. Throws UsageError for what is no host. */
+/**
+ * Hosts as certificates have them: in lower case, without brackets or a last dot, each once. Throws UsageError for what
+ * is no host.
+ */
 export function hostsOf(given: readonly string[]): string[] {
   const hosts = given.map((each) => {
     const host = each.toLowerCase().replace(/^\[(.*)\]$/, '$1');

@@ -27,7 +27,10 @@ export function textIn(path: string): string | undefined {
   }
 }
 
-/** All certificates of a PEM file, in their order. Throws NOT_FOUND without the file, and FAILED_PRECONDITION where it has none. */
+/**
+ * All certificates of a PEM file, in their order. Throws NOT_FOUND without the file, and FAILED_PRECONDITION where it
+ * has none.
+ */
 export function certificatesIn(path: string): [X509Certificate, ...X509Certificate[]] {
   const text = textIn(path);
   if (text === undefined) throw new SynodError('NOT_FOUND', `there is no file ${path}`);

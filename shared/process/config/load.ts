@@ -1,7 +1,7 @@
 /**
- * Configuration from flags, environment and a YAML file, in this order of precedence, then defaults. A schema is one flat zod
- * object whose keys are the settings as documents name them (`trim.holders`): the flag is `--trim-holders`, the variable
- * `SYNOD_TRIM_HOLDERS`, and the file may nest them. Every fault is named at once.
+ * Configuration from flags, environment and a YAML file, in this order of precedence, then defaults. A schema is one
+ * flat zod object whose keys are the settings as documents name them (`trim.holders`): the flag is `--trim-holders`,
+ * the variable `SYNOD_TRIM_HOLDERS`, and the file may nest them. Every fault is named at once.
  */
 import { readFileSync } from 'node:fs';
 import { parse as parseYaml, YAMLError } from 'yaml';
@@ -207,8 +207,8 @@ function showSettings(
 }
 
 /**
- * Variables that look like a slip of a setting's. They are no fault, because others set variables too: Kubernetes, for one,
- * gives every pod SYNOD_ACCEPTOR_PORT and the like once a service is called synod-acceptor.
+ * Variables that look like a slip of a setting's. They are no fault, because others set variables too: Kubernetes, for
+ * one, gives every pod SYNOD_ACCEPTOR_PORT and the like once a service is called synod-acceptor.
  */
 function strayVariables(env: LoadOptions['env'], keys: readonly string[]): string[] {
   const known = [...keys.map(envOf), 'SYNOD_CONFIG'];

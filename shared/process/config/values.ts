@@ -1,6 +1,6 @@
 /**
- * The kinds of settings. Each takes the text of a flag, an environment variable or a file, and says what is wrong with it and
- * what would be right. A default is written as a user would write it, and goes through the same door.
+ * The kinds of settings. Each takes the text of a flag, an environment variable or a file, and says what is wrong with
+ * it and what would be right. A default is written as a user would write it, and goes through the same door.
  */
 import { isIP, isIPv6 } from 'node:net';
 import { z } from 'zod';
@@ -191,7 +191,10 @@ export function ipPort(about: About): Setting<HostPort> {
   });
 }
 
-/** `1=127.0.0.1:7101,2=127.0.0.1:7102`, or `1-3=host-*:7101`: addresses by id, in order of the ids. Ids are from 1 to 65,535. */
+/**
+ * `1=127.0.0.1:7101,2=127.0.0.1:7102`, or `1-3=host-*:7101`: addresses by id, in order of the ids. Ids are from 1 to
+ * 65,535.
+ */
 export function endpoints(about: About): Setting<ReadonlyMap<number, string>> {
   return setting('ID=HOST:PORT,…', about, readEndpoints);
 }
@@ -280,7 +283,10 @@ export function members(about: About): Setting<MemberList> {
   });
 }
 
-/** `HOST:PORT`, with or without a scheme. An IPv6 address gets its brackets: Kubernetes names that of a pod without them. */
+/**
+ * `HOST:PORT`, with or without a scheme. An IPv6 address gets its brackets: Kubernetes names that of a pod without
+ * them.
+ */
 export function httpUrl(about: About): Setting<string> {
   return setting('URL', about, (given) => {
     const [, scheme = '', host = '', port = ''] = /^(https?:\/\/)?([^/\s]+):(\d+)$/.exec(given) ?? [];
@@ -302,8 +308,8 @@ export function urlAbove(url: string, by: number): string {
 export const ID_MAX = 65_535;
 
 /**
- * The number of a member from the name of its host: `synod-learner-3.synod-learner.…` is 3. Undefined for other names; a pod that
- * has no name of its own is called by its IP address with dashes, whose last number says nothing.
+ * The number of a member from the name of its host: `synod-learner-3.synod-learner.…` is 3. Undefined for other names;
+ * a pod that has no name of its own is called by its IP address with dashes, whose last number says nothing.
  */
 export function memberNumber(target: string): number | undefined {
   const [label = ''] = target.split('.');

@@ -6,9 +6,10 @@ import type { Metrics } from './metrics.ts';
 const TICK_MS = 100;
 
 /**
- * Measures how long the event loop is blocked: a timer is due every 100 ms, and the time by which it is late is how long everything
- * else in the process had to wait as well. A block that ends before the timer is due does not count, so the result is up to 100 ms too
- * low. That is exact enough for what it is used for: `/livez`, `/readyz` of acceptors, and alerts on half a second and more.
+ * Measures how long the event loop is blocked: a timer is due every 100 ms, and the time by which it is late is how
+ * long everything else in the process had to wait as well. A block that ends before the timer is due does not count, so
+ * the result is up to 100 ms too low. That is exact enough for what it is used for: `/livez`, `/readyz` of acceptors,
+ * and alerts on half a second and more.
  */
 export class EventLoop {
   readonly #clock: Clock;

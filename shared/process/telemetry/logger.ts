@@ -1,6 +1,6 @@
 /**
- * The log of a role. Callers can cause many of its lines and choose texts in them, and it may share a disk with a journal. So this one place
- * bounds how long a line is and how much is written with one message.
+ * The log of a role. Callers can cause many of its lines and choose texts in them, and it may share a disk with a
+ * journal. So this one place bounds how long a line is and how much is written with one message.
  */
 import { pino } from 'pino';
 import { shortened } from '../../base/errors.ts';

@@ -1,8 +1,8 @@
 /**
  * Metrics of one process. The only file that knows prom-client, which has a successor that needs a newer Node.
  *
- * Every series exists from the start, at zero, for all label values that are given: a rate over a series that appears with its
- * first event would miss that event. Labels have few values, never a key, a slot or a log's name.
+ * Every series exists from the start, at zero, for all label values that are given: a rate over a series that appears
+ * with its first event would miss that event. Labels have few values, never a key, a slot or a log's name.
  */
 import { assert } from '../../base/assert.ts';
 import {
@@ -42,8 +42,9 @@ export const LATENCY_BUCKETS: readonly number[] = [
 export const BATCH_BUCKETS: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000];
 
 /**
- * prom-client samples the delay of the event loop every 10 ms, which wakes an idle process 100 times per second. `EventLoop` measures
- * the same ten times less often, so these samples are switched off: the timer gets the longest interval that there is.
+ * prom-client samples the delay of the event loop every 10 ms, which wakes an idle process 100 times per second.
+ * `EventLoop` measures the same ten times less often, so these samples are switched off: the timer gets the longest
+ * interval that there is.
  */
 const SAMPLED = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'].map((of) => `nodejs_eventloop_lag_${of}_seconds`);
 
@@ -121,7 +122,10 @@ export class Metrics {
     for (const name of Object.keys(helps) as N[]) this.gaugeOf(`synod_${this.role}_${name}`, helps[name], reads[name]);
   }
 
-  /** A gauge with one label, each of its values asked for when it is scraped. Give a function if the label's values change. */
+  /**
+   * A gauge with one label, each of its values asked for when it is scraped. Give a function if the label's values
+   * change.
+   */
   gaugesOf(name: string, help: string, label: string, reads: Reads | (() => Reads)): void {
     const inner: PromGauge = new PromGauge({
       name,
@@ -207,7 +211,10 @@ interface Series {
   readonly labels: Readonly<Record<string, string | number>>;
 }
 
-/** The buckets of a histogram, added up over its series: a count for each bound, of what lies between it and the one before. */
+/**
+ * The buckets of a histogram, added up over its series: a count for each bound, of what lies between it and the one
+ * before.
+ */
 function timesOf(series: readonly Series[]): { boundsUs: number[]; counts: number[] } {
   const upTo = new Map<number, number>();
   for (const { metricName = '', labels, value } of series) {

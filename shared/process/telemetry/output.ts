@@ -1,10 +1,10 @@
 /**
- * Standard output and standard error of a process that must go on whoever reads them: a pipe that nobody reads, a terminal that is
- * held, a disk that is full or stalls, or a reader that is gone hold up nothing and end nothing.
+ * Standard output and standard error of a process that must go on whoever reads them: a pipe that nobody reads, a
+ * terminal that is held, a disk that is full or stalls, or a reader that is gone hold up nothing and end nothing.
  *
- * Lines wait in a bounded queue. What does not fit is dropped and counted. When the process exits, what still waits is tried for a
- * moment, the last line longest: it says why. Only then a file whose disk stalls is waited for: Node cannot exit while a write is
- * under way.
+ * Lines wait in a bounded queue. What does not fit is dropped and counted. When the process exits, what still waits is
+ * tried for a moment, the last line longest: it says why. Only then a file whose disk stalls is waited for: Node cannot
+ * exit while a write is under way.
  */
 import { fstat, fstatSync, write, writeSync } from 'node:fs';
 import { Backoff } from '../../base/backoff.ts';
@@ -21,7 +21,10 @@ export interface OutputFile {
 }
 
 export interface OutputOptions {
-  /** Writes some of the bytes and returns how many. Never waits, except for a file; throws, with any code, when it can write none now. */
+  /**
+   * Writes some of the bytes and returns how many. Never waits, except for a file; throws, with any code, when it can
+   * write none now.
+   */
   readonly write: (bytes: Uint8Array) => number;
   /** With it, `write` is used only by `finish`. */
   readonly file?: OutputFile | undefined;
@@ -79,8 +82,8 @@ export class Output {
   }
 
   /**
-   * The process is about to exit. The next lines say why, so they are taken although the queue is full. They wait for `finish`: the thread pool,
-   * which a stalled journal may block, would lose them.
+   * The process is about to exit. The next lines say why, so they are taken although the queue is full. They wait for
+   * `finish`: the thread pool, which a stalled journal may block, would lose them.
    */
   expectEnd(): void {
     this.#isEnding = true;
@@ -88,8 +91,8 @@ export class Output {
   }
 
   /**
-   * For the end of the process: waits, while nothing else runs, until all is written or the time is over. After half of it only
-   * the last line is tried.
+   * For the end of the process: waits, while nothing else runs, until all is written or the time is over. After half of
+   * it only the last line is tried.
    */
   finish(): void {
     clearTimeout(this.#timer);
@@ -138,7 +141,9 @@ export class Output {
     while (!this.#pourSome() && this.#options.now() < end) this.#options.pause(backoffMsMin);
   }
 
-  /** True when nothing is left. One call a line: what fits into a pipe at once is not mixed with the lines of others. */
+  /**
+   * True when nothing is left. One call a line: what fits into a pipe at once is not mixed with the lines of others.
+   */
   #pourSome(): boolean {
     for (;;) {
       const line = (this.#current ??= this.#waiting.shift());
@@ -207,8 +212,8 @@ export function standardError(): Output {
 }
 
 /**
- * What `console` or a library prints goes through the queues from now on: Node would wait for a file, and keep all that a pipe does not
- * take. Only for our own programs: an application that embeds a cluster may not want its lines dropped.
+ * What `console` or a library prints goes through the queues from now on: Node would wait for a file, and keep all that
+ * a pipe does not take. Only for our own programs: an application that embeds a cluster may not want its lines dropped.
  */
 export function queueDirectWrites(): void {
   for (const stream of [process.stdout, process.stderr]) {
@@ -259,7 +264,10 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   return output;
 }
 
-/** Only the size of the file can tell an exit that a write has ended. It is asked after each write, since others may write or cut it. */
+/**
+ * Only the size of the file can tell an exit that a write has ended. It is asked after each write, since others may
+ * write or cut it.
+ */
 function fileOf(fd: number, sizeAtStart: number): OutputFile {
   let size = sizeAtStart;
   let isWriting = false;
