@@ -12,7 +12,7 @@ import { readPortBase } from '../../shared/client/addresses.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { readConfigurations } from '../../shared/journal/state-files.ts';
-import { readStamp } from '../../shared/journal/stamp.ts';
+import { readDiskIdentity } from '../../shared/journal/disk-identity.ts';
 import { idsOf } from '../../shared/membership/configuration.ts';
 import type { Configuration } from '../../shared/membership/configuration.ts';
 import { readFolder } from '../../shared/process/disk.ts';
@@ -77,8 +77,8 @@ async function knownIn(
   const disk = readFolder(folder);
   const newest = (await readConfigurations(disk)).history.at(-1);
   if (newest === undefined || cluster === undefined) return undefined;
-  const stamp = await readStamp(disk);
-  return stamp?.cluster === cluster ? { newest, disk: stamp.disk } : undefined;
+  const identity = await readDiskIdentity(disk);
+  return identity?.cluster === cluster ? { newest, disk: identity.disk } : undefined;
 }
 
 /**

@@ -17,17 +17,17 @@ export {
 } from './state-files.ts';
 export { sameIdentity } from './scan.ts';
 export type { JournalIdentity } from './segment.ts';
-export type { Stamp, StampOwner } from './stamp.ts';
+export type { DiskIdentity, DiskOwner } from './disk-identity.ts';
 export {
   INCOMPLETE,
-  checkStamp,
+  checkDiskIdentity,
   hasChanged,
-  lostStampError,
+  lostIdentityError,
   markBegun,
   markChanged,
-  openStamp,
-  readStamp,
-} from './stamp.ts';
+  openDiskIdentity,
+  readDiskIdentity,
+} from './disk-identity.ts';
 export type { Damage, Refusal, Verdict } from './verdict.ts';
 export { refusalError } from './verdict.ts';
 export type { DumpItem, JournalReport, SegmentReport } from './verify.ts';

@@ -1,6 +1,7 @@
 /**
- * The running journal: a single loop that writes a record, syncs it, reports it, and only then builds the next one (R6). Entries that are
- * appended in the meantime are batched into the next record, so one fdatasync serves all of them, and no timer is needed.
+ * The running journal: a single loop that writes a record, syncs it, reports it, and only then builds the next one
+ * (R6). Entries that are appended in the meantime are batched into the next record, so one fdatasync serves all of
+ * them, and no timer is needed.
  */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../base/disk.ts';
@@ -293,8 +294,9 @@ export class SegmentedJournal implements Journal {
     try {
       while (this.#writes()) {
         const count = this.#fitting();
-        // A start that moved the last write into a segment without a head soon begins a segment with one. A segment without a head can
-        // never be the oldest, so a process that always crashes before its segment is full could never trim.
+        // A start that moved the last write into a segment without a head soon begins a segment with one. A segment
+        // without a head can never be the oldest, so a process that always crashes before its segment is full could
+        // never trim.
         if (this.#spare.kind === 'ready' && (this.#queue.length > 0 || this.#headWanted) && !this.#current().hasHead)
           await this.#rotateEarly(this.#spare.blank);
         else if (count > 0) await this.#writeEntries(count);
@@ -480,7 +482,8 @@ export class SegmentedJournal implements Journal {
     const oldest = this.#segments[keep];
     if (keep === 0 || oldest === undefined) return;
     this.#oldest = oldest.number;
-    // The new beginning is durable before anything is deleted. A segment that is missing later was therefore lost, not trimmed.
+    // The new beginning is durable before anything is deleted. A segment that is missing later was therefore lost, not
+    // trimmed.
     await this.#record();
     for (const segment of this.#segments.splice(0, keep)) {
       try {

@@ -5,7 +5,8 @@ import { align, HEADER, SECTOR } from './record.ts';
 export interface JournalOptions {
   readonly identity: JournalIdentity;
   /**
-   * Create a journal if the folder contains none. Set only while the folder's stamp says that none was ever begun (R5).
+   * Create a journal if the folder contains none. Set only while the folder's disk identity says that none was ever
+   * begun (R5).
    */
   readonly create: boolean;
   /** Bytes of a segment, a multiple of 512 (`journal.segment.bytes`; default 64 MiB, `JOURNAL_DEFAULTS`). */

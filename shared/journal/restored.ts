@@ -12,11 +12,11 @@ import type { Journal } from './port.ts';
 import { encodeRecord } from '../wire/codec/record.ts';
 import { openJournal } from './open.ts';
 import { writeRoster } from './state-files.ts';
-import type { StampOwner } from './stamp.ts';
-import { requireUnused, stampRestored } from './stamp.ts';
+import type { DiskOwner } from './disk-identity.ts';
+import { requireUnused, identifyRestored } from './disk-identity.ts';
 
 export interface RestoredAcceptor {
-  readonly owner: StampOwner;
+  readonly owner: DiskOwner;
   /** The disks of all acceptors, including this one. */
   readonly disks: Disks;
   /** Every log with its end: all slots below are chosen, and a learner holds them. */
@@ -41,10 +41,10 @@ const DRAW = 0;
 const AT_ONCE = 1_000;
 
 /**
- * Writes journal, roster and stamp into an empty folder. Rejects like `openStamp` if the folder is not empty. The
- * roster is pending, not complete: the acceptor takes part once all other disks on the roster hold the same one (R5),
- * so that no empty or older disk can take its place. The stamp comes last, because no acceptor starts on a folder
- * without one. Resolves with the record that the restored learner must keep about this acceptor.
+ * Writes journal, roster and disk identity into an empty folder. Rejects like `openDiskIdentity` if the folder is not
+ * empty. The roster is pending, not complete: the acceptor takes part once all other disks on the roster hold the same
+ * one (R5), so that no empty or older disk can take its place. The disk identity comes last, because no acceptor starts
+ * on a folder without one. Resolves with the record that the restored learner must keep about this acceptor.
  */
 export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Promise<Remembered> {
   const { owner, disks, ends, ended, incarnation } = acceptor;
@@ -72,7 +72,7 @@ export async function writeRestored(disk: Disk, acceptor: RestoredAcceptor): Pro
   });
   await Promise.race([failed, append(journal, records)]);
   await writeRoster(disk, { roster: { kind: 'pending', disks }, start: STARTS, remembered: new Map() });
-  await stampRestored(disk, owner, id);
+  await identifyRestored(disk, owner, id);
   return { start: STARTS, draw: DRAW, position: records.length - 1 };
 }
 

@@ -15,7 +15,7 @@ import { sealed } from '../../shared/replica/lmdb/checksums.ts';
 import { run } from '../../services/cli/program.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { tombstoneOf } from '../../shared/base/tombstone.ts';
-import { readRoster, readStamp, verifyJournal, writeConfigurations } from '../../shared/journal/index.ts';
+import { readRoster, readDiskIdentity, verifyJournal, writeConfigurations } from '../../shared/journal/index.ts';
 import { counters } from '../../shared/machine/counters.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
@@ -211,7 +211,10 @@ describe('what is wrong is said, and nothing is written', () => {
     });
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('is not empty')]);
     for (const id of [1, 2, 3])
-      expect(await readStamp(readFolder(join(into, `acceptor-${id}`)))).toMatchObject({ cluster: 'new-cluster', id });
+      expect(await readDiskIdentity(readFolder(join(into, `acceptor-${id}`)))).toMatchObject({
+        cluster: 'new-cluster',
+        id,
+      });
     expect(existsSync(join(into, 'learner-2', 'data.mdb'))).toBe(true);
   });
 
@@ -296,7 +299,7 @@ describe('a restore', () => {
     expect(readdirSync(into).sort()).toEqual(['acceptor-2', 'acceptor-5', 'acceptor-9', 'learner-7']);
     for (const id of [2, 5, 9]) {
       const disk = readFolder(join(into, `acceptor-${id}`));
-      expect(await readStamp(disk)).toMatchObject({ cluster: 'new-cluster', role: 'acceptor', id, begun: true });
+      expect(await readDiskIdentity(disk)).toMatchObject({ cluster: 'new-cluster', role: 'acceptor', id, begun: true });
       expect((await verifyJournal(disk)).verdict.kind).toBe('clean');
     }
     const store = await readLearnerStore(join(into, 'learner-7'));

@@ -1,7 +1,7 @@
 /** The shipped acceptor, without sockets: restored from a simulated disk and connected by the simulated network. */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { openFolderOf } from '../../services/acceptor/grpc/restore.ts';
-import { openStamp, writeRoster } from '../../shared/journal/index.ts';
+import { openDiskIdentity, writeRoster } from '../../shared/journal/index.ts';
 import type { OpenedJournal } from '../../shared/journal/index.ts';
 import { TICK_MS } from '../../services/acceptor/core.ts';
 import type { Core, CorePorts } from '../../services/acceptor/core.ts';
@@ -115,10 +115,10 @@ export class SimAcceptor extends SimNode {
     return `${this.name}: ${this.isUp ? (this.own?.silentBecause ?? 'is starting') : 'is down'}`;
   }
 
-  /** Puts a stamp and a complete roster on the disk, as if the cluster had been made long ago. */
+  /** Puts a disk identity and a complete roster on the disk, as if the cluster had been made long ago. */
   async prepare(disks: ReadonlyMap<number, string>): Promise<void> {
     const { memory } = this.disk;
-    await openStamp(memory, this.#owner(), () => disks.get(this.id) ?? '');
+    await openDiskIdentity(memory, this.#owner(), () => disks.get(this.id) ?? '');
     await writeRoster(memory, { ...EMPTY_ROSTER_STATE, roster: { kind: 'complete', disks } });
     // All of it is durable.
     this.disk.memory = memory.image();

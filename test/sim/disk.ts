@@ -27,7 +27,7 @@ export interface DiskOwner {
 
 export class SimDisk {
   memory = new MemoryDisk();
-  /** The id in its stamp, once that was read. */
+  /** The id in its disk identity, once that was read. */
   id: string | undefined;
   /** What a loss of power would leave of its configurations. */
   state: ConfigurationState = NO_CHANGE;

@@ -26,7 +26,7 @@ describe('links from docs/learn to the code', () => {
   test.each(Object.entries(PLACES))('the lines of %s hold its texts', (_, place) => {
     const [file, firstText, lastText = '}'] = place;
     const [first, last] = linesOf(place, read);
-    const lines = read(`shared/${file}`)
+    const lines = read(file)
       .split('\n')
       .slice(first - 1, last);
     expect(lines.join('\n')).toContain(firstText);

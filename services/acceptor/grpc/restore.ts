@@ -1,4 +1,6 @@
-/** Reads an acceptor's state back from its disk: stamp, configurations, journals, votes and promises, rosters. */
+/**
+ * Reads an acceptor's state back from its disk: disk identity, configurations, journals, votes and promises, rosters.
+ */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import {
   hasChanged,
@@ -9,18 +11,18 @@ import {
   markBegun,
   markChanged,
   openJournal,
-  openStamp,
+  openDiskIdentity,
   partOf,
   readConfigurations,
   readRoster,
-  readStamp,
+  readDiskIdentity,
   removeBlanks,
   removePart,
   withFileNames,
   writeConfigurations,
   writeRoster,
 } from '../../../shared/journal/index.ts';
-import type { JournalOptions, OpenedJournal, Stamp } from '../../../shared/journal/index.ts';
+import type { JournalOptions, OpenedJournal, DiskIdentity } from '../../../shared/journal/index.ts';
 import { JournalSpace, type SpaceLimits } from '../space.ts';
 import { replay } from '../node.ts';
 import type { Folder, Opened } from '../reconfiguration/parts.ts';
@@ -51,38 +53,39 @@ export interface RestorePorts {
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
   readonly onSpoiledReserve?: (configuration: number) => void;
-  /** A copy of the stamp was damaged or missing, and there is no space to write both again. */
-  readonly onUnmended?: () => void;
+  /** A copy of the disk identity was damaged or missing, and there is no space to write both again. */
+  readonly onUnrepaired?: () => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
 
 /**
- * Reads the stamp, and what the disk knows of configurations. Errors are those of `openStamp` and `readConfigurations`; those of `open`
- * are from `openJournal`, `replay` and `readRoster`.
+ * Reads the disk identity, and what the disk knows of configurations. Errors are those of `openDiskIdentity` and
+ * `readConfigurations`; those of `open` are from `openJournal`, `replay` and `readRoster`.
  */
 export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: RestorePorts): Promise<Folder> {
   const { cluster, id } = options;
   const state = await readConfigurations(disk);
   const isChanged = state.history.length > 0;
-  // After a kill the file may not be durable yet, and the stamp is marked and journals are deleted because of it.
+  // After a kill the file may not be durable yet, and the disk identity is marked and journals are deleted because of
+  // it.
   if (isChanged) await disk.syncFolder();
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
-  const { configuration } = (isChanged ? await readStamp(disk) : undefined) ?? options;
+  const { configuration } = (isChanged ? await readDiskIdentity(disk) : undefined) ?? options;
   const owner = { cluster, configuration, role: 'acceptor', id };
-  let stamp = await withRoom(disk, () => openStamp(disk, owner, ports.newId, ports.onUnmended));
-  if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
-  if (isChanged) stamp = await withRoom(disk, () => markChanged(disk, stamp));
+  let diskIdentity = await withRoom(disk, () => openDiskIdentity(disk, owner, ports.newId, ports.onUnrepaired));
+  if (hasChanged(diskIdentity) && !isChanged) throw lostConfigurationsError();
+  if (isChanged) diskIdentity = await withRoom(disk, () => markChanged(disk, diskIdentity));
   let saved = state;
   return {
-    disk: stamp.disk,
+    disk: diskIdentity.disk,
     state,
     async open(number, mayBeNew) {
-      const create = mayBeNew && (number > 1 || !stamp.begun);
-      const identity = { cluster, acceptor: id, disk: stamp.disk };
+      const create = mayBeNew && (number > 1 || !diskIdentity.begun);
+      const identity = { cluster, acceptor: id, disk: diskIdentity.disk };
       const open = (): Promise<Opened> =>
         openPart(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
-          if (number === 1) stamp = await markBegun(disk, stamp);
+          if (number === 1) diskIdentity = await markBegun(disk, diskIdentity);
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
         });
@@ -102,14 +105,17 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     async save(next) {
       await writeConfigurations(disk, next);
       saved = next;
-      if (next.history.length > 0) stamp = await markChanged(disk, stamp);
+      if (next.history.length > 0) diskIdentity = await markChanged(disk, diskIdentity);
     },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
 }
 
-/** A start may have to finish an interrupted write of the stamp. On a full disk, this deletes the blank segments and tries again. */
-async function withRoom(disk: Disk, write: () => Promise<Stamp>): Promise<Stamp> {
+/**
+ * A start may have to finish an interrupted write of the disk identity. On a full disk, this deletes the blank segments
+ * and tries again.
+ */
+async function withRoom(disk: Disk, write: () => Promise<DiskIdentity>): Promise<DiskIdentity> {
   for (let isLast = false; ; isLast = true) {
     try {
       return await write();

@@ -300,7 +300,7 @@ class AcceptorProcess implements RunningAcceptor {
             `the journal is open: ${verdict.kind}`,
           );
         },
-        onUnmended: () => {
+        onUnrepaired: () => {
           log.warn(
             {},
             'identity.json or its copy was damaged or missing, and there is no space to replace it. Free some before the acceptors are changed; the next start mends what is left',

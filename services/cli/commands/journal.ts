@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { REPLACE_DISK } from '../../../shared/membership/refusals.ts';
 import {
-  checkStamp,
+  checkDiskIdentity,
   dumpJournal,
   hasChanged,
   isObsolete,
@@ -12,18 +12,18 @@ import {
   journalsOn,
   lostConfigurationsError,
   lostJournalError,
-  lostStampError,
+  lostIdentityError,
   partOf,
   readConfigurations,
   readRoster,
-  readStamp,
+  readDiskIdentity,
   refusalError,
   requireUnrefused,
   sameIdentity,
   verifyJournal,
   withFileNames,
 } from '../../../shared/journal/index.ts';
-import type { DumpItem, JournalIdentity, JournalReport, Stamp, Verdict } from '../../../shared/journal/index.ts';
+import type { DumpItem, JournalIdentity, JournalReport, DiskIdentity, Verdict } from '../../../shared/journal/index.ts';
 import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
@@ -76,8 +76,8 @@ async function eachJournal(
       'NOT_FOUND',
       `${folder} belongs to a spare, which knows configuration ${newest} and has no journal`,
     );
-  const stamp = found.length === 0 ? await readStamp(disk) : undefined;
-  if (stamp?.role === 'acceptor' && stamp.begun) {
+  const diskIdentity = found.length === 0 ? await readDiskIdentity(disk) : undefined;
+  if (diskIdentity?.role === 'acceptor' && diskIdentity.begun) {
     io.err(`synodctl: ${folder}: ${lostJournalError().message}`);
     return EXIT.damaged;
   }
@@ -127,8 +127,8 @@ async function verifyOne(
   io: Io,
 ): Promise<number> {
   const read = withNamesInFolder(await verifyJournal(partOf(disk, configuration)), configuration);
-  // A journal that cannot be read says nothing of its owner; the stamp beside it may.
-  const report = read.identity === undefined ? { ...read, identity: await stampedIdentity(disk) } : read;
+  // A journal that cannot be read says nothing of its owner; the disk identity beside it may.
+  const report = read.identity === undefined ? { ...read, identity: await identityOnDisk(disk) } : read;
   if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
   const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration, read.identity);
   if (options.json === true) io.out(JSON.stringify({ folder, configuration, ...report, damage }));
@@ -154,19 +154,19 @@ async function damageBeside(
   configuration: number,
   owner: JournalReport['identity'],
 ): Promise<string | undefined> {
-  const stamp = await readStamp(disk);
-  if (stamp === undefined) return lostStampError().message;
-  if (owner !== undefined && !sameIdentity(owner, identityOf(stamp)))
-    return `identity.json names acceptor ${stamp.id} of cluster ${stamp.cluster}, disk ${stamp.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
+  const diskIdentity = await readDiskIdentity(disk);
+  if (diskIdentity === undefined) return lostIdentityError().message;
+  if (owner !== undefined && !sameIdentity(owner, identityOf(diskIdentity)))
+    return `identity.json names acceptor ${diskIdentity.id} of cluster ${diskIdentity.cluster}, disk ${diskIdentity.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
   try {
-    await checkStamp(disk);
+    await checkDiskIdentity(disk);
     await requireUnrefused(disk);
     const { start } = await readRoster(disk, configuration);
     const state = await readConfigurations(disk);
     // Read again after the journal: an acceptor that runs may have stored its first roster meanwhile.
     if (start === 0 && !isObsolete(state, configuration))
       await readRoster(disk, configuration, await tookPart(partOf(disk, configuration)));
-    return hasChanged(stamp) && state.history.length === 0 ? lostConfigurationsError().message : undefined;
+    return hasChanged(diskIdentity) && state.history.length === 0 ? lostConfigurationsError().message : undefined;
   } catch (error) {
     if (error instanceof SynodError && ['DATA_LOSS', 'FAILED_PRECONDITION'].includes(error.code)) return error.message;
     throw error;
@@ -200,20 +200,20 @@ function open(folder: string): Disk {
   return readFolder(existsSync(join(inner, 'identity.json')) ? inner : folder);
 }
 
-async function stampedIdentity(disk: Disk): Promise<JournalReport['identity']> {
-  const stamp = await readStamp(disk);
-  return stamp === undefined ? undefined : identityOf(stamp);
+async function identityOnDisk(disk: Disk): Promise<JournalReport['identity']> {
+  const diskIdentity = await readDiskIdentity(disk);
+  return diskIdentity === undefined ? undefined : identityOf(diskIdentity);
 }
 
-function identityOf({ cluster, id, disk }: Stamp): JournalIdentity {
+function identityOf({ cluster, id, disk }: DiskIdentity): JournalIdentity {
   return { cluster, acceptor: id, disk };
 }
 
 async function refuseEmpty(disk: Disk, folder: string): Promise<never> {
-  const stamp = await readStamp(disk);
+  const diskIdentity = await readDiskIdentity(disk);
   throw new SynodError(
     'NOT_FOUND',
-    stamp === undefined
+    diskIdentity === undefined
       ? `${folder} holds no journal: give the data folder of an acceptor, such as data/acceptor-1`
       : `${folder} belongs to an acceptor whose journal has not begun`,
   );

@@ -29,7 +29,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
 import {
   markBegun,
-  openStamp,
+  openDiskIdentity,
   partOf,
   readConfigurations,
   writeConfigurations,
@@ -734,7 +734,7 @@ describe('operating', () => {
     cleanups.push(() => rmSync(folder, { recursive: true }));
     const disk = await openFolder(folder);
     const owner = { cluster: 'c1', configuration: 'c2', role: 'acceptor', id: 3 };
-    await markBegun(disk, await openStamp(disk, owner, () => 'd7'.repeat(16)));
+    await markBegun(disk, await openDiskIdentity(disk, owner, () => 'd7'.repeat(16)));
     writeFileSync(join(folder, '0000000000.seg'), Buffer.alloc(16_384));
     const { code, out } = await synodctl(['journal', 'verify', folder]);
     expect(code).toBe(5);
@@ -746,10 +746,10 @@ describe('operating', () => {
     cleanups.push(() => rmSync(folder, { recursive: true }));
     const disk = await openFolder(folder);
     const owner = { cluster: 'c1', configuration: 'c2', role: 'acceptor', id: 3 };
-    const stamp = await openStamp(disk, owner, () => 'd7'.repeat(16));
+    const diskIdentity = await openDiskIdentity(disk, owner, () => 'd7'.repeat(16));
     const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
     expect(await verified()).toMatch(/^1 .*has not begun/);
-    await markBegun(disk, stamp);
+    await markBegun(disk, diskIdentity);
     expect(await verified()).toMatch(/^5 .*its promises and votes are gone/);
     await (await openJournalOn(disk)).journal.close();
     expect(await verified()).toMatch(/^5 .*belong to another journal/);
@@ -760,7 +760,7 @@ describe('operating', () => {
     cleanups.push(() => rmSync(folder, { recursive: true }));
     const disk = await openFolder(folder);
     const owner = { cluster: JOURNAL.cluster, configuration: 'c2', role: 'acceptor', id: JOURNAL.acceptor };
-    await openStamp(disk, owner, () => JOURNAL.disk);
+    await openDiskIdentity(disk, owner, () => JOURNAL.disk);
     const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
     writeFileSync(join(folder, '0000000001.seg'), 'damaged');
     writeFileSync(join(folder, 'configuration-2.0000000000.seg'), 'damaged');
@@ -792,8 +792,8 @@ describe('operating', () => {
     const [folder, other] = [join(root, 'own'), join(root, 'other')];
     const owner = { cluster: JOURNAL.cluster, configuration: 'c2', role: 'acceptor', id: JOURNAL.acceptor };
     const disk = await openFolder(folder);
-    await openStamp(disk, owner, () => JOURNAL.disk);
-    await openStamp(await openFolder(other), owner, () => 'd7'.repeat(16));
+    await openDiskIdentity(disk, owner, () => JOURNAL.disk);
+    await openDiskIdentity(await openFolder(other), owner, () => 'd7'.repeat(16));
     await (await openJournalOn(disk)).journal.close();
     mkdirSync(join(folder, 'journal'));
     expect((await synodctl(['journal', 'verify', folder])).code).toBe(0);

@@ -6,7 +6,13 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { tombstoneOf } from '../../../shared/base/tombstone.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
-import { openJournal, openStamp, readRoster, verifyJournal, writeRestored } from '../../../shared/journal/index.ts';
+import {
+  openJournal,
+  openDiskIdentity,
+  readRoster,
+  verifyJournal,
+  writeRestored,
+} from '../../../shared/journal/index.ts';
 import type { RestoredAcceptor } from '../../../shared/journal/index.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
@@ -31,10 +37,10 @@ const plan = (ends: Record<string, number>, ended: readonly string[] = []): Rest
 });
 
 async function readBack(disk: Disk): Promise<Acceptor> {
-  const stamp = await openStamp(disk, OWNER, () => 'f'.repeat(32));
-  expect([stamp.disk, stamp.begun]).toEqual([DISKS.get(2), true]);
+  const diskIdentity = await openDiskIdentity(disk, OWNER, () => 'f'.repeat(32));
+  expect([diskIdentity.disk, diskIdentity.begun]).toEqual([DISKS.get(2), true]);
   const { journal, heads, verdict } = await openJournal(disk, {
-    identity: { cluster: 'new', acceptor: 2, disk: stamp.disk },
+    identity: { cluster: 'new', acceptor: 2, disk: diskIdentity.disk },
     create: false,
     segmentBytes: 64 * 1024,
     bytesMax: 8 * 1024 * 1024,
@@ -164,7 +170,7 @@ describe('the folder of a restored acceptor', () => {
       if (names.length === 0) continue;
       if (!names.includes('identity.json')) {
         // Not a first start either: that would be an empty disk in the place of this one.
-        await expect(openStamp(left, OWNER, () => 'f'.repeat(32))).rejects.toThrow('not empty');
+        await expect(openDiskIdentity(left, OWNER, () => 'f'.repeat(32))).rejects.toThrow('not empty');
         seen.add("nobody's");
         continue;
       }

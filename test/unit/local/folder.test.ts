@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../services/local/certificates.ts';
 import { claimFolder, hasRun, learnersIn, noteRun } from '../../../services/local/folder.ts';
 import type { ClaimedFolder } from '../../../services/local/folder.ts';
-import { openStamp } from '../../../shared/journal/index.ts';
+import { openDiskIdentity } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
@@ -43,7 +43,7 @@ test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an 
   await startAndStop();
   mkdirSync(join(folder, 'acceptor-1', name), { recursive: true, mode: 0o700 });
   const disk = await openFolder(join(folder, 'acceptor-1'));
-  await expect(openStamp(disk, OWNER, () => '0'.repeat(32))).resolves.toMatchObject({ begun: false });
+  await expect(openDiskIdentity(disk, OWNER, () => '0'.repeat(32))).resolves.toMatchObject({ begun: false });
 });
 
 test('a new folder gets three learners, and one that exists as many as at its first start', async () => {
@@ -59,7 +59,9 @@ test('a new folder gets three learners, and one that exists as many as at its fi
 test('negative control: a folder that holds a letter is foreign to both', async () => {
   writeFileSync(join(folder, 'letter.txt'), '');
   await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/holds other things \(letter\.txt\)/);
-  await expect(openStamp(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(/holds letter\.txt/);
+  await expect(openDiskIdentity(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(
+    /holds letter\.txt/,
+  );
 });
 
 test('a folder with members but without cluster.json is refused with a file that mends it', async () => {

@@ -11,7 +11,7 @@ import { decidersOf, suffices } from '../../../services/local/ready.ts';
 import { RoleProcess } from '../../../services/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../services/local/signals.ts';
 import { inodeOf } from '../../../shared/process/files.ts';
-import { openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
+import { openDiskIdentity, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import { diskOf, firstOf } from '../acceptor/reconfiguration/support.ts';
@@ -130,7 +130,7 @@ describe('the acceptors of a changed cluster', () => {
   /** The folder of an acceptor that knows a configuration with members at these ports. */
   async function store(id: number, cluster: string, ports: Record<number, number>, pinned = 0): Promise<void> {
     const disk = await openFolder(join(data, `acceptor-${id}`));
-    await openStamp(disk, { cluster, configuration: 'c', role: 'acceptor', id }, () => diskOf(id));
+    await openDiskIdentity(disk, { cluster, configuration: 'c', role: 'acceptor', id }, () => diskOf(id));
     const members = Object.entries(ports).map(([each, port]) => ({
       acceptor: Number(each),
       disk: diskOf(Number(each)),

@@ -7,7 +7,7 @@ import {
   journalsOn,
   partOf,
   readConfigurations,
-  readStamp,
+  readDiskIdentity,
   writeConfigurations,
 } from '../../../../shared/journal/index.ts';
 import { Calls } from '../../../../services/acceptor/calls.ts';
@@ -46,7 +46,7 @@ test('a start that must finish marking the identity takes the space of a blank s
   disk.put('configuration-2.0000000009.tmp', new Uint8Array(4096));
   disk.capacity = disk.used;
   await cluster.start(3, disk);
-  expect(await readStamp(disk)).toMatchObject({ format: 2 });
+  expect(await readDiskIdentity(disk)).toMatchObject({ format: 2 });
 });
 
 test('a failure of the disk ends an acceptor that deletes an obsolete journal (R4)', async () => {

@@ -43,7 +43,7 @@ export interface Settings {
   readonly machine?: Partial<AcceptorOptions & SpaceLimits>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
-  /** Whether the stamp of this acceptor cannot be replaced. */
+  /** Whether the disk identity of this acceptor cannot be replaced. */
 }
 
 export const SEGMENT_BYTES = 32 * 1024;

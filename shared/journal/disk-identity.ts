@@ -1,6 +1,6 @@
 /**
- * The stamp of a data folder says whose disk this is (R5). It is written once, in two copies, and compared at every
- * start, so that no process uses another member's disk, or a disk that has lost its journal.
+ * The identity of a data directory says whose disk this is (R5). It is written once, in two copies, and compared at
+ * every start, so that no process uses another member's disk, or a disk that has lost its journal.
  */
 import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
@@ -13,7 +13,7 @@ import { journalOf } from './parts.ts';
 import { replaceFile } from './small-file.ts';
 
 /** The identity that the process claims. */
-export interface StampOwner {
+export interface DiskOwner {
   readonly cluster: string;
   /** The configuration id. */
   readonly configuration: string;
@@ -22,7 +22,7 @@ export interface StampOwner {
   readonly id: number;
 }
 
-export interface Stamp extends StampOwner {
+export interface DiskIdentity extends DiskOwner {
   readonly format: number;
   /** 32 hex digits, generated when the folder was first used. */
   readonly disk: string;
@@ -33,82 +33,82 @@ export interface Stamp extends StampOwner {
 const FORMAT = 1;
 /** Of a folder that knows a later configuration. */
 const CHANGED_FORMAT = 2;
-const STAMP_NAMES = ['identity.json', 'identity.copy.json'] as const;
+const IDENTITY_NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
 /** The file with which a restore marks a folder until the whole cluster is written. No member starts beside it. */
 export const INCOMPLETE = 'restore.incomplete';
-/** Names that may be in a folder before its stamp: the lock, and the remains of an interrupted first start. */
-const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
+/** Names that may be in a folder before its disk identity: the lock, and the remains of an interrupted first start. */
+const BEFORE_IDENTITY = /^(lock\.|identity\.new$)/;
 
 /**
- * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns.
- * Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies
- * are damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space to
- * write both again.
+ * Reads the disk identity of a folder and compares it. In an empty folder, writes a disk identity with the disk id that
+ * `draw` returns. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS
+ * if both copies are damaged. In these cases nothing is changed. `onUnrepaired`: a copy was damaged or missing, and
+ * there is no space to write both again.
  */
-export async function openStamp(
+export async function openDiskIdentity(
   disk: Disk,
-  owner: StampOwner,
+  owner: DiskOwner,
   draw: () => string,
-  onUnmended?: () => void,
-): Promise<Stamp> {
+  onUnrepaired?: () => void,
+): Promise<DiskIdentity> {
   const names = await disk.list();
   const copies = await readCopies(disk, names);
   const whole = copies.filter((copy) => copy !== undefined && copy !== 'damaged');
   const [one, two] = whole;
   if (one === undefined) {
     if (copies.includes('damaged'))
-      throw new SynodError('DATA_LOSS', `both ${STAMP_NAMES.join(' and ')} are damaged; restore one of them`);
-    return firstStamp(disk, owner, draw, names);
+      throw new SynodError('DATA_LOSS', `both ${IDENTITY_NAMES.join(' and ')} are damaged; restore one of them`);
+    return firstIdentity(disk, owner, draw, names);
   }
   for (const copy of whole) compare(copy, owner);
   requireOneDisk(whole);
   const format = Math.max(...whole.map((copy) => copy.format));
-  const stamp = { ...one, format, begun: whole.some((copy) => copy.begun) };
+  const diskIdentity = { ...one, format, begun: whole.some((copy) => copy.begun) };
   // A copy that is damaged, missing, or outdated after a crash is written again from the good one. An outdated one must
   // not stay.
-  if (two === undefined) await mend(disk, stamp, onUnmended);
-  else if (one.begun !== two.begun || one.format !== two.format) await write(disk, stamp);
-  return stamp;
+  if (two === undefined) await repair(disk, diskIdentity, onUnrepaired);
+  else if (one.begun !== two.begun || one.format !== two.format) await write(disk, diskIdentity);
+  return diskIdentity;
 }
 
-/** On a full disk, one copy will do until the stamp changes, as at the first change of configuration. */
-async function mend(disk: Disk, stamp: Stamp, onUnmended?: () => void): Promise<void> {
+/** On a full disk, one copy will do until the disk identity changes, as at the first change of configuration. */
+async function repair(disk: Disk, diskIdentity: DiskIdentity, onUnrepaired?: () => void): Promise<void> {
   try {
-    await write(disk, stamp);
+    await write(disk, diskIdentity);
   } catch (error) {
     if (!isShortage(error)) throw error;
-    onUnmended?.();
+    onUnrepaired?.();
   }
 }
 
 /** Records durably that the folder contains data now. Call it once the journal or store has been created. */
-export async function markBegun(disk: Disk, stamp: Stamp): Promise<Stamp> {
-  if (stamp.begun) return stamp;
-  const begun = { ...stamp, begun: true };
+export async function markBegun(disk: Disk, diskIdentity: DiskIdentity): Promise<DiskIdentity> {
+  if (diskIdentity.begun) return diskIdentity;
+  const begun = { ...diskIdentity, begun: true };
   await write(disk, begun);
   return begun;
 }
 
 /** Records durably that the folder knows a later configuration than the first. */
-export async function markChanged(disk: Disk, stamp: Stamp): Promise<Stamp> {
-  if (hasChanged(stamp)) return stamp;
-  const changed = { ...stamp, format: CHANGED_FORMAT };
+export async function markChanged(disk: Disk, diskIdentity: DiskIdentity): Promise<DiskIdentity> {
+  if (hasChanged(diskIdentity)) return diskIdentity;
+  const changed = { ...diskIdentity, format: CHANGED_FORMAT };
   await write(disk, changed);
   return changed;
 }
 
-export function hasChanged({ format }: Stamp): boolean {
+export function hasChanged({ format }: DiskIdentity): boolean {
   return format === CHANGED_FORMAT;
 }
 
-/** Reads the stamp of a folder without comparing or changing anything; undefined if there is no whole one. */
-export async function readStamp(disk: Disk): Promise<Stamp | undefined> {
+/** Reads the disk identity of a folder without comparing or changing anything; undefined if there is no whole one. */
+export async function readDiskIdentity(disk: Disk): Promise<DiskIdentity | undefined> {
   return (await readCopies(disk, await disk.list(), () => true)).find((copy) => typeof copy === 'object');
 }
 
-/** Rejects as `openStamp` does if a copy of the stamp belongs to another disk. It changes nothing. */
-export async function checkStamp(disk: Disk): Promise<void> {
+/** Rejects as `openDiskIdentity` does if a copy of the disk identity belongs to another disk. It changes nothing. */
+export async function checkDiskIdentity(disk: Disk): Promise<void> {
   requireOneDisk((await readCopies(disk, await disk.list())).filter((copy) => typeof copy === 'object'));
 }
 
@@ -117,7 +117,7 @@ async function readCopies(
   disk: Disk,
   names: readonly string[],
   isTolerated = isUnreadable,
-): Promise<(Stamp | 'damaged' | undefined)[]> {
+): Promise<(DiskIdentity | 'damaged' | undefined)[]> {
   const failures: unknown[] = [];
   const unreadable = (error: unknown): 'damaged' => {
     if (!isTolerated(error)) throw error;
@@ -125,7 +125,7 @@ async function readCopies(
     return 'damaged';
   };
   const copies = await Promise.all(
-    STAMP_NAMES.map((name) =>
+    IDENTITY_NAMES.map((name) =>
       names.includes(name) ? readCopy(disk, name).catch(unreadable) : Promise.resolve(undefined),
     ),
   );
@@ -137,13 +137,18 @@ function isUnreadable(error: unknown): boolean {
   return diskErrorCode(error) === 'EIO';
 }
 
-function requireOneDisk([one, two]: readonly Stamp[]): void {
+function requireOneDisk([one, two]: readonly DiskIdentity[]): void {
   if (one !== undefined && two !== undefined && two.disk !== one.disk)
-    throw new SynodError('DATA_LOSS', `${STAMP_NAMES.join(' and ')} name different disks: ${one.disk} and ${two.disk}`);
+    throw new SynodError(
+      'DATA_LOSS',
+      `${IDENTITY_NAMES.join(' and ')} name different disks: ${one.disk} and ${two.disk}`,
+    );
 }
 
-/** Stamps a folder whose data was created without its process. Call it when all of the data is durable. */
-export async function stampRestored(disk: Disk, owner: StampOwner, id: string): Promise<void> {
+/**
+ * Gives its identity to a folder whose data was created without its process. Call it when all of the data is durable.
+ */
+export async function identifyRestored(disk: Disk, owner: DiskOwner, id: string): Promise<void> {
   const { cluster, configuration, role } = owner;
   await write(disk, { format: FORMAT, cluster, configuration, role, id: owner.id, disk: id, begun: true });
 }
@@ -155,57 +160,59 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
 }
 
 /**
- * The folder has a journal, and no stamp that can be read. The stamp never changes after the first start, so an old
- * copy will do.
+ * The folder has a journal, and no disk identity that can be read. The disk identity never changes after the first
+ * start, so an old copy will do.
  */
-export function lostStampError(): SynodError {
+export function lostIdentityError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder is not empty: it holds a journal, but no whole ${STAMP_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${STAMP_NAMES[0]} back from a copy of this folder. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
+    `the data folder is not empty: it holds a journal, but no whole ${IDENTITY_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${IDENTITY_NAMES[0]} back from a copy of this folder. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
   );
 }
 
 function refuseUsed(names: readonly string[], role: string): void {
-  const other = names.find((name) => !isNoMatter(name) && !BEFORE_STAMP.test(name));
+  const other = names.find((name) => !isNoMatter(name) && !BEFORE_IDENTITY.test(name));
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder is not empty: it holds ${other} and no ${STAMP_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/operations.md says`,
+      `the data folder is not empty: it holds ${other} and no ${IDENTITY_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/operations.md says`,
     );
 }
 
-async function firstStamp(disk: Disk, owner: StampOwner, draw: () => string, names: string[]): Promise<Stamp> {
-  if (names.some((name) => journalOf(name) !== undefined)) throw lostStampError();
+async function firstIdentity(disk: Disk, owner: DiskOwner, draw: () => string, names: string[]): Promise<DiskIdentity> {
+  if (names.some((name) => journalOf(name) !== undefined)) throw lostIdentityError();
   refuseUsed(names, owner.role);
   const { cluster, configuration, role, id } = owner;
-  const stamp: Stamp = { format: FORMAT, cluster, configuration, role, id, disk: draw(), begun: false };
-  await write(disk, stamp);
-  return stamp;
+  const diskIdentity: DiskIdentity = { format: FORMAT, cluster, configuration, role, id, disk: draw(), begun: false };
+  await write(disk, diskIdentity);
+  return diskIdentity;
 }
 
-function compare(stamp: Stamp, owner: StampOwner): void {
-  if (stamp.format > CHANGED_FORMAT)
+function compare(diskIdentity: DiskIdentity, owner: DiskOwner): void {
+  if (diskIdentity.format > CHANGED_FORMAT)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder has format ${stamp.format}, and this version of Synod knows up to ${String(CHANGED_FORMAT)}; start a newer one`,
+      `the data folder has format ${diskIdentity.format}, and this version of Synod knows up to ${String(CHANGED_FORMAT)}; start a newer one`,
     );
   for (const key of ['cluster', 'configuration', 'role', 'id'] as const) {
-    if (stamp[key] === owner[key]) continue;
+    if (diskIdentity[key] === owner[key]) continue;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder belongs to ${key} ${stamp[key]}, and this process is of ${key} ${owner[key]}; ` +
+      `the data folder belongs to ${key} ${diskIdentity[key]}, and this process is of ${key} ${owner[key]}; ` +
         'give it its own data folder, or correct its configuration',
     );
   }
 }
 
-async function write(disk: Disk, stamp: Stamp): Promise<void> {
-  const bytes = new TextEncoder().encode(JSON.stringify({ ...stamp, check: checkOf(stamp) }, undefined, 2) + '\n');
+async function write(disk: Disk, diskIdentity: DiskIdentity): Promise<void> {
+  const bytes = new TextEncoder().encode(
+    JSON.stringify({ ...diskIdentity, check: checkOf(diskIdentity) }, undefined, 2) + '\n',
+  );
   // One copy is durable before the other is changed.
-  for (const name of STAMP_NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
+  for (const name of IDENTITY_NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
 }
 
-async function readCopy(disk: Disk, name: string): Promise<Stamp | 'damaged'> {
+async function readCopy(disk: Disk, name: string): Promise<DiskIdentity | 'damaged'> {
   const file = await disk.open(name, 'read');
   try {
     return parse(decodeText(await file.read(0, Math.min(await file.size(), 65536))));
@@ -214,7 +221,7 @@ async function readCopy(disk: Disk, name: string): Promise<Stamp | 'damaged'> {
   }
 }
 
-function parse(text: string): Stamp | 'damaged' {
+function parse(text: string): DiskIdentity | 'damaged' {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -222,7 +229,7 @@ function parse(text: string): Stamp | 'damaged' {
     return 'damaged'; // Not JSON: the other copy decides.
   }
   if (typeof value !== 'object' || value === null) return 'damaged';
-  const { check, ...v } = value as Partial<Record<keyof Stamp | 'check', unknown>>;
+  const { check, ...v } = value as Partial<Record<keyof DiskIdentity | 'check', unknown>>;
   if (check !== checkOf(v)) return 'damaged';
   const { format, cluster, configuration, role, id, disk, begun } = v;
   if (typeof format !== 'number' || typeof cluster !== 'string' || typeof configuration !== 'string') return 'damaged';
