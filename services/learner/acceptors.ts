@@ -58,8 +58,6 @@ export interface HeardAcceptor {
 /** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
 const SLOW_MS = 2_000;
 const SLOW_FOR_MS = 10_000;
-/** How often `probe` is to be called. Milliseconds. */
-export const PROBE_MS = 1_000;
 /** After so many probes without any frame, an acceptor is silent. They are counted, not timed, so a pause of this process proves nothing. */
 const UNANSWERED_MAX = 5;
 
@@ -221,7 +219,7 @@ export class Acceptors {
     return quorum.isPhase1(named) ? this.all.flatMap(({ learners }) => learners ?? []) : undefined;
   }
 
-  /** Gives every acceptor something to answer. It also tells them that this start still runs. */
+  /** Call it every tick. Gives every acceptor something to answer. It also tells them that this start still runs. */
   probe(): void {
     for (const each of this.all) {
       each.unanswered++;

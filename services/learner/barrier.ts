@@ -23,12 +23,6 @@ export interface BarrierPorts {
   readonly isLost: (log: string) => boolean;
 }
 
-/**
- * Who waits. A reader takes one of the limited places. A command that this learner has proposed takes none: it can no longer be refused, and
- * commands have limits of their own (R14).
- */
-export type WaiterKind = 'reader' | 'command';
-
 export class Barrier {
   readonly #ports: BarrierPorts;
   /** How often the configuration has changed. */
@@ -40,34 +34,30 @@ export class Barrier {
 
   /**
    * The end of the log: one above the greatest slot that may have been acknowledged before the call; 0 for a log without votes.
-   * Rejects with UNAVAILABLE when no quorum answered in time, with RESOURCE_EXHAUSTED when too many wait, with NOT_FOUND for a log that was
-   * ended.
+   * Rejects with UNAVAILABLE when no quorum answered in time, with NOT_FOUND for a log that was ended.
    */
-  end(log: string, timeoutMs: number): Promise<number> {
-    const { waiting, readIndex } = this.#ports;
-    return waiting.within(log, async () => endAbove(log, await readIndex.ask(log, beforeDeadline(timeoutMs))));
+  async end(log: string, timeoutMs: number): Promise<number> {
+    return endAbove(log, await this.#ports.readIndex.ask(log, beforeDeadline(timeoutMs)));
   }
 
   /**
    * Resolves with the end of the log once everything below it, or below `to`, is applied here. Rejects like `end`, and with
    * DEADLINE_EXCEEDED or FAILED_PRECONDITION (a stopped log) when the slots are not applied.
    */
-  linearizable(log: string, to: number, timeoutMs: number, waiter: WaiterKind = 'reader'): Promise<number> {
+  async linearizable(log: string, to: number, timeoutMs: number): Promise<number> {
     const { readIndex, clock } = this.#ports;
-    return this.#within(log, waiter, async () => {
-      const until = clock.now() + beforeDeadline(timeoutMs);
-      for (;;) {
-        const changes = this.#changes;
-        const end = endAbove(log, await readIndex.ask(log, Math.max(1, until - clock.now())));
-        if (changes !== this.#changes) continue;
-        try {
-          await this.#applied(log, Math.min(end, to), until, true, waiter);
-          return end;
-        } catch (error) {
-          if (changes === this.#changes) throw error;
-        }
+    const until = clock.now() + beforeDeadline(timeoutMs);
+    for (;;) {
+      const changes = this.#changes;
+      const end = endAbove(log, await readIndex.ask(log, Math.max(1, until - clock.now())));
+      if (changes !== this.#changes) continue;
+      try {
+        await this.#applied(log, Math.min(end, to), until, true);
+        return end;
+      } catch (error) {
+        if (changes === this.#changes) throw error;
       }
-    });
+    }
   }
 
   /** R17: a vote that chose nothing may not be inherited, and then nobody fills its slot. So reads that wait ask the new acceptors. */
@@ -77,23 +67,17 @@ export class Barrier {
   }
 
   /** Resolves once all slots of the log below `next` are applied here. Rejects like `linearizable`. */
-  applied(log: string, next: number, timeoutMs: number, waiter: WaiterKind = 'reader'): Promise<void> {
+  applied(log: string, next: number, timeoutMs: number): Promise<void> {
     const until = this.#ports.clock.now() + beforeDeadline(timeoutMs);
     // A client may name any `next`, so it hastens only the requests for slots that are known to exist.
-    return this.#within(log, waiter, () => this.#applied(log, next, until, false, waiter));
+    return this.#applied(log, next, until, false);
   }
 
-  #within<T>(log: string, waiter: WaiterKind, work: () => Promise<T>): Promise<T> {
-    return waiter === 'reader' ? this.#ports.waiting.within(log, work) : work();
-  }
-
-  async #applied(log: string, next: number, until: number, isKnown: boolean, waiter: WaiterKind): Promise<void> {
+  async #applied(log: string, next: number, until: number, isKnown: boolean): Promise<void> {
     const { store, waiting, stopped, clock, waitsFor, isLost } = this.#ports;
     const applied = (): number => store.progress(log)?.next ?? 0;
     stopped.require(log, next);
-    const isApplied =
-      applied() >= next ||
-      (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown, waiter === 'reader'));
+    const isApplied = applied() >= next || (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown));
     // What was learned meanwhile may have stopped the log below `next` (R11).
     stopped.require(log, next);
     if (!isApplied)
@@ -108,12 +92,12 @@ export class Barrier {
 }
 
 /** Acceptors may know that a log was ended before this learner has applied the command. */
-function endAbove(log: string, tip: number): number {
-  if (tip >= ENDED_TIP) throw endedError(log);
-  return tip + 1;
+function endAbove(log: string, last: number): number {
+  if (last >= ENDED_TIP) throw endedError(log);
+  return last + 1;
 }
 
 /** How long to wait so that an answer reaches the caller before the caller's own deadline. Milliseconds. */
-function beforeDeadline(timeoutMs: number): number {
+export function beforeDeadline(timeoutMs: number): number {
   return Math.max(1, timeoutMs - Math.min(50, timeoutMs / 5));
 }

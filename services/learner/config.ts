@@ -22,25 +22,6 @@ export const learnerSettings = z
     machines: optional(
       text({ describe: 'a JavaScript module with state machines of your own, the same at all learners', form: 'FILE' }),
     ),
-    'reads.waiting.max': integer({
-      describe:
-        'the maximum number of reads and session tables that wait for a slot; more are refused, and one caller of stores may have a quarter to three eighths as many',
-      // A read of a created store takes two places. One caller's quarter should not be less than its half of calls.max.
-      default: '20000',
-      min: 1,
-      max: 1_000_000,
-    }),
-    'subscribers.max': integer({
-      describe: 'the maximum number of subscriptions, of which one caller gets half; more are refused',
-      default: '1000',
-      min: 1,
-      max: 100_000,
-    }),
-    'apply.queue.max': size({
-      describe: 'the maximum size of values that wait to be applied or written; more are dropped and fetched later',
-      default: '64MiB',
-      min: 4 * 1024 * 1024,
-    }),
     'apply.interval': duration({
       describe: 'how often applied values are written to disk; reads do not wait for it',
       default: '100ms',

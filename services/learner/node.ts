@@ -51,8 +51,6 @@ export interface LearnerNodeOptions {
   readonly acceptors: readonly number[];
   readonly store: LearnerStore;
   readonly newHash: () => Hash;
-  /** `reads.waiting.max` */
-  readonly waitingMax: number;
   /** `apply.interval`: how often what is applied is brought to disk. Milliseconds. */
   readonly saveMs: number;
   /** `check.interval`: how often everything on disk is read to find damage. Milliseconds. */
@@ -109,8 +107,6 @@ export interface LearnerNodePorts {
 const WHOLE_TICKS = 60;
 
 export class LearnerNode {
-  /** Called after every command of a state machine, before the next one. One listener. */
-  onCommand: (log: string) => void = () => undefined;
   readonly store: LearnerStore;
   readonly machine: Learner;
   readonly acceptors: Acceptors;
@@ -152,7 +148,7 @@ export class LearnerNode {
     this.store = store;
     this.machine = new Learner(quorum, source, options.machine);
     for (const { log: name, next } of store.logs()) this.machine.restore(name, next);
-    this.waiting = new Waiting(clock, options.waitingMax);
+    this.waiting = new Waiting(clock);
     this.stopped = new StoppedLogs(log, this.waiting, (name) => this.ended.has(name));
     this.agreement = new Agreement(1, store.checkpointSlots);
     this.acceptors = this.#makeAcceptors(source);
@@ -396,7 +392,7 @@ export class LearnerNode {
       case 'result':
         this.logs.applied(event.log, event.slot, event.command, event.result);
         if (event.log === RETENTION_LOG) this.retention.onRetention(event.command.payload, event.result);
-        return this.onCommand(event.log);
+        return;
       case 'held':
         return this.#held.changed(event.log);
       case 'adopted':

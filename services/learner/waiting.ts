@@ -1,6 +1,4 @@
-/** Callers that wait until a log is applied up to a slot: reads and session tables (limited, R14), and subscribers. */
-import { BusyMap } from '../../shared/base/busy-map.ts';
-import { SynodError } from '../../shared/base/errors.ts';
+/** Callers that wait until a log is applied up to a slot: reads, session tables, copies and subscribers. */
 import type { Clock } from '../../shared/base/clock.ts';
 
 interface Waiter {
@@ -10,87 +8,39 @@ interface Waiter {
   readonly since: number;
   /** A quorum reported votes for these slots. Otherwise `next` is only what the caller says. */
   readonly wanted: boolean;
-  /** Ends the wait with this result, or with this error. */
-  readonly end: (result: boolean | SynodError) => void;
+  readonly end: (isApplied: boolean) => void;
 }
 
-/** When a read has waited this long, the missing slots are fetched, and a read of another log may take its place. Milliseconds. */
+/** When a read has waited this long, the missing slots are fetched. Milliseconds. */
 const PATIENCE_MS = 100;
 
 export class Waiting {
   readonly #clock: Clock;
-  readonly #max: number;
   readonly #waiters = new Map<string, Set<Waiter>>();
-  /** The waiters that hold a place, the oldest first. */
-  readonly #placed = new BusyMap<Waiter>();
-  #lastWaiter = 0;
   readonly #listeners = new Map<string, Set<() => void>>();
   #count = 0;
-  #refused = 0;
 
-  constructor(clock: Clock, max: number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#max = max;
   }
 
   get length(): number {
     return this.#count;
   }
 
-  get limit(): number {
-    return this.#max;
-  }
-
-  get refused(): number {
-    return this.#refused;
-  }
-
-  /** A read was refused because its caller has too many. */
-  countRefusal(): void {
-    this.#refused++;
-  }
-
-  /**
-   * Takes one of the limited places while `work` for this log runs. Rejects with RESOURCE_EXHAUSTED if there is none (R14). Reads of a
-   * log that does not advance could take all places, so one that has waited long gives its place to a read of another log.
-   */
-  async within<T>(log: string, work: () => Promise<T>): Promise<T> {
-    if (this.#count >= this.#max) {
-      this.#refused++;
-      const full = new SynodError(
-        'RESOURCE_EXHAUSTED',
-        `${this.#count} reads wait here and reads.waiting.max is ${this.#max}; try again later or at another learner`,
-      );
-      const [oldest] = this.#placed.values();
-      if (oldest === undefined || oldest.log === log || this.#clock.now() - oldest.since < PATIENCE_MS) throw full;
-      oldest.end(full);
-    }
-    this.#count++;
-    try {
-      return await work();
-    } finally {
-      this.#count--;
-    }
-  }
-
-  /**
-   * Resolves with true once the log is applied up to `next`, with false after `ms` or when the log stops. `hasPlace`: the caller runs
-   * `within`; then this rejects with RESOURCE_EXHAUSTED if the place goes to another read.
-   */
-  until(log: string, next: number, ms: number, wanted: boolean, hasPlace = false): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      const number = ++this.#lastWaiter;
-      const end: Waiter['end'] = (result) => {
+  /** Resolves with true once the log is applied up to `next`, with false after `ms` or when the log stops. */
+  until(log: string, next: number, ms: number, wanted: boolean): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = (isApplied: boolean): void => {
         cancel?.();
         remove(this.#waiters, log, waiter);
-        this.#placed.delete(number);
-        if (typeof result === 'boolean') resolve(result);
-        else reject(result);
+        this.#count--;
+        resolve(isApplied);
       };
       const cancel = Number.isFinite(ms) ? this.#clock.after(ms, end.bind(undefined, false)) : undefined;
       const waiter: Waiter = { log, next, since: this.#clock.now(), wanted, end };
       add(this.#waiters, log, waiter);
-      if (hasPlace) this.#placed.add(number, waiter);
+      this.#count++;
     });
   }
 

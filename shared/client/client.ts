@@ -367,8 +367,8 @@ export class SynodClient {
 
   /**
    * Every entry from a slot on, as it is applied, until the signal is aborted. Continues at another learner if one
-   * fails, lacks values, or is cut off from the acceptors. While all learners refuse it for their limit
-   * `subscribers.max`, it waits. It also waits through an outage, but throws if all addresses refuse this client from
+   * fails, lacks values, or is cut off from the acceptors. While all learners refuse it for lack of
+   * room, it waits. It also waits through an outage, but throws if all addresses refuse this client from
    * its start, for `timeoutMs`.
    *
    * @example

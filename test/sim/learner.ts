@@ -43,7 +43,7 @@ const COPY_MS = 3_000;
 const LAST_VOTES_MS = 100;
 /**
  * A learner's queue also holds the journal position of each acceptor until it is saved. Even the smallest queue must have room beside
- * these, as `apply.queue.max` has: positions come in the frames that bring the votes.
+ * these, as that of a real learner has: positions come in the frames that bring the votes.
  */
 const POSITION_BYTES = 250;
 
@@ -239,7 +239,6 @@ export class SimLearner extends SimNode {
         acceptors: this.#acceptors.map(({ id }) => id),
         store,
         newHash: () => createHash('sha256'),
-        waitingMax: 1_000,
         saveMs: prng.pick([1, 5, 20, 100]),
         checkMs: 500,
         queueBytesMax: prng.pick([POSITION_BYTES * world.acceptors.length, 1_000_000]),

@@ -1,7 +1,12 @@
-/** Ports of a learner's node for tests in which it proposes nothing. */
+/** What the parts of a learner need of their process, for tests without sockets. */
 import type { LearnerNodePorts } from '../../services/learner/node.ts';
+import type { Resources } from '../../services/learner/serve/calls.ts';
+import { memoryOf } from '../../shared/base/budget.ts';
+import type { Clock } from '../../shared/base/clock.ts';
 import { Scheduler } from '../../shared/base/scheduler.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
+import { ManualClock } from './manual-clock.ts';
+import { silentLog } from './silent-log.ts';
 
 export function withoutProposers(): Pick<LearnerNodePorts, 'timing' | 'scheduler' | 'proposers' | 'newKey'> {
   return {
@@ -27,4 +32,10 @@ export function logsThat(execute: (command: Uint8Array) => Promise<unknown>): ob
 export function schedulerOn(soon: (callback: () => void) => void, msPerLook = 10): Scheduler {
   let now = 0;
   return new Scheduler({ now: () => (now += msPerLook), nextTick: soon });
+}
+
+/** Each tick has time for one piece of work. */
+export function resourcesOn(clock: Clock = new ManualClock()): Resources {
+  const memory = memoryOf(256 * 1024 * 1024, silentLog, clock);
+  return { clock, log: silentLog, memory, scheduler: schedulerOn(setImmediate), timing: DEFAULT_TIMING };
 }

@@ -111,7 +111,7 @@ export class StoreLearner {
     this.store = store;
     this.#log = log;
     this.#session = session;
-    this.waiting = new Waiting(log.clock, 20_000);
+    this.waiting = new Waiting(log.clock);
     this.stopped = new StoppedLogs(silentLog, this.waiting);
     this.node = new StoreNode(LOG, id, {
       version: () => STORE_VERSION,

@@ -78,7 +78,7 @@ const KEEPS_UP: Row = {
     }),
     lines({
       title: 'Waiting to be applied',
-      help: 'Bytes of values that wait to be applied (apply.queue.max). Votes beyond the limit are dropped and fetched later.',
+      help: 'Bytes of values that wait to be applied. Votes beyond their share of the memory are dropped and fetched later.',
       queries: [[`synod_learner_apply_queue_bytes{${MEMBER}}`, '{{id}}']],
       unit: 'bytes',
     }),
@@ -101,13 +101,13 @@ const READERS: Row = {
     }),
     lines({
       title: 'Waiting reads',
-      help: 'Reads and session tables that wait for a slot. At reads.waiting.max, more are refused.',
+      help: 'Reads and session tables that wait for a slot.',
       queries: [[`synod_learner_waiting_reads{${MEMBER}}`, '{{id}}']],
       unit: 'short',
     }),
     lines({
       title: 'Subscriptions',
-      help: 'Open subscriptions. At subscribers.max, more are refused.',
+      help: 'Open subscriptions.',
       queries: [[`synod_learner_subscribers{${MEMBER}}`, '{{id}}']],
       unit: 'none',
       isState: true,

@@ -13,7 +13,7 @@ import type { Header } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest, CatchUpResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { answerDecoder, same } from '../../../shared/wire/raw.ts';
-import { writeTo } from './streaming.ts';
+import { drained } from '../serve/calls.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
 
 /** A stream reads 16 messages ahead. They wait as bytes, because decoded rows can take a hundred times as much memory. */
@@ -72,7 +72,7 @@ function isServiceError(error: unknown): error is ServiceError {
   return error instanceof Error && 'details' in error && 'metadata' in error;
 }
 
-/** A learner that takes nothing of a copy for this long gives up its place. It asks again if it still needs the log. Milliseconds. */
+/** A learner that takes nothing of a copy for this long is given up. It asks again if it still needs the log. Milliseconds. */
 const UNREAD_MS = 60_000;
 /** Meanwhile, the space that the copy costs is looked at so often. Milliseconds. */
 const LOOK_MS = 1_000;
@@ -85,14 +85,15 @@ export async function serveCopy(
   clock: Clock = realClock,
 ): Promise<void> {
   for await (const part of copies.partsBetweenCommands(request, applier)) {
-    const written = writeTo(stream, { part });
+    if (stream.send({ part })) continue;
+    const written = drained(stream);
     const until = clock.now() + UNREAD_MS;
     while (!(await within(clock, LOOK_MS, written))) {
       if (clock.now() >= until)
         throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${UNREAD_MS / 1_000} s`);
       copies.requirePace(request);
     }
-    if (!(await written)) return;
+    if (stream.isCancelled) return;
   }
   stream.end();
 }

@@ -2,9 +2,10 @@
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { Shortage } from '../../../shared/base/shortage.ts';
 import { heapLimit } from '../../../shared/process/heap.ts';
 import type { RolePorts } from '../../../shared/host/host.ts';
-import { newId } from '../../../shared/process/clock.ts';
+import { newId, realClock } from '../../../shared/process/clock.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 import { spaceText } from '../../../shared/process/disk-error.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
@@ -40,8 +41,7 @@ export class Data {
   readonly #lock: FolderLock;
   readonly #file: string | undefined;
   readonly #full: Full;
-  readonly #log: DataPorts['log'];
-  #wasNearlyFull = false;
+  readonly #shortage: Shortage;
 
   private constructor(
     store: LearnerStore,
@@ -56,7 +56,7 @@ export class Data {
     this.#lock = lock;
     this.#file = file;
     this.#full = full;
-    this.#log = log;
+    this.#shortage = new Shortage('disk space for large logs and stores', log, realClock);
   }
 
   /**
@@ -89,7 +89,15 @@ export class Data {
         log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
       };
       const store =
-        given ?? (await openLearnerStore({ folder: data, identity, machineOf, onFull, onUnnamed, ...memoryLimits() }));
+        given ??
+        (await openLearnerStore({
+          folder: data,
+          identity,
+          machineOf,
+          onFull,
+          onUnnamed,
+          commandBytesMax: Math.max(heapLimit(), COMMAND_BYTES_MIN),
+        }));
       const file = given === undefined ? join(data, 'data.mdb') : undefined;
       const unwatch = file === undefined ? () => undefined : watchFile(file, onGone);
       return new Data(store, { release: () => lock.release().finally(unwatch) }, file, full, { folder: data, log });
@@ -101,13 +109,13 @@ export class Data {
 
   /** Call it now and then. It warns when the disk has become nearly full: large logs wait from then on, so it may never be full. */
   lookAtSpace(): void {
-    const { isNearlyFull } = this.store;
-    if (isNearlyFull && !this.#wasNearlyFull && this.#file !== undefined)
-      this.#log.warn(
-        { neededBytes: this.store.space.margin + this.store.space.forDeletion },
-        `the disk is nearly full: ${spaceText(dirname(this.#file))}. Give it more space, or drop values (synodctl log trim, keep or end)`,
-      );
-    this.#wasNearlyFull = isNearlyFull;
+    if (!this.store.isNearlyFull || this.#file === undefined) return this.#shortage.end();
+    const { margin, forDeletion } = this.store.space;
+    this.#shortage.begin({
+      cause: `the disk is nearly full: ${spaceText(dirname(this.#file))}`,
+      neededBytes: margin + forDeletion,
+      advice: 'give it more space, or drop values (synodctl log trim, keep or end)',
+    });
   }
 
   /** Why nothing is saved now, for people; undefined while the disk has space. */
@@ -140,8 +148,3 @@ export class Data {
 
 /** The heap of the smallest deployment. A store's commands should not be stopped below it. */
 const COMMAND_BYTES_MIN = 320 * 1024 * 1024;
-
-/** Session tables that do not fit into their quarter of the heap are read anew whenever their log is written. */
-function memoryLimits(): { readonly cacheBytesMax: number; readonly commandBytesMax: number } {
-  return { cacheBytesMax: heapLimit() / 4, commandBytesMax: Math.max(heapLimit(), COMMAND_BYTES_MIN) };
-}

@@ -194,6 +194,10 @@ export class Peers {
     );
   }
 
+  connected(): number[] {
+    return this.links.flatMap(({ id, stream }) => (stream.up ? [id] : []));
+  }
+
   isUp(learner: number): boolean {
     return this.links.some((link) => link.id === learner && link.stream.up);
   }

@@ -18,13 +18,12 @@ import type { LearnerNode } from '../node.ts';
 import { serveCopy } from './copies.ts';
 import type { Forgetting } from './forgetting.ts';
 import type { LearnerMetrics, ReadKind } from '../metrics.ts';
-import type { Machines } from './machines.ts';
-import { whileCallerWaits } from './patience.ts';
+import type { Machines } from '../serve/machines.ts';
 import type { Peers } from './peers.ts';
-import type { Reads } from './reads.ts';
-import type { SessionTables } from './session-tables.ts';
+import type { Reads } from '../serve/reads.ts';
+import type { SessionTables } from '../serve/session-tables.ts';
 import type { StatusPages } from './status.ts';
-import type { Subscriptions } from './subscriptions.ts';
+import type { Subscriptions } from '../serve/subscriptions.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 const DEFINITION = served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) });
@@ -63,29 +62,17 @@ export function learnerService(parts: ServiceParts): ServedService {
     read: (request, call) => {
       guardStore(request.log, call);
       const kind = request.linearizable ? 'linearizable' : 'local';
-      const checked = client(request, call);
-      const read = whileCallerWaits(call, (timeoutMs) => reads.read(checked, { source: call.source, timeoutMs }));
-      return counted(metrics, kind, read);
+      return counted(metrics, kind, reads.read(client(request, call), call));
     },
-    end: (request, call) => {
-      const checked = client(request, call);
-      return counted(
-        metrics,
-        'end',
-        whileCallerWaits(call, (ms) => reads.end(checked, ms)),
-      );
-    },
+    end: (request, call) => counted(metrics, 'end', reads.end(client(request, call), call)),
     subscribe: (request, call) => {
       guardStore(request.log, call);
       const checked = client(request, call);
       requireConfirmed();
-      return subscriptions.serve(checked, call, call.source, call.metadata('hasleader') === 'true');
+      return subscriptions.serve(checked, call);
     },
     execute: (request, call) => machines.execute(client(request, call), call),
-    ask: (request, call) => {
-      const checked = client(request, call);
-      return whileCallerWaits(call, (ms) => machines.ask(checked, ms, call.source));
-    },
+    ask: (request, call) => machines.ask(client(request, call), call),
     logs: (request, call) => status.logs(client(request, call)),
     status: (request, call) => {
       client(request, call);
@@ -93,8 +80,7 @@ export function learnerService(parts: ServiceParts): ServedService {
     },
     forgetLearner: (request, call) => forgetting.forget(client(request, call)),
     reach: (request, call) => reachNewcomer(client(request, call).acceptor, parts.listed, parts.ports, call.timeoutMs),
-    sessions: (request, call) =>
-      counted(metrics, 'sessions', sessionTables.send(proposer(request, call), call, call.timeoutMs)),
+    sessions: (request, call) => counted(metrics, 'sessions', sessionTables.send(proposer(request, call), call)),
     compare: (stream) => peers.serve(stream),
     catchUp: (request, call) => {
       checkHeader(readHeader(request.header), expected, ['learner'], call);

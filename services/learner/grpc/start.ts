@@ -8,7 +8,6 @@ import { machinesByLog } from '../../../shared/machine/machines.ts';
 import { withStores } from '../../../shared/kv/log.ts';
 import { store as storeMachine, STORE_MACHINE } from '../../../shared/kv/machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import { PROBE_MS } from '../acceptors.ts';
 import { LearnerNode } from '../node.ts';
 import { LearnerTrace } from '../trace.ts';
 import { addressesOf, idsOf, isNewer, quorumOf } from '../../../shared/membership/configuration.ts';
@@ -26,6 +25,7 @@ import { Host } from '../../../shared/host/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/host.ts';
 import type { Member } from '../../../shared/host/member.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
+import type { Hash } from '../../../shared/replica/digest.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
@@ -39,30 +39,23 @@ import { Stores } from '../etcd/grpc/stores.ts';
 import { keepDisputes, restoreDisputes } from './disputes.ts';
 import { ProposerLinks } from './proposers.ts';
 import { Forgetting } from './forgetting.ts';
-import { Machines } from './machines.ts';
+import { Machines } from '../serve/machines.ts';
 import { LearnerMetrics } from '../metrics.ts';
 import { loadMachines } from './own-machines.ts';
 import { Peers } from './peers.ts';
-import { Reads } from './reads.ts';
+import { Reads } from '../serve/reads.ts';
 import { learnerService } from './service.ts';
-import { SessionTables } from './session-tables.ts';
-import { sparing } from './sparing.ts';
+import { SessionTables } from '../serve/session-tables.ts';
 import { StatusPages } from './status.ts';
-import { StuckLogs } from './stuck.ts';
-import { Subscriptions } from './subscriptions.ts';
+import { Readiness } from '../readiness.ts';
+import { Subscriptions } from '../serve/subscriptions.ts';
 
-/** How often the number of known learners is updated, and others are asked about logs that do not go on. Milliseconds. */
-const COUNT_MS = 1_000;
-/** How often a learner that hears no acceptor asks the other learners for their configuration. Milliseconds. */
-const HEARSAY_MS = 2_000;
-/** A learner with more missing slots than this is catching up, and not ready. */
-const LAG_SLOTS_MAX = 100_000;
-/** For so long after its start, a learner that hears no quorum lets commands wait for one. Milliseconds. */
-const CONNECTING_MS = 10_000;
-/** A learner whose disk has not completed a write for this long is not ready. Milliseconds. */
-const WRITE_MS_MAX = 5_000;
+/** A save of more would hold up the process for long, however much memory there is. */
+const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
 /** Part of the time to stop that is reserved for the store. Milliseconds. */
 const STORE_MS = 500;
+
+const newHash = (): Hash => createHash('sha256');
 
 export interface LearnerPorts extends RolePorts, DataPorts {
   /** Leases do not age by themselves, only by `Stores.advance`. All learners need the same. Default: real time. */
@@ -118,9 +111,7 @@ class LearnerProcess implements RunningLearner {
   readonly #subscriptions: Subscriptions;
   readonly #status: StatusPages;
   readonly #stores: Stores;
-  readonly #stuck = new StuckLogs();
-  /** As of the last look. */
-  #stalled: readonly string[] = [];
+  readonly #readiness: Readiness;
 
   constructor(
     config: LearnerConfig,
@@ -155,18 +146,25 @@ class LearnerProcess implements RunningLearner {
       versioned,
       data.versions,
     );
-    this.#machines = new Machines(machines, this.#node, this.#peers, host.log, () => this.#deafness());
-    this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
+    this.#readiness = new Readiness(this.#node, {
+      clock: host.clock,
+      timing: host.timing,
+      connected: () => this.#peers.connected(),
+      trouble: (acceptor) => this.#acceptors.trouble(acceptor),
+      knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
+      whyFull: () => data.full,
+    });
+    this.#machines = new Machines(machines, this.#node, this.#peers, host, () => this.#readiness.deafness());
+    this.#subscriptions = new Subscriptions(this.#node, host);
     this.#status = new StatusPages({
       host,
       node: this.#node,
       acceptors: this.#acceptors,
       peers: this.#peers,
       subscriptions: this.#subscriptions,
-      queueBytesMax: config['apply.queue.max'],
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
-      stalled: () => this.#stalled,
+      stalled: () => this.#readiness.stalled,
       lacksProposer: () => this.#proposers.isCutOff,
       stores: () => this.#stores,
     });
@@ -174,15 +172,15 @@ class LearnerProcess implements RunningLearner {
       host,
       node: this.#node,
       storeBytes: () => data.bytes,
-      others: () => this.#peers.links.flatMap(({ id: other, stream }) => (stream.up ? [other] : [])),
+      others: () => this.#peers.connected(),
       versionOf: (machine) => this.#peers.versionOf(machine),
-      deafness: () => this.#deafness(),
+      deafness: () => this.#readiness.deafness(),
       virtualTime: ports.virtualTime,
     });
     this.#counts = this.#makeCounts();
   }
 
-  readonly lost = (): string[] => this.#node.missing.lost(this.#others());
+  readonly lost = (): string[] => this.#node.missing.lost();
 
   get host(): Host {
     return this.#host;
@@ -207,7 +205,7 @@ class LearnerProcess implements RunningLearner {
   async start(): Promise<void> {
     const host = this.#host;
     restoreDisputes(this.#node, this.#data.disputed, this.#config.learners);
-    await host.servePages({ ...this.#readiness(), status: () => this.#status.json() });
+    await host.servePages(this.#pages());
     await host.serve({
       services: [this.#service()],
       facing: 'clients',
@@ -221,27 +219,13 @@ class LearnerProcess implements RunningLearner {
     this.#proposers.start();
     this.#node.start();
     await this.#stores.start(this.#config['etcd.listen']);
-    const askOthers = this.#sparing(() => {
-      this.#askOthers();
-    });
-    host.every(COUNT_MS, () => {
-      this.#peers.count();
-      this.#peers.keepVersions();
-      keepDisputes(this.#node, this.#data.disputed);
-      askOthers();
-      this.#proposers.look();
-      this.#data.lookAtSpace();
-      const hears = this.#hears();
-      if (hears !== true) this.#subscriptions.dismiss(hears);
-      this.#subscriptions.look();
-    });
-    host.every(PROBE_MS, () => {
-      this.#node.acceptors.probe();
-    });
     const hearsay = new Hearsay(host, this.#config.acceptors, (newest) => {
       this.#reconfigure(newest);
     });
-    host.every(HEARSAY_MS, () => {
+    host.every(host.timing.tickMs, () => {
+      this.#keepHouse();
+    });
+    host.every(2 * host.timing.tickMs, () => {
       // All acceptors that this learner knows may be gone. Other learners may know their successors.
       if (this.#node.acceptors.answering === 0)
         void hearsay.ask(this.#peers.others() ?? [], (told) => this.#isNewer(told));
@@ -272,83 +256,22 @@ class LearnerProcess implements RunningLearner {
     await this.#data.close();
   }
 
-  /** Finds out whether anybody has more of the logs that do not go on. Readiness only reads the answers. */
-  #askOthers(): void {
-    this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
-    this.#node.comparison.askAbout(this.#stalled);
+  #keepHouse(): void {
+    this.#peers.count();
+    this.#peers.keepVersions();
+    keepDisputes(this.#node, this.#data.disputed);
+    this.#readiness.look();
+    this.#proposers.look();
+    this.#data.lookAtSpace();
+    const hears = this.#readiness.hears();
+    this.#subscriptions.look(hears === true ? undefined : hears);
+    this.#node.acceptors.probe();
   }
 
-  /** The ids of all other learners, connected or not. */
-  #others(): number[] {
-    return this.#peers.links.map(({ id }) => id);
-  }
-
-  #hears(): true | string {
-    return this.#node.acceptors.hears(this.#node.quorum, (acceptor) => this.#acceptors.trouble(acceptor));
-  }
-
-  /** Why this learner learns nothing, for callers; undefined if it hears a quorum, or may still be connecting. */
-  #deafness(): string | undefined {
-    const hears = this.#hears();
-    if (hears === true || this.host.uptimeMs < CONNECTING_MS) return undefined;
-    return `this learner hears too few acceptors: ${hears}`;
-  }
-
-  #sparing<T>(pass: () => T): () => T {
-    return sparing(pass, this.#node.machine, this.#host.clock);
-  }
-
-  #missingSlots(): number {
-    // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
-    const others = this.#others();
-    const connected = others.filter((id) => this.#peers.isUp(id));
-    const heldUp = this.#node.heldUpEverywhere(connected);
-    const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
-    return this.#node.lag([...this.#node.missing.lost(others), ...heldUp, ...noFurther]);
-  }
-
-  #checkCopies(): true | string {
-    const others = this.#others();
-    // Probes are no values.
-    const logs = this.#node.missing.toCopy(others).filter((log) => !isProbeLog(log));
-    const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
-    const whyAbsent = this.#node.missing.whyAbsent();
-    const absent = whyAbsent === undefined ? '' : `; ${whyAbsent}`;
-    const first = `, such as log ${JSON.stringify(logs[0])}`;
-    return logs.length === 0 || `copying logs from other learners: ${logs.length} to go${first}${alone}${absent}`;
-  }
-
-  #checkModules(): true | string {
-    const why = this.#node.missing.withoutModule(this.#others());
-    return why === undefined || `other learners may have more of a log: ${why}`;
-  }
-
-  #readiness(): Omit<RolePages, 'status'> {
-    const missingSlots = this.#sparing(() => this.#missingSlots());
-    const copies = this.#sparing(() => this.#checkCopies());
+  #pages(): RolePages {
     return {
-      checks: {
-        acceptors: () => {
-          const hears = this.#hears();
-          return hears === true ? this.#node.acceptors.isHeard(this.#node.quorum) : hears;
-        },
-        lag: () => {
-          const lag = missingSlots();
-          if (lag > LAG_SLOTS_MAX) return `catching up: ${lag} slots are missing`;
-          return this.#node.overtaken() ?? true;
-        },
-        // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
-        copies: () =>
-          this.#acceptors.knowsAllLogs(this.#node.quorum)
-            ? copies()
-            : 'no phase-1 quorum of acceptors has named its logs since this start',
-        modules: this.#sparing(() => this.#checkModules()),
-        disk: () => {
-          const ms = this.#node.saving.ms;
-          const late = ms >= WRITE_MS_MAX && `its disk has not completed a write for ${(ms / 1_000).toFixed(0)} s`;
-          return this.#data.full ?? (late || true);
-        },
-      },
+      checks: this.#readiness.checks(),
+      status: () => this.#status.json(),
       // Proposers load session tables from learners, and learners compare their states: both must have found this start.
       others: () => {
         const [learners, proposers] = [this.#peers.others(), this.#proposers.others()];
@@ -374,9 +297,9 @@ class LearnerProcess implements RunningLearner {
       },
       listed: this.#config.acceptors,
       ports: this.#host,
-      reads: new Reads(this.#node),
+      reads: new Reads(this.#node, this.#host),
       machines: this.#machines,
-      sessionTables: new SessionTables(this.#node, this.#config['call.deadline']),
+      sessionTables: new SessionTables(this.#node, this.#host, newHash),
       forgetting: new Forgetting({
         get acceptors() {
           return members();
@@ -441,6 +364,12 @@ class LearnerProcess implements RunningLearner {
   #makeNode(quorum: QuorumSystem, acceptors: readonly number[]): LearnerNode {
     const config = this.#config;
     const host = this.#host;
+    // What is left of `state` is for the stores.
+    const { state } = host.memory;
+    const quarter = state.max / 4;
+    const votes = state.share('votes', quarter);
+    const backlog = state.share('backlog', Math.min(quarter, BACKLOG_BYTES_MAX));
+    this.store.limitSessionTables(state.share('sessions', quarter).max);
     // With a module, an error that nobody catches does not end the process. One that leaves a step of the node half done must.
     const guarded = (callback: () => void) => (): void => {
       try {
@@ -455,11 +384,11 @@ class LearnerProcess implements RunningLearner {
         quorum,
         acceptors,
         store: this.store,
-        newHash: () => createHash('sha256'),
-        waitingMax: config['reads.waiting.max'],
+        newHash,
+        queueBytesMax: backlog.max,
+        machine: { heldBytes: votes.max / 2 },
         saveMs: config['apply.interval'],
         checkMs: config['check.interval'],
-        queueBytesMax: config['apply.queue.max'],
         compareMs: config['compare.interval'],
         hasDns: !isFixed(config.learners),
       },
@@ -482,7 +411,7 @@ class LearnerProcess implements RunningLearner {
           this.#peers.send(learner, comparisons);
         },
         learners: () => this.#peers.reachable(),
-        others: () => this.#others(),
+        others: () => this.#peers.links.map(({ id }) => id),
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         copy: (learner, question) => ({
           ...openCopy(this.#peers.connectionTo(learner), this.#host.header, question),
@@ -491,7 +420,7 @@ class LearnerProcess implements RunningLearner {
         fillGap: (log, from, to) => {
           this.#proposers.fillGap(log, from, to);
         },
-        lateBecause: () => this.#deafness() ?? this.#data.lateBecause,
+        lateBecause: () => this.#readiness.deafness() ?? this.#data.lateBecause,
         note: (note) => {
           this.#counts.note(note);
         },
@@ -532,7 +461,7 @@ class LearnerProcess implements RunningLearner {
       held_slots: () => sum('held'),
       logs: () => store.logCount,
       behind_logs: () => machine.behind,
-      stuck_logs: () => this.#stuck.look(machine.unsettled(), this.#host.clock.now()).stuck.length,
+      stuck_logs: () => this.#readiness.stuck,
       subscribers: () => this.#subscriptions.length,
       waiting_reads: () => waiting.length,
       apply_queue_bytes: () => backlog.bytes,

@@ -18,8 +18,8 @@ import type {
 import type { AcceptorStreams } from './acceptors.ts';
 import type { Stores } from '../etcd/grpc/stores.ts';
 import type { Peers } from './peers.ts';
-import { sparing } from './sparing.ts';
-import type { Subscriptions } from './subscriptions.ts';
+import { reused } from '../reused.ts';
+import type { Subscriptions } from '../serve/subscriptions.ts';
 
 export interface StatusOptions {
   readonly host: Host;
@@ -27,7 +27,6 @@ export interface StatusOptions {
   readonly acceptors: AcceptorStreams;
   readonly peers: Peers;
   readonly subscriptions: Subscriptions;
-  readonly queueBytesMax: number;
   /** `compare.interval`, milliseconds. */
   readonly compareMs: number;
   /** Logs that do not go on. */
@@ -57,14 +56,14 @@ export class StatusPages {
   readonly #missing: () => Pick<LearnerServiceStatusResponse, 'unappliedLogs' | 'lost' | 'lacking' | 'logs'>;
 
   constructor(options: StatusOptions) {
-    const { node, peers, host } = options;
+    const { node, host } = options;
     this.#options = options;
     const findMissing = () => {
       const unappliedLogs = this.#neverApplied().length;
       return {
         logs: node.store.logCount + unappliedLogs,
         unappliedLogs,
-        lost: namedInStatus(node.missing.lost(peers.links.map(({ id }) => id))),
+        lost: namedInStatus(node.missing.lost()),
         lacking: namedInStatus(node.missing.all()),
       };
     };
@@ -74,7 +73,7 @@ export class StatusPages {
         return node.machine.behind + node.stopped.length;
       },
     };
-    this.#missing = sparing(findMissing, logs, host.clock);
+    this.#missing = reused(findMissing, logs, host.clock);
   }
 
   status(): LearnerServiceStatusResponse {
@@ -192,13 +191,8 @@ export class StatusPages {
   }
 
   #queues(): Queue[] {
-    const { node, subscriptions, queueBytesMax } = this.#options;
-    const { backlog, waiting } = node;
-    return [
-      { name: 'apply.queue', length: backlog.bytes, limit: queueBytesMax, refused: backlog.dropped },
-      { name: 'reads.waiting', length: waiting.length, limit: waiting.limit, refused: waiting.refused },
-      { name: 'subscribers', length: subscriptions.length, limit: subscriptions.limit, refused: subscriptions.refused },
-    ];
+    const { backlog } = this.#options.node;
+    return [{ name: 'apply.queue', length: backlog.bytes, limit: backlog.bytesMax, refused: backlog.dropped }];
   }
 
   #links(): Link[] {

@@ -51,8 +51,8 @@ function liftLimitsOfLearner(): void {
     return { ...log, execute: (command) => log.execute(command, { timeoutMs: HANGS_MS }) };
   });
   const linearizable = Reflect.get(Barrier.prototype, 'linearizable');
-  jest.spyOn(Barrier.prototype, 'linearizable').mockImplementation(function (this: Barrier, log, to, _, waiter) {
-    return linearizable.call(this, log, to, HANGS_MS, waiter);
+  jest.spyOn(Barrier.prototype, 'linearizable').mockImplementation(function (this: Barrier, log, to) {
+    return linearizable.call(this, log, to, HANGS_MS);
   });
 }
 

@@ -203,14 +203,6 @@ describe('subscriptions', () => {
     again.stop();
     second.stop();
   });
-
-  test('of one caller are refused beyond half of subscribers.max', async () => {
-    const subscribers = Array.from({ length: 10 }, () => new Subscriber(0));
-    const eleventh = client.serverStream(service.subscribe, { header: undefined, log: 'x', from: 0, all: false });
-    const error = await new Promise<Error>((resolve) => eleventh.on('error', resolve).resume());
-    expect(error.message).toMatch(/RESOURCE_EXHAUSTED.*10 of them this caller's; subscribers\.max is 20/);
-    for (const subscriber of subscribers) subscriber.stop();
-  });
 });
 
 describe('linearizable reads', () => {

@@ -9,14 +9,14 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
-import { Machines } from '../../../services/learner/grpc/machines.ts';
+import { Machines } from '../../../services/learner/serve/machines.ts';
 import { loadMachines } from '../../../services/learner/grpc/own-machines.ts';
 import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { endedKey } from '../../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { LearnerStore } from '../../../shared/replica/store.ts';
-import { logsThat } from '../../support/learner-ports.ts';
+import { logsThat, resourcesOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../../support/learner.ts';
 import { refusal, refusalSaying } from '../../support/refusal.ts';
@@ -251,7 +251,7 @@ test('limits for logs that do not exist are refused where there are as many as a
     MACHINES,
     node,
     { versionOf: () => 3, requireEverywhere: () => undefined },
-    { ...silentLog, info: (each) => lines.push(each) },
+    { ...resourcesOn(), log: { ...silentLog, info: (each) => lines.push(each) } },
   );
   const keep = (log: string): Promise<unknown> => {
     const command = Buffer.from(JSON.stringify({ keep: log, slots: 1 }));
@@ -264,7 +264,7 @@ test('limits for logs that do not exist are refused where there are as many as a
   expect(lines).toMatchObject([{ audit: true, command: { keep: 'here', slots: 1 } }]);
 });
 
-test('a command that ends a log waits 30 s at a time, also if its caller allows days (R14)', async () => {
+test('a command that ends a log waits a minute at most, also if its caller allows days (R14)', async () => {
   const waitsMs: number[] = [];
   const wait = (ms: number): Promise<number> => Promise.resolve(waitsMs.push(ms));
   let isEnded = false;
@@ -276,7 +276,7 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
     ended: { has: () => isEnded, over: (_: string, ms: number) => wait(ms) },
   };
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node as never, others, silentLog);
+  const machines = new Machines(MACHINES, node as never, others, resourcesOn());
   const call = {
     timeoutMs: 20 * 86_400_000,
     peer: '',
@@ -284,7 +284,7 @@ test('a command that ends a log waits 30 s at a time, also if its caller allows 
     onCancelled: () => undefined,
   } as unknown as Call;
   await machines.execute({ header: undefined, machine: 'retention', command: Buffer.from('{"end":"e"}') }, call);
-  expect(waitsMs).toEqual([30_000, 30_000]);
+  expect(waitsMs).toEqual([30_000, 59_950]);
 });
 
 test('a module gets commands and questions in memory of their own, which holds nothing of other callers', async () => {
@@ -300,7 +300,7 @@ test('a module gets commands and questions in memory of their own, which holds n
   });
   const node = { store, stopped: { of: () => undefined }, applier: { isFarBehind: () => false } };
   const others = { versionOf: () => 1, requireEverywhere: () => undefined };
-  const front = new Machines(new Map([['sizes', sizes]]), node as never, others, silentLog);
+  const front = new Machines(new Map([['sizes', sizes]]), node as never, others, resourcesOn());
   const request = { header: undefined, machine: 'sizes', command: shared as Buffer };
   await expect(front.execute(request, { timeoutMs: 1_000 } as never)).rejects.toThrow('3 of 3 bytes');
   expect(() => store.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');

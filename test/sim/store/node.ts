@@ -39,6 +39,7 @@ import { MemoryCall, MemoryStream } from '../../support/calls.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import type { Read, Told } from './oracle.ts';
 import type { StoreSetup } from './plan.ts';
+import { onResult } from '../../support/replica.ts';
 
 export const STORE = storeLog(1);
 
@@ -111,9 +112,9 @@ export class SimStore {
     };
     this.#ports = ports;
     this.#handlers = { ...kvService(store).handlers, ...leaseService(store).handlers, ...watchService(store).handlers };
-    learner.onCommand = (log) => {
+    onResult(learner.store, (log) => {
       if (log === STORE) node.applied();
-    };
+    });
     node.start();
     new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
   }

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import { lackingError } from '../../../services/learner/grpc/reads.ts';
+import { lackingError } from '../../../services/learner/serve/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { Link, SWITCH_EVERY_MS } from '../../../shared/client/link.ts';

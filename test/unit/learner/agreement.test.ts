@@ -275,7 +275,7 @@ describe('R11, among learners', () => {
 describe('logs that are stopped', () => {
   const differs = (slot: number) => ({ log: 'x', slot, reason: 'digests differ' });
   const damaged = (slot: number) => ({ log: 'x', slot, reason: 'a damaged row' });
-  const stoppedLogs = () => new StoppedLogs(silentLog, new Waiting(new ManualClock(), 10));
+  const stoppedLogs = () => new StoppedLogs(silentLog, new Waiting(new ManualClock()));
 
   test('a log that had no place goes on once there is one, and one that stopped for another reason does not', () => {
     const stopped = stoppedLogs();

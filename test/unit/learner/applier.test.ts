@@ -1,6 +1,6 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
 import { describe, expect, jest, test } from '@jest/globals';
-import { Machines, RESULT_BYTES_MAX } from '../../../services/learner/grpc/machines.ts';
+import { Machines, RESULT_BYTES_MAX } from '../../../services/learner/serve/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -19,7 +19,8 @@ import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
-import { logsThat, schedulerOn } from '../../support/learner-ports.ts';
+import { MemoryCall } from '../../support/calls.ts';
+import { logsThat, resourcesOn, schedulerOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
 import { votes } from '../paxos/support.ts';
@@ -519,7 +520,7 @@ test('whoever waits for room goes on after a save', async () => {
 });
 
 test('a copy makes a damaged log go on, and not one with two values in a slot (R9)', () => {
-  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }, 10));
+  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }));
   stopped.halt({ log: 'a', slot: 3, reason: 'a damaged row', isDamaged: true });
   stopped.breaks('b', 3, 'R9');
   stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row', isDamaged: true });
@@ -530,7 +531,7 @@ test('a copy makes a damaged log go on, and not one with two values in a slot (R
 });
 
 test('the reasons of a thousand stopped logs fit into one status, and a short one stays whole', () => {
-  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }, 10));
+  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }));
   stopped.halt({ log: 'a', slot: 3, reason: '\ufffd'.repeat(1_500_000) });
   stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row' });
   expect(Buffer.byteLength(stopped.of('a')?.reason ?? '')).toBeLessThan(3_100);
@@ -567,7 +568,7 @@ test.each([
       stopped: { of: () => undefined },
     } as unknown as LearnerNode;
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-    const machines = new Machines(MACHINES, node, others, silentLog);
+    const machines = new Machines(MACHINES, node, others, resourcesOn());
     const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
     const execute = (machine: string, command: object): Promise<unknown> =>
       machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
@@ -604,7 +605,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
     stopped: { of: () => undefined },
   } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(new Map(MACHINES).set('own', counters()), node, others, silentLog);
+  const machines = new Machines(new Map(MACHINES).set('own', counters()), node, others, resourcesOn());
   const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
   const execute = (machine: string, command: object): Promise<unknown> =>
     machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
@@ -636,7 +637,7 @@ test.each([
     const others = { versionOf: () => 3, requireEverywhere: () => undefined };
     const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
     const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
-    await expect(new Machines(MACHINES, node, others, silentLog).execute(request, call)).rejects.toThrow(outcome);
+    await expect(new Machines(MACHINES, node, others, resourcesOn()).execute(request, call)).rejects.toThrow(outcome);
   },
 );
 
@@ -649,7 +650,7 @@ test('a store whose log does not go on can be deleted, and its revisions are not
     stopped: { of: () => undefined },
   } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node, others, silentLog);
+  const machines = new Machines(MACHINES, node, others, resourcesOn());
   const request = { header: undefined, machine: 'stores', command: Buffer.from('{"delete":"a"}') };
   const call = { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call;
   await expect(machines.execute(request, call)).rejects.toThrow(/"revision":\d{13}/);
@@ -667,11 +668,11 @@ test('a result or an answer that fits into no message is an error that names its
     stopped: { of: () => undefined, require: () => undefined },
   } as unknown as LearnerNode;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node, others, silentLog);
+  const machines = new Machines(MACHINES, node, others, resourcesOn());
   const request = { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') };
   const execute = () =>
     machines.execute(request, { timeoutMs: 1_000, peer: '', caller: { role: 'operator' } } as unknown as Call);
-  const ask = () => machines.ask({ ...request, question: request.command, linearizable: false }, 1_000);
+  const ask = () => machines.ask({ ...request, question: request.command, linearizable: false }, new MemoryCall());
   expect(ExecuteResponse.encode(await execute()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
   expect(AskResponse.encode(await ask()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
   bytes = new Uint8Array(RESULT_BYTES_MAX + 1);
@@ -797,33 +798,6 @@ describe('votes that wait for a quorum', () => {
     expect(['log 0', 'log 9'].map((log) => rig.store.progress(log)?.next)).toEqual([2, 1]);
     expect(rig.fetched).toContain('log 9');
   });
-});
-
-test.each([
-  ['stores', '{"delete":"nothing"}'],
-  ['retention', '{"end":"e"}'],
-])('commands for %s that waited for one answer of a quorum read the list in several turns', async (machine, text) => {
-  let [now, reads] = [0, 0];
-  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
-  const ask = (): Buffer => {
-    [now, reads] = [now + 20, reads + 1];
-    return Buffer.from('{"stores":[],"ended":0}');
-  };
-  const node = {
-    stopped: { of: () => undefined },
-    store: { ask },
-    barrier: { end: () => Promise.resolve(1), linearizable: () => Promise.resolve() },
-    ended: { has: () => false },
-    logs,
-  };
-  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node as never, others, silentLog);
-  const call = { timeoutMs: 1_000, peer: '', source: '', caller: { role: 'operator' } } as unknown as Call;
-  const request = { header: undefined, machine, command: Buffer.from(text) };
-  const firstTurn = new Promise((resolve) => setImmediate(() => resolve(reads)));
-  await Promise.allSettled(Array.from({ length: 5 }, () => machines.execute(request, call)));
-  clock.mockRestore();
-  expect([await firstTurn, reads]).toEqual([1, 5]);
 });
 
 test('a store does not wait behind the plain logs that came before it, nor a plain log behind stores', async () => {

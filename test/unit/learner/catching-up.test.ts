@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
-import { SessionTables } from '../../../services/learner/grpc/session-tables.ts';
+import { SessionTables } from '../../../services/learner/serve/session-tables.ts';
 import { Scheduler } from '../../../shared/base/scheduler.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -17,7 +17,7 @@ import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { withoutProposers } from '../../support/learner-ports.ts';
+import { resourcesOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -66,7 +66,7 @@ class Learners {
         acceptors: [1, 2, 3],
         store: await openMemoryStore(disk, { identity: IDENTITY, machineOf, checkpointSlots: 16 }),
         newHash: () => createHash('sha256'),
-        ...{ waitingMax: 10, saveMs: 100, checkMs: 1e9, queueBytesMax: 1e9, compareMs: 1e9 },
+        ...{ saveMs: 100, checkMs: 1e9, queueBytesMax: 1e9, compareMs: 1e9 },
         copies: { nearSlots: 20, partBytes: 100 },
       },
       {
@@ -478,7 +478,9 @@ test('a plain log that waits for space counts as missing once another learner ho
   expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
   // A new leader is refused at once, unless the table is here already.
   const request = { header: undefined, log: 'plain', atLeast: 2 };
-  await expect(new SessionTables(node, 1_000).send(request, {} as never, 1_000)).rejects.toThrow('disk is nearly full');
+  await expect(
+    new SessionTables(node, resourcesOn(), () => createHash('sha256')).send(request, {} as never),
+  ).rejects.toThrow('disk is nearly full');
   node.applier.requireSpace('plain', 1);
 
   const send = jest.spyOn(node.acceptors, 'send');

@@ -1,10 +1,10 @@
 /** Goal: a learner that does not read or send its copies keeps no other from getting one. Method: streams that stand still, in fake time. */
-import { Writable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
 import { inTime, serveCopy } from '../../../services/learner/grpc/copies.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { SynodError } from '../../../shared/base/errors.ts';
+import { MemoryStream } from '../../support/calls.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 test('a learner loses the places of copies that it does not read for a minute', async () => {
@@ -20,8 +20,8 @@ test('a learner loses the places of copies that it does not read for a minute', 
   const clock = new ManualClock();
   const node = { copies: { partsBetweenCommands, requirePace: () => undefined } } as never;
   const ask = (reads: boolean): Promise<string> => {
-    const stream = new Writable({ objectMode: true, write: (_, __, done) => (reads ? done() : undefined) });
-    return serveCopy(node, {} as never, stream as never, clock).then(() => 'copied', messageOf);
+    const stream = new MemoryStream({ isReading: reads });
+    return serveCopy(node, {} as never, stream, clock).then(() => 'copied', messageOf);
   };
   const unread = Array.from({ length: 6 }, () => ask(false));
   expect(await ask(true)).toBe('copied');
@@ -46,9 +46,9 @@ test('a copy that is not read is ended as soon as it costs too much space', asyn
     if (isTooSlow) throw new Error('too slow');
   };
   const clock = new ManualClock();
-  const stream = new Writable({ objectMode: true, write: () => undefined });
+  const stream = new MemoryStream({ isReading: false });
   const node = { copies: { partsBetweenCommands, requirePace } } as never;
-  const outcome = serveCopy(node, {} as never, stream as never, clock).catch(messageOf);
+  const outcome = serveCopy(node, {} as never, stream, clock).catch(messageOf);
   await nextTurn();
   clock.advance(20_000);
   await nextTurn();

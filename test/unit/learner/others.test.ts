@@ -58,7 +58,7 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     agreement: { setLearners: NOTHING },
     comparison: { down: NOTHING, forget: NOTHING },
     store: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
-    withoutModule: () => withoutModule,
+    missing: { withoutModule: () => withoutModule },
   } as unknown as LearnerNode;
   const kept = new KeptVersions(folder, silentLog);
   const peers = new Peers(directory, host, node, MACHINES, kept);
@@ -213,7 +213,7 @@ test('the list of logs is right when one ends while another begins', () => {
       stopped: { names: () => [], of: NOTHING },
       machine: { seen: () => 0 },
       waitsFor: () => '',
-      lacking: () => [],
+      missing: { all: () => [] },
       agreement: { agreed: () => 0 },
     },
   } as unknown as StatusOptions);

@@ -37,7 +37,6 @@ function nodeOn(store: LearnerStore, clock: ManualClock): LearnerNode {
       acceptors: [1, 2, 3],
       store,
       newHash: () => createHash('sha256'),
-      waitingMax: 10,
       saveMs: 100,
       checkMs: 3_600_000,
       queueBytesMax: 1_000_000,

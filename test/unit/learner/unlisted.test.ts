@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { keepDisputes, restoreDisputes } from '../../../services/learner/grpc/disputes.ts';
 import { Forgetting } from '../../../services/learner/grpc/forgetting.ts';
-import { sparing } from '../../../services/learner/grpc/sparing.ts';
+import { reused } from '../../../services/learner/reused.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
 import type { Dispute } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
@@ -24,7 +24,7 @@ const header = {
 test('a pass over the logs that are behind is repeated less often while there are many', () => {
   const [machine, clock] = [{ behind: 999 }, new ManualClock()];
   let passes = 0;
-  const pass = sparing(() => ++passes, machine, clock);
+  const pass = reused(() => ++passes, machine, clock);
   const twice = (behind: number, afterMs = 0): number[] => {
     machine.behind = behind;
     clock.advance(afterMs);
@@ -39,7 +39,7 @@ test('a pass over the logs that are behind is repeated less often while there ar
 
 test('a check that has passed is made again each time, however many logs are behind', () => {
   const answers: (true | string)[] = [true, 'copying', true];
-  const check = sparing(() => answers.shift(), { behind: 100_000 }, new ManualClock());
+  const check = reused(() => answers.shift(), { behind: 100_000 }, new ManualClock());
   expect([check(), check(), check()]).toEqual([true, 'copying', 'copying']);
 });
 

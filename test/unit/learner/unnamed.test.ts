@@ -35,7 +35,6 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
       acceptors: ACCEPTORS,
       store,
       newHash: () => createHash('sha256'),
-      waitingMax: 1,
       saveMs: 1_000,
       checkMs: 1e9,
       queueBytesMax: 1e6,

@@ -11,7 +11,7 @@ import { nodeCryptography } from '../../../services/learner/etcd/grpc/cryptograp
 import { lockService } from '../../../services/learner/etcd/lock.ts';
 import { sendSnapshot } from '../../../services/learner/etcd/snapshot.ts';
 import { watchService } from '../../../services/learner/etcd/watch.ts';
-import { Subscriptions } from '../../../services/learner/grpc/subscriptions.ts';
+import { Subscriptions } from '../../../services/learner/serve/subscriptions.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { decodeEntry, encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
@@ -32,6 +32,7 @@ import { TestStore, utf8 } from '../../support/store.ts';
 import { until } from '../../support/until.ts';
 import { AcceptorRig, accept, classic, prepare } from '../paxos/support.ts';
 import { MemoryStream } from '../../support/calls.ts';
+import { resourcesOn } from '../../support/learner-ports.ts';
 
 const LARGE = 16 * 1024;
 const CLIENT = '1'.repeat(32);
@@ -165,7 +166,7 @@ test('a subscriber that takes nothing does not keep the records of its entries',
   };
   const stream = new Stream();
   const request = { log: 'a', from: 1, all: true };
-  const served = new Subscriptions(node as never, 10).serve(request as never, stream as never, 'somebody');
+  const served = new Subscriptions(node as never, resourcesOn()).serve(request as never, stream as never);
   await until(() => stream.written > 0);
   expect(await stillKept()).toBe(0);
   stream.cancel();

@@ -1,6 +1,6 @@
 /** Goal: the deletion of a store that cannot be read names a revision that the store has not reached. Method: a learner whose log of it is stopped. */
 import { expect, test } from '@jest/globals';
-import { settle } from '../../../services/learner/grpc/machines.ts';
+import { settle } from '../../../services/learner/serve/machines.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { firstRevisionAfter } from '../../../shared/kv/first-revision.ts';

@@ -66,7 +66,7 @@ function fill(left = 256 * 1024): void {
 
   test('a learner warns once, with the free space and the folder, when its disk is nearly full', async () => {
     const warnings: string[] = [];
-    const log = { ...silentLog, warn: (_: object, text: string) => warnings.push(text) };
+    const log = { ...silentLog, warn: (fields: object) => warnings.push((fields as { cause: string }).cause) };
     const config = { cluster: 'c', id: 1, data: join(folder, 'nearly') } as LearnerConfig;
     const data = await Data.open(config, () => undefined, { log, onFatal: () => undefined });
     data.lookAtSpace();
@@ -75,7 +75,7 @@ function fill(left = 256 * 1024): void {
     data.lookAtSpace();
     data.lookAtSpace();
     expect(warnings).toEqual([
-      expect.stringMatching(/^the disk is nearly full: 1\.\d of 8\.0 MiB are free in .*nearly\./),
+      expect.stringMatching(/^the disk is nearly full: 1\.\d of 8\.0 MiB are free in .*nearly$/),
     ]);
     rmSync(ballast);
     await data.close();

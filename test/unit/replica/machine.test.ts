@@ -15,7 +15,7 @@ import type { Entry } from '../../../shared/machine/entry.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { stores } from '../../../shared/machine/stores.ts';
-import { lastUsed } from '../../../services/learner/grpc/machines.ts';
+import { lastUsed } from '../../../services/learner/serve/machines.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';

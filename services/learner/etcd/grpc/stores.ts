@@ -15,7 +15,7 @@ import { membersOf } from '../../../../shared/kv/members.ts';
 import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../../config.ts';
 import type { Gauges } from '../../metrics.ts';
-import { sparing } from '../../grpc/sparing.ts';
+import { reused } from '../../reused.ts';
 import { presentClaims } from './claims.ts';
 import type { Claim } from './claims.ts';
 import { nodeCryptography } from './cryptography.ts';
@@ -62,7 +62,9 @@ export class Stores {
     };
     this.#default = new StoreServer(config, this.#ports, DEFAULT_STORE);
     this.#servers.set(this.#default.node.log, this.#default);
-    ports.node.onCommand = (log) => this.#servers.get(log)?.node.applied();
+    ports.node.store.listen((event) => {
+      if (event.kind === 'result') this.#servers.get(event.log)?.node.applied();
+    });
   }
 
   /** Where clients reach the default store at this learner; undefined if it serves none. */
@@ -113,7 +115,7 @@ export class Stores {
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
-    const lacking = sparing(
+    const lacking = reused(
       () => node.missing.all().filter((log) => storeNumber(log) !== undefined),
       node.machine,
       host.clock,

@@ -84,7 +84,7 @@ describe('a learner in a new configuration', () => {
       connected: () => 3,
       send: (_, asked) => (id = asked.id),
     });
-    const ports = { tips, clock, waiting: new Waiting(clock, 9), waitsFor: () => '' };
+    const ports = { readIndex: tips, clock, waiting: new Waiting(clock), waitsFor: () => '' };
     const empty = { store: { progress: () => undefined }, stopped: { require: () => undefined } };
     const barrier = new Barrier({ ...ports, ...empty } as unknown as BarrierPorts);
     return {

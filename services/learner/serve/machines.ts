@@ -2,9 +2,7 @@
 import { copyOf } from '../../../shared/base/bytes.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import { Slices } from '../../../shared/process/shared-work.ts';
 import { requireOperator } from '../../../shared/wire/rights.ts';
-import type { Log } from '../../../shared/base/log.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { decodeJson, encodeJson, parseObject } from '../../../shared/machine/json.ts';
 import { endsEmpty, retention } from '../../../shared/machine/retention.ts';
@@ -18,6 +16,7 @@ import { readHead } from '../../../shared/kv/head.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../apply/applier.ts';
+import { beforeDeadline } from '../barrier.ts';
 import type { LearnerNode } from '../node.ts';
 import type {
   AskRequest,
@@ -25,40 +24,43 @@ import type {
   ExecuteRequest,
   ExecuteResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ATTEMPT_MS, whileCallerWaits } from './patience.ts';
-import type { Peers } from './peers.ts';
+import { scheduled, waitMsOf } from './calls.ts';
+import type { Resources } from './calls.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 /** Of a result or an answer of a state machine. It must fit into one message, with its envelope. */
 export const RESULT_BYTES_MAX = LIMITS.messageBytesMax - 1024;
 
 /** What is known of the state machines of the other learners. */
-type Others = Pick<Peers, 'versionOf' | 'requireEverywhere'>;
+interface Others {
+  /** The version of commands that all of them understand. */
+  versionOf(machine: string): number;
+  /** Throws if a command must wait for a learner that lacks the machine. */
+  requireEverywhere(machine: string): void;
+}
 
-/** The list of a built-in state machine, by its log. It can have a thousand rows, so it is read in turns with other work. */
+/** The list of a built-in state machine, by its log. It can have a thousand rows, so reading it is scheduled. */
 type ListOf = (log: string) => Promise<unknown>;
 
 export class Machines {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #node: LearnerNode;
-  readonly #log: Log;
+  readonly #resources: Resources;
   readonly #others: Others;
   /** Why this learner learns nothing, if so. */
   readonly #deafness: () => string | undefined;
   /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
   readonly #current = new Set<string>();
-  /** Those who waited for the same answer of a quorum go on in the same turn. */
-  readonly #slices = new Slices();
 
   constructor(
     machines: ReadonlyMap<string, StateMachine>,
     node: LearnerNode,
     others: Others,
-    log: Log,
+    resources: Resources,
     deafness: () => string | undefined = () => undefined,
   ) {
     this.#deafness = deafness;
-    this.#log = log;
+    this.#resources = resources;
     this.#machines = machines;
     this.#node = node;
     this.#others = others;
@@ -66,7 +68,6 @@ export class Machines {
 
   /** Proposes a command, and answers when it is applied here. */
   async execute(request: ExecuteRequest, call: Call): Promise<ExecuteResponse> {
-    const { timeoutMs } = call;
     const { logs, stopped } = this.#node;
     const machine = this.#machine(request.machine);
     if (machine === retention) requireOperator(call, 'commands that trim and end logs');
@@ -91,12 +92,9 @@ export class Machines {
       ),
     );
     if (!isOfOperators) requireSpace(this.#node, request.machine, checked);
-    const began = performance.now();
-    const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
-    // The checks do not see the caller leave. Each of their waits takes a part of this time.
-    const checkMs = Math.min(timeoutMs, 2 * ATTEMPT_MS);
+    const checkMs = waitMsOf(call, this.#resources);
     const listOf: ListOf = (name) =>
-      this.#slices.get(call.source, () => decodeJson(this.#node.store.ask(name, encodeJson({}))));
+      scheduled(this.#resources, call, () => decodeJson(this.#node.store.ask(name, encodeJson({}))));
     const command = machine === stores ? await settle(this.#node, listOf, checked, checkMs) : checked;
     const ended =
       machine === retention
@@ -104,22 +102,20 @@ export class Machines {
         : undefined;
     // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
     if (isOfOperators)
-      this.#log.info(
+      this.#resources.log.info(
         { audit: true, by: call.caller?.name, peer: call.peer, command: decodeJson(command) },
         machine === retention ? 'an operator changes how much of logs is kept' : 'an operator changes the stores',
       );
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
     const { slot, result } = await logs.of(log).execute(command, {
-      timeoutMs: Math.max(1, leftMs() - Math.min(50, timeoutMs / 5)),
+      timeoutMs: beforeDeadline(call.timeoutMs),
       get isCancelled() {
         return call.isCancelled;
       },
     });
     // A command that came too late has ended nothing.
     if (ended !== undefined && this.#node.ended.has(ended))
-      await whileCallerWaits(call, (ms) =>
-        this.#node.ended.over(ended, Math.min(ms, leftMs() - Math.min(50, leftMs() / 5))),
-      );
+      await this.#node.ended.over(ended, beforeDeadline(waitMsOf(call, this.#resources)));
     if (result.length > RESULT_BYTES_MAX)
       throw new SynodError(
         'FAILED_PRECONDITION',
@@ -129,13 +125,14 @@ export class Machines {
     return { slot, result };
   }
 
-  async ask(request: AskRequest, timeoutMs: number, caller = ''): Promise<AskResponse> {
+  async ask(request: AskRequest, call: Call): Promise<AskResponse> {
     const { store, barrier, stopped } = this.#node;
     this.#machine(request.machine);
     const log = machineLog(request.machine);
-    if (request.linearizable || !this.#current.has(log)) await barrier.linearizable(log, Infinity, timeoutMs);
+    if (request.linearizable || !this.#current.has(log))
+      await barrier.linearizable(log, Infinity, waitMsOf(call, this.#resources));
     this.#current.add(log);
-    return this.#slices.get(caller, () => {
+    return scheduled(this.#resources, call, () => {
       stopped.require(log);
       const answer = ofMachine(request.machine, () => store.ask(log, request.question));
       if (answer.length > RESULT_BYTES_MAX)
@@ -143,7 +140,6 @@ export class Machines {
           'FAILED_PRECONDITION',
           `the answer of the state machine "${request.machine}" has ${answer.length} bytes; the limit is ${RESULT_BYTES_MAX}. Ask for less, or let it answer in pages`,
         );
-      this.#slices.handOn(answer.length);
       return { answer, applied: store.progress(log)?.next ?? 0 };
     });
   }
@@ -163,7 +159,7 @@ function requireRoom(node: LearnerNode, log: string): void {
   if (!node.applier.isFarBehind(log)) return;
   throw new SynodError(
     'RESOURCE_EXHAUSTED',
-    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${BEHIND_BYTES / 2 ** 20} MiB, or what apply.queue.max leaves. Try again later`,
+    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${BEHIND_BYTES / 2 ** 20} MiB, or what its memory leaves. Try again later`,
   );
 }
 

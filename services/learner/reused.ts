@@ -2,7 +2,7 @@
  * Readiness and status go through all logs that are behind, and are asked several times a second. After the loss of a disk there may be 100,000
  * such logs, and those passes would leave no time to copy them.
  */
-import type { Clock } from '../../../shared/base/clock.ts';
+import type { Clock } from '../../shared/base/clock.ts';
 
 /** With fewer logs behind, every answer is fresh. */
 const MANY_LOGS = 1_000;
@@ -13,7 +13,7 @@ const REUSE_MS_PER_LOG = 0.1;
  * Wraps a pass over the logs that are behind in `machine`. While there are many, the pass runs less often, and its last answer is reused
  * in between. The answer `true` is never reused, so a check that is wrapped whole does not pass on old facts. Any other answer may be old.
  */
-export function sparing<T>(pass: () => T, machine: { readonly behind: number }, clock: Pick<Clock, 'now'>): () => T {
+export function reused<T>(pass: () => T, machine: { readonly behind: number }, clock: Pick<Clock, 'now'>): () => T {
   let last: { readonly answer: T; readonly logs: number; readonly at: number } | undefined;
   return () => {
     const { behind } = machine;

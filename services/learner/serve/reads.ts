@@ -6,7 +6,6 @@
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { LearnerNode } from '../node.ts';
-import { Slices } from '../../../shared/process/shared-work.ts';
 import { readRange } from '../../../shared/wire/codec/client.ts';
 import { logName } from '../../../shared/wire/codec/fields.ts';
 import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
@@ -16,6 +15,8 @@ import type {
   ReadRequest,
   ReadResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { scheduled, waitMsOf } from './calls.ts';
+import type { Resources } from './calls.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
@@ -27,23 +28,24 @@ const SCAN_SLOTS = 10_000;
 
 export class Reads {
   readonly #node: LearnerNode;
-  /** Readers that waited for the same answer of a quorum go on in the same turn. */
-  readonly #slices = new Slices();
+  readonly #resources: Resources;
 
-  constructor(node: LearnerNode) {
+  constructor(node: LearnerNode, resources: Resources) {
+    this.#resources = resources;
     this.#node = node;
   }
 
-  async read(request: ReadRequest, { source, timeoutMs }: Pick<Call, 'source' | 'timeoutMs'>): Promise<ReadResponse> {
+  async read(request: ReadRequest, call: Call): Promise<ReadResponse> {
     const log = logName(request.log);
     const { from, to } = readRange(request.from, request.to);
     const { barrier } = this.#node;
-    if (!request.linearizable) return this.#slices.get(source, () => this.#answer(request, log, from, to, undefined));
-    // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
+    if (!request.linearizable)
+      return scheduled(this.#resources, call, () => this.#answer(request, log, from, to, undefined));
+    // A proposer has only a few reads under way, and one that waits in vain holds up other logs.
     if ((to ?? Infinity) > (this.#node.missing.gapOf(log) ?? Infinity) && this.#node.missing.isLost(log))
       throw lostError(log);
-    const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
-    return this.#slices.get(source, () => this.#answer(request, log, from, to, end));
+    const end = await barrier.linearizable(log, to ?? Infinity, waitMsOf(call, this.#resources));
+    return scheduled(this.#resources, call, () => this.#answer(request, log, from, to, end));
   }
 
   /** `end`: what a quorum said; undefined if none was asked. */
@@ -75,10 +77,10 @@ export class Reads {
   }
 
   /** Does not wait until the slots are applied. */
-  async end(request: EndRequest, timeoutMs: number): Promise<EndResponse> {
+  async end(request: EndRequest, call: Call): Promise<EndResponse> {
     const log = logName(request.log);
     const { store, barrier } = this.#node;
-    const end = await barrier.end(log, timeoutMs);
+    const end = await barrier.end(log, waitMsOf(call, this.#resources));
     return { end, applied: store.progress(log)?.next ?? 0 };
   }
 
@@ -100,7 +102,6 @@ export class Reads {
         if (all || isShown(stored)) entries.push(toLearnedEntry(stored));
       }
     }
-    this.#slices.handOn(bytes);
     return { entries, next, applied, first: store.progress(log)?.first ?? 0 };
   }
 }

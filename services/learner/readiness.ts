@@ -1,0 +1,144 @@
+/** When a learner is ready: each check returns true, or what is wrong, for people. */
+import type { Clock } from '../../shared/base/clock.ts';
+import { isProbeLog } from '../../shared/base/limits.ts';
+import type { Timing } from '../../shared/base/timing.ts';
+import type { LearnerNode } from './node.ts';
+import { reused } from './reused.ts';
+
+/** A learner with more missing slots than this is catching up. */
+const LAG_SLOTS_MAX = 100_000;
+
+export interface ReadinessPorts {
+  readonly clock: Clock;
+  readonly timing: Timing;
+  /** The other learners that are connected. */
+  readonly connected: () => readonly number[];
+  /** Why an acceptor cannot be reached, by its position. */
+  readonly trouble: (acceptor: number) => string | undefined;
+  /** Whether a quorum of acceptors has named its logs since this start. */
+  readonly knowsAllLogs: () => boolean;
+  /** Why nothing is saved; undefined while the disk has space. */
+  readonly whyFull: () => string | undefined;
+}
+
+export class Readiness {
+  readonly #node: LearnerNode;
+  readonly #ports: ReadinessPorts;
+  readonly #startedAt: number;
+  readonly #stuck = new StuckLogs();
+  /** Logs that do not go on, as of the last `look`. */
+  stalled: readonly string[] = [];
+  /** Call it now and then. It asks whether anybody has more of those logs: the checks only read the answers. */
+  readonly look: () => void;
+
+  constructor(node: LearnerNode, ports: ReadinessPorts) {
+    this.#node = node;
+    this.#ports = ports;
+    this.#startedAt = ports.clock.now();
+    this.look = this.#reused(() => {
+      this.stalled = this.#stuck.look(node.machine.unsettled(), ports.clock.now()).stalled;
+      node.comparison.askAbout(this.stalled);
+    });
+  }
+
+  /** How many logs have been stalled for long. */
+  get stuck(): number {
+    return this.#stuck.look(this.#node.machine.unsettled(), this.#ports.clock.now()).stuck.length;
+  }
+
+  /** True if this learner hears a quorum; otherwise why not. */
+  hears(): true | string {
+    return this.#node.acceptors.hears(this.#node.quorum, this.#ports.trouble);
+  }
+
+  /** Why this learner learns nothing, for callers; undefined if it hears a quorum, or may still be connecting. */
+  deafness(): string | undefined {
+    const { clock, timing } = this.#ports;
+    const hears = this.hears();
+    if (hears === true || clock.now() - this.#startedAt < 2 * timing.callMs) return undefined;
+    return `this learner hears too few acceptors: ${hears}`;
+  }
+
+  checks(): Record<'acceptors' | 'lag' | 'copies' | 'modules' | 'disk', () => true | string> {
+    const node = this.#node;
+    const missingSlots = this.#reused(() => this.#missingSlots());
+    const copies = this.#reused(() => this.#checkCopies());
+    return {
+      acceptors: () => {
+        const hears = this.hears();
+        return hears === true ? node.acceptors.isHeard(node.quorum) : hears;
+      },
+      lag: () => {
+        const lag = missingSlots();
+        return lag > LAG_SLOTS_MAX ? `catching up: ${lag} slots are missing` : (node.overtaken() ?? true);
+      },
+      // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
+      copies: () =>
+        this.#ports.knowsAllLogs() ? copies() : 'no phase-1 quorum of acceptors has named its logs since this start',
+      modules: this.#reused(() => this.#checkModules()),
+      disk: () => this.#checkDisk(),
+    };
+  }
+
+  /** Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served. */
+  #missingSlots(): number {
+    const node = this.#node;
+    const connected = this.#ports.connected();
+    const noFurther = node.comparison.noFurtherElsewhere(connected);
+    return node.lag([...node.missing.lost(), ...node.heldUpEverywhere(connected), ...noFurther]);
+  }
+
+  #checkCopies(): true | string {
+    const { missing } = this.#node;
+    // Probes are no values.
+    const logs = missing.toCopy().filter((log) => !isProbeLog(log));
+    if (logs.length === 0) return true;
+    const alone = this.#ports.connected().length === 0 ? 'no other learner is connected' : undefined;
+    const what = `copying logs from other learners: ${logs.length} to go, such as log ${JSON.stringify(logs[0])}`;
+    return [what, alone, missing.whyAbsent()].filter((part) => part !== undefined).join('; ');
+  }
+
+  #checkModules(): true | string {
+    const why = this.#node.missing.withoutModule();
+    return why === undefined || `other learners may have more of a log: ${why}`;
+  }
+
+  #checkDisk(): true | string {
+    const { ms } = this.#node.saving;
+    const late = `its disk has not completed a write for ${(ms / 1_000).toFixed(0)} s`;
+    return this.#ports.whyFull() ?? (ms < this.#ports.timing.callMs || late);
+  }
+
+  #reused<T>(pass: () => T): () => T {
+    return reused(pass, this.#node.machine, this.#ports.clock);
+  }
+}
+
+const STALLED_MS = 10_000;
+const STUCK_MS = 120_000;
+
+interface Progress {
+  readonly log: string;
+  readonly applied: number;
+  /** The greatest slot with a known vote. */
+  readonly head: number;
+}
+
+/** Finds logs that do not go on. Sums over all logs cannot tell, because the probes of proposers always do. */
+export class StuckLogs {
+  /** Logs that lacked slots at the last look: how far they were applied, and since when. */
+  #behind = new Map<string, { readonly applied: number; readonly since: number }>();
+
+  /** Which of these logs lack slots, and have applied none for ten seconds (stalled) and for two minutes (stuck). Call it now and then. */
+  look(logs: Iterable<Progress>, now: number): { readonly stalled: string[]; readonly stuck: string[] } {
+    const before = this.#behind;
+    this.#behind = new Map();
+    for (const { log, applied, head } of logs) {
+      const known = before.get(log);
+      if (applied <= head) this.#behind.set(log, known?.applied === applied ? known : { applied, since: now });
+    }
+    const still = (ms: number): string[] =>
+      [...this.#behind].flatMap(([log, { since }]) => (now - since >= ms ? [log] : []));
+    return { stalled: still(STALLED_MS), stuck: still(STUCK_MS) };
+  }
+}

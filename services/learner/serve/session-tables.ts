@@ -1,0 +1,73 @@
+/** Sends the session table of a log to its new leader, which answers retries from it (R12). */
+import type { Budget, Permit } from '../../../shared/base/budget.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import type { Hash } from '../../../shared/replica/digest.ts';
+import type { Stream } from '../../../shared/wire/calls.ts';
+import { logName, NOTHING, whole } from '../../../shared/wire/codec/fields.ts';
+import type { SessionsRequest, SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { LearnerNode } from '../node.ts';
+import { drained } from './calls.ts';
+import type { Resources } from './calls.ts';
+
+const CHUNK_BYTES = 256 * 1024;
+/** The parts of the share that a table counts for. Its size is known only once it is exported, and one near the limits has some 80 MB. */
+const PART = { small: 1 / 32, large: 3 / 4 };
+
+export class SessionTables {
+  readonly #node: LearnerNode;
+  readonly #resources: Resources;
+  readonly #newHash: () => Hash;
+  /** Each table on its way is a copy in memory. Those that do not fit wait: a new leader of many logs needs all of them. */
+  readonly #budget: Budget;
+
+  constructor(node: LearnerNode, resources: Resources, newHash: () => Hash) {
+    const { members } = resources.memory;
+    this.#node = node;
+    this.#resources = resources;
+    this.#newHash = newHash;
+    this.#budget = members.share('session tables', members.max / 4);
+  }
+
+  /** Sends the table once all slots below `atLeast` are applied. */
+  async send(request: SessionsRequest, stream: Stream<SessionsResponse>): Promise<void> {
+    const log = logName(request.log);
+    const atLeast = whole(request.atLeast, 'at_least');
+    const { applier, barrier, stopped, store } = this.#node;
+    const { scheduler, clock, timing } = this.#resources;
+    stopped.require(log);
+    // A proposer loads only some tables at a time, and the logs that free the disk may need one, too.
+    applier.requireSpace(log, atLeast);
+    await barrier.applied(log, atLeast, Math.min(stream.timeoutMs, timing.callMs));
+    const size = store.hasSmallSessions(log) ? 'small' : 'large';
+    const permit = await new Promise<Permit>((grant) => this.#budget.take(size, this.#budget.max * PART[size], grant));
+    let cancel = (): void => undefined;
+    try {
+      if (stream.isCancelled) return;
+      stopped.require(log);
+      const table = await scheduler.run('member', log, store.sessionsAtLeast(log, atLeast));
+      stopped.require(log);
+      if (table === undefined)
+        throw new SynodError('INTERNAL', `the sessions of log "${log}" are not at slot ${atLeast}`);
+      cancel = clock.after(timing.stallMs, () => {
+        const message = `the table of sessions was not read within ${timing.stallMs} ms`;
+        stream.fail(new SynodError('DEADLINE_EXCEEDED', message));
+      });
+      await this.#sendTable(table.next, table.bytes, stream);
+    } finally {
+      cancel();
+      permit.release();
+    }
+  }
+
+  async #sendTable(next: number, bytes: Uint8Array, stream: Stream<SessionsResponse>): Promise<void> {
+    const hash = this.#newHash();
+    for (let at = 0; (at === 0 || at < bytes.length) && !stream.isCancelled; at += CHUNK_BYTES) {
+      const chunk = bytes.subarray(at, at + CHUNK_BYTES);
+      hash.update(chunk);
+      const head = at === 0 ? { applied: next, bytes: bytes.length } : { applied: 0, bytes: 0 };
+      const sum = at + CHUNK_BYTES >= bytes.length ? hash.digest() : NOTHING;
+      if (!stream.send({ ...head, chunk, sum })) await drained(stream);
+    }
+    stream.end();
+  }
+}
