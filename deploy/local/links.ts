@@ -27,7 +27,7 @@ export const PLACES: Readonly<Record<string, Place>> = {
   R11: ['shared/paxos/learner.ts', '#deliver(log: LearnerLog)'],
   R12: ['shared/machine/sessions.ts', '#command(slot: number'],
   R13: ['services/learner/read-index.ts', 'onTip(acceptor: number'],
-  R14: ['shared/wire/stream-writer.ts', 'write(message: Message)'],
+  R14: ['shared/rpc/server/admission.ts', 'tryAdmit(bytes: number)'],
   R15: ['shared/paxos/proposer/proposals.ts', 'function judged('],
   R16: ['shared/replica/disk-check.ts', 'function* checkLog('],
   R17: [ACCEPTOR, '// R17: this also ends what was postponed', 'this.#isClosed'],

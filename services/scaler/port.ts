@@ -6,7 +6,7 @@ import type { HttpHandler } from '../../shared/rpc/http.ts';
 import { FULL_HANDSHAKES } from '../../shared/rpc/server/handshakes.ts';
 import { Certificates } from '../../shared/rpc/tls/certificates.ts';
 import type { CertificateFiles } from '../../shared/rpc/tls/certificates.ts';
-import { warnOfExpiry } from '../../shared/rpc/tls/expiry.ts';
+import { warnOfExpiry } from '../../shared/rpc/tls/chain.ts';
 import type { Identities } from '../../shared/rpc/tls/identity.ts';
 import { knownAt } from '../../shared/rpc/tls/membership.ts';
 import type { Log } from '../../shared/base/log.ts';

@@ -117,8 +117,6 @@ export interface RoleEnd {
   readonly close: () => Promise<void> | void;
 }
 
-/** How often gRPC health is set from the readiness checks. Milliseconds. */
-const HEALTH_MS = 1_000;
 /** How long answers may take to leave when the process must end. Milliseconds. */
 const LAST_ANSWERS_MS = 200;
 
@@ -199,7 +197,7 @@ export class Host {
     return this.#later;
   }
 
-  /** The role goes on in a later configuration (R17), or a spare in the first one of another cluster. */
+  /** The role goes on in a later configuration (R17), or a standby in the first one of another cluster. */
   adopt(configuration: Configuration): void {
     this.#later = configuration.number === 1 ? undefined : configuration;
     this.#quorum = quorumOf(configuration);
@@ -249,9 +247,9 @@ export class Host {
 
   /** Serves the admin pages. Throws SynodError when it cannot listen. */
   async servePages({ checks, status, ...arrival }: RolePages): Promise<void> {
-    const { header, log, clock } = this;
+    const { header, log, clock, timing } = this;
     const reachesAcceptors = (): boolean => checks['acceptors']?.() === true;
-    const found = new Arrival({ ...arrival, reachesAcceptors, role: header.role, id: header.id, clock, log });
+    const found = new Arrival({ ...arrival, reachesAcceptors, role: header.role, id: header.id, clock, timing, log });
     this.#arrival = found;
     const refer = (): void => {
       log.info({ notReady: this.notReady() }, 'clients that came through a balancer are told to connect again');
@@ -259,7 +257,7 @@ export class Host {
     };
     // No acceptor can stand in for another one.
     if (header.role !== 'acceptor')
-      this.#referral = new Referral({ role: header.role, others: arrival.others, clock, refer });
+      this.#referral = new Referral({ role: header.role, others: arrival.others, clock, timing, refer });
     this.#checks = { ...checks, found: () => found.check() };
     this.#pages = await serveAdmin({
       address: httpAddress(this.#options.config),
@@ -352,7 +350,7 @@ export class Host {
   started(facts: object = {}): void {
     this.#arrival?.start();
     this.#updateHealth();
-    this.every(HEALTH_MS, () => {
+    this.every(this.timing.tickMs, () => {
       this.#updateHealth();
     });
     const { configuration } = this.header;
@@ -365,7 +363,7 @@ export class Host {
 
   /** Ends the process if another one with its id runs at `address`, which the list of members gives for that id. Call it after `serve`. */
   checkOwnAddress(role: MemberRole, address: () => string | undefined): void {
-    const { header, clock, log } = this;
+    const { header, clock, timing, log } = this;
     const own = new OwnAddress({
       header,
       address,
@@ -382,6 +380,7 @@ export class Host {
         this.refuse(reason);
       },
       clock,
+      timing,
       log,
     });
     this.#timers.push(() => {
@@ -395,7 +394,7 @@ export class Host {
     this.#timers.push(everyMs(this.clock, ms, tick));
   }
 
-  /** Ends the process until an operator acts. Answers that were given in this turn of the event loop still leave. */
+  /** Ends the process until an operator acts. Answers that were given in this tick of the event loop still leave. */
   refuse(reason: string): void {
     setImmediate(() => {
       const answered = Promise.all(this.#servers.map((each) => each.close(LAST_ANSWERS_MS)));

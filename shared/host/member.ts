@@ -24,6 +24,8 @@ import type { ChannelTuning } from '../rpc/options.ts';
 import type { Membership, MemberRole } from '../rpc/membership.ts';
 import { PersistentStream } from '../rpc/persistent-stream.ts';
 import type { PersistentStreamOptions } from '../rpc/persistent-stream.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
+import type { Timing } from '../base/timing.ts';
 
 export type { MemberRole } from '../rpc/membership.ts';
 
@@ -32,14 +34,13 @@ export interface MemberPorts {
   readonly header: Header;
   readonly log: Log;
   readonly clock: Clock;
+  readonly timing?: Timing;
   readonly faults: Faults;
   readonly membership: Membership;
 }
 
-/** How long to leave an address alone at which another member answered. Milliseconds. */
-const WRONG_MS = 5_000;
 /** What a process of another role or cluster answers. */
-const OF_STRANGERS = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED']);
+const OF_OTHERS = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED']);
 
 export class Member {
   readonly role: MemberRole;
@@ -144,7 +145,8 @@ export class Member {
    */
   lookAgain(error: unknown): void {
     const now = this.#ports.clock.now();
-    if (error instanceof SynodError && OF_STRANGERS.has(error.code) && now - this.#renewedAt >= WRONG_MS) {
+    const { callMs } = this.#ports.timing ?? DEFAULT_TIMING;
+    if (error instanceof SynodError && OF_OTHERS.has(error.code) && now - this.#renewedAt >= callMs) {
       this.#renewedAt = now;
       this.connection.renew();
     } else this.connection.renewIfStuck();
@@ -225,9 +227,6 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly afterFrame?: (frame: Frame) => void;
 }
 
-/** The longest wait between two attempts to open a stream. Milliseconds. */
-const RETRY_MS_MAX = 500;
-
 export class MemberStream<Message, Req, Res, Frame> {
   readonly #member: Member;
   readonly #log: Log;
@@ -235,7 +234,11 @@ export class MemberStream<Message, Req, Res, Frame> {
   readonly #stream: PersistentStream<Message, Req, Res>;
   #isWelcome = false;
 
-  constructor(member: Member, { log, clock }: MemberPorts, options: MemberStreamOptions<Message, Req, Res, Frame>) {
+  constructor(
+    member: Member,
+    { log, clock, timing = DEFAULT_TIMING }: MemberPorts,
+    options: MemberStreamOptions<Message, Req, Res, Frame>,
+  ) {
     this.#member = member;
     this.#log = log;
     this.#options = options;
@@ -243,7 +246,7 @@ export class MemberStream<Message, Req, Res, Frame> {
       connection: member.connection,
       ...options,
       clock,
-      retryMsMax: RETRY_MS_MAX,
+      timing,
       // The stream can be used once the member has sent its welcome.
       onUp: () => undefined,
       onDown: (reason, refused) => {
@@ -305,7 +308,7 @@ export class MemberStream<Message, Req, Res, Frame> {
     if (pulse !== undefined && pulse.value > 0) this.#member.answered(pulse.value / 1_000);
     if (pulse !== undefined) this.#options.onPulse?.(pulse.value);
     if (pulse?.isAlone === true) return;
-    // R14: a welcome costs work for every log, so a faulty member must not repeat it.
+    // R14: a welcome costs work for every log, so only the first counts.
     if (from !== undefined && this.#isWelcome) return;
     if (from !== undefined && this.#isRight(from, frame)) {
       this.#isWelcome = true;
@@ -325,7 +328,7 @@ export class MemberStream<Message, Req, Res, Frame> {
     this.#isWelcome = false;
     this.#member.fails(wrong);
     // The member at this address may keep one stream per caller: this one would end the stream that is meant for it.
-    this.#stream.startElsewhere(WRONG_MS);
+    this.#stream.startElsewhere();
     return false;
   }
 }

@@ -6,9 +6,8 @@ import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts
 import type { ConfigurationMember } from '../wire/gen/synod/v1/configuration.ts';
 import { Member } from './member.ts';
 import type { MemberPorts } from './member.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
 
-/** The longest wait for the acceptor. Milliseconds. */
-const WAIT_MS_MAX = 10_000;
 /** R14: each trial has a connection of its own. A change needs one for each new acceptor. */
 const TRIALS_MAX = 32;
 /** Those of each role that are under way. */
@@ -31,13 +30,13 @@ export async function reachNewcomer(
   if (underWay.size >= TRIALS_MAX)
     throw new SynodError(
       'RESOURCE_EXHAUSTED',
-      `${String(TRIALS_MAX)} acceptors are being tried from here, which is a fixed limit. Try again later`,
+      `${TRIALS_MAX} acceptors are being tried from here, which is a fixed limit. Try again later`,
     );
   const member = new Member('acceptor', newcomer.acceptor, address, ports);
   trials.set(ports, underWay.add(member));
-  const call = { timeoutMs: Math.min(timeoutMs / 2, WAIT_MS_MAX) };
+  const call = { timeoutMs: Math.min(timeoutMs / 2, 2 * (ports.timing ?? DEFAULT_TIMING).callMs) };
   try {
-    // The disk says who answers. A header would name a configuration, which a spare need not know.
+    // The disk says who answers. A header would name a configuration, which a standby need not know.
     const { introduction } = await member.connection.unary(AcceptorServiceService.status, { header: undefined }, call);
     const isMeant = Buffer.from(introduction?.disk ?? []).toString('hex') === newcomer.disk;
     return { trouble: isMeant ? '' : `another disk answers at ${address}` };

@@ -3,7 +3,6 @@ import { messageOf } from '../base/errors.ts';
 import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../paxos/quorum/setting.ts';
 import { ID_MAX } from '../process/config/values.ts';
 import { isSecret } from '../rpc/membership-secret.ts';
-import { tlsSettings } from './tls-settings.ts';
 import type { HostPort } from '../process/config/values.ts';
 import {
   choice,
@@ -20,6 +19,29 @@ import {
   yesNo,
 } from '../process/config/values.ts';
 import { SERVER_LIMITS } from '../rpc/server/limits.ts';
+import { SPIFFE_IDS, isIdForm } from '../rpc/tls/identity.ts';
+
+const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
+
+/** What a role needs to show its certificate, and to know those of others. */
+const tlsSettings = {
+  'tls.cert': file('the certificate of this process, in PEM; with tls.key and tls.ca, it turns TLS on'),
+  'tls.key': file('the private key of the certificate'),
+  'tls.ca': file('the authorities that sign the certificates of members'),
+  'tls.clients.ca': file('the authorities that sign the certificates of clients and operators (default: tls.ca)'),
+  'tls.clients': choice(['certificate', 'anybody'], {
+    describe: 'whether clients must show a certificate, or anybody may propose and read',
+    default: 'certificate',
+  }),
+  'tls.id': setting(
+    'SPIFFE',
+    { describe: 'what the SPIFFE ids in certificates look like', default: SPIFFE_IDS },
+    (given) =>
+      isIdForm(given)
+        ? { value: given }
+        : { must: `must be an id with {role}, and {id} and {cluster} where they are needed, such as ${SPIFFE_IDS}` },
+  ),
+};
 
 /** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
 export const commonSettings = {
@@ -128,8 +150,11 @@ export function quorumFault(config: {
   }
 }
 
-/** The folder of a role that keeps something. */
-export const dataFolder = text({ describe: 'the data folder of this process; created if it is missing', form: 'DIR' });
+/** The data directory of a role that keeps something. */
+export const dataFolder = text({
+  describe: 'the data directory of this process; created if it is missing',
+  form: 'DIR',
+});
 
 /** The HTTP address of a process: as set, or its gRPC host and port + 1000 (port 0 stays 0: any free one). */
 export function httpAddress(config: { readonly listen: HostPort; readonly http: HostPort | undefined }): HostPort {

@@ -1,9 +1,8 @@
 /**
  * TraceService of a role: its tracer, and one stream for each follower. Events are collected for a moment and sent together, outside of the
- * turns in which they happened. If a follower does not read, its queue fills up, and the role goes on.
+ * ticks in which they happened. If a follower does not read, its queue fills up, and the role goes on.
  */
 import { SynodError } from '../base/errors.ts';
-import { Shares } from '../base/shares.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import { Tracer } from '../trace/tracer.ts';
@@ -41,7 +40,6 @@ export class Tracing {
   readonly tracer: Tracer;
   readonly #options: TracingOptions;
   readonly #clock: Clock;
-  readonly #places = new Shares(TRACE_LIMITS.followersMax);
 
   constructor(options: TracingOptions) {
     const { clock = realClock, metrics, self } = options;
@@ -71,11 +69,10 @@ export class Tracing {
     checkHeader(readClientHeader(request.header), self, ANY_ROLE, stream);
     const filter = { ...readFollow(request), storeValues: isOperator(stream) };
     const { followers } = this.tracer;
-    const { source } = stream;
-    if (!this.#places.take(source))
+    if (followers >= TRACE_LIMITS.followersMax)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${followers} callers follow the trace of ${self.role} ${self.id} already, and the limit is ${String(TRACE_LIMITS.followersMax)}, half of it for one caller: end one of them`,
+        `${followers} callers follow the trace of ${self.role} ${self.id} already, and the limit is ${TRACE_LIMITS.followersMax}: end one of them`,
       );
     const queue = this.tracer.follow(filter, () => {
       outlet.gather();
@@ -83,7 +80,6 @@ export class Tracing {
     const outlet = new Outlet(stream, queue, this.#clock, self);
     log.info({ peer: stream.peer, log: filter.log }, 'a client follows the trace');
     const gone = (): void => {
-      this.#places.giveBack(source);
       outlet.close();
       this.tracer.unfollow(queue);
       log.info({ peer: stream.peer, dropped: queue.dropped }, 'a client no longer follows the trace');
@@ -140,7 +136,7 @@ class Outlet {
     if (events.length === 0) return;
     this.#write(events.map(writeTraceEvent));
     if (this.#queue.length === 0) return;
-    // The rest follows after other work had its turn.
+    // The rest follows in a later tick.
     this.#cancel = this.#clock.after(0, () => {
       this.#cancel = undefined;
       this.#flush();

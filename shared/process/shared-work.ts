@@ -3,38 +3,6 @@ import { Fifo } from '../base/fifo.ts';
 import { partitionPoint } from '../base/search.ts';
 import { FairQueue } from '../base/fair-queue.ts';
 
-/** Shared work rests so many times as long as it took, but not so long that those who ask give up. */
-const REST = { factor: 3, msMax: 250 };
-
-/**
- * All who ask until the work begins get one answer, so none is older than its question. It begins in the next turn of the event loop, or
- * after its rest: however many ask, work of up to 80 ms takes at most a quarter of the time.
- */
-export function oncePerTurn<T>(work: () => T | Promise<T>): () => Promise<T> {
-  let answer: Promise<T> | undefined;
-  let began = 0;
-  let restsUntil = 0;
-  const plan = (begin: () => void): void => {
-    const restMs = restsUntil - performance.now();
-    if (restMs >= 1) {
-      setTimeout(plan, restMs, begin);
-      return;
-    }
-    setImmediate(begin);
-    // Node runs this one right after the work and the promises that it settles, so what the work waits for does not count.
-    setImmediate(() => {
-      const now = performance.now();
-      restsUntil = now + Math.min(REST.msMax, REST.factor * (now - began));
-    });
-  };
-  return () =>
-    (answer ??= new Promise<void>(plan).then(() => {
-      answer = undefined;
-      began = performance.now();
-      return work();
-    }));
-}
-
 /** The names of very many logs in their order: they are sorted again only when there are others. */
 export class SortedNames {
   #seen: readonly string[] = [];

@@ -2,18 +2,17 @@
  * Credentials that guard the sockets of a channel against its peer. They are the only place where grpc-js shows its sockets.
  *
  * A socket ends with its channel. grpc-js leaves that to the peer: it waits for ever for a TLS handshake or the settings of HTTP/2, and it
- * closes only its own half of a connection. A peer that stays silent would keep a descriptor of ours for each try.
+ * closes only its own half of a connection. A peer that never answers would keep a descriptor of ours for each try.
  *
  * The peer may not push streams. grpc-js allows them and does not listen to them, so the error of one would end this process.
  */
 import http2 from 'node:http2';
-import type { ClientSessionOptions } from 'node:http2';
+import type { ClientHttp2Session, ClientSessionOptions, IncomingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
 import { isLoopback } from './loopback.ts';
-import { guardSession } from './guarded-session.ts';
 import { ReadAhead } from './read-ahead.ts';
 
 /** How long a socket may stay open after its channel is closed. Milliseconds. */
@@ -108,4 +107,39 @@ function guarded(
       }, GRACE_MS).unref();
     },
   };
+}
+
+const OUTLIVE_MS = 1_000;
+
+/**
+ * Calls on this session take no compressed answers, and say so: a few kilobytes would become megabytes, which flow control does not see.
+ * A call fails if its answer is compressed all the same.
+ */
+function guardSession(session: ClientHttp2Session, readAhead: ReadAhead | undefined): void {
+  let isKept = false;
+  const request = session.request.bind(session);
+  session.request = (headers, options) => {
+    // Not before, because grpc-js removes all listeners once the session is connected.
+    if (!isKept) outliveStreams(session);
+    isKept = true;
+    const stream = request({ ...headers, 'grpc-accept-encoding': 'identity' }, options);
+    // This listener comes before those of grpc-js.
+    stream.once('response', (answer: IncomingHttpHeaders) => {
+      if ('grpc-encoding' in answer) answer['grpc-encoding'] = 'identity';
+    });
+    readAhead?.follow(stream);
+    return stream;
+  };
+}
+
+/**
+ * Keeps the native part of a connected session until its streams are freed. Node frees them a tick after they end, and aborts the process if
+ * it collects the session before that while one still holds headers, as after an invalid header. Seen in Node 20 and 24.
+ */
+function outliveStreams(session: ClientHttp2Session): void {
+  const key = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'kHandle');
+  const handle: unknown = key === undefined ? undefined : Reflect.get(session, key);
+  session.once('close', () => {
+    setTimeout(() => handle, OUTLIVE_MS).unref();
+  });
 }

@@ -34,7 +34,7 @@ export function channelOptions(tuning: ChannelTuning): ChannelOptions {
     'grpc.enable_http_proxy': 0,
     // Whether a request may be sent twice is the business of the protocol (R12), not of the transport.
     'grpc.enable_retries': 0,
-    // Even so, grpc-js would take 1 MiB of a stream at once, and send one message of it in each turn. `StreamWriter` must see that it waits.
+    // Even so, grpc-js would take 1 MiB of a stream at once, and send one message of it in each tick. `StreamWriter` must see that it waits.
     'grpc.per_rpc_retry_buffer_size': 0,
     'grpc.max_receive_message_length': LIMITS.messageBytesMax,
     'grpc.max_send_message_length': LIMITS.messageBytesMax,

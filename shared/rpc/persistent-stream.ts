@@ -15,6 +15,8 @@ import type { Method } from './methods.ts';
 import { StreamWriter } from '../wire/stream-writer.ts';
 import type { FrameSink, StreamWriterOptions } from '../wire/stream-writer.ts';
 import { same } from '../wire/raw.ts';
+import { DEFAULT_TIMING } from '../base/timing.ts';
+import type { Timing } from '../base/timing.ts';
 
 export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
   StreamWriterOptions<Message, Req>,
@@ -34,9 +36,7 @@ export interface PersistentStreamOptions<Message, Req, Res> extends Omit<
   readonly onMessage: (message: Res) => void;
   /** The queue is full: the stream is closed and opened again, because a peer that is this far behind must be told anew. */
   readonly onOverflow?: (queuedBytes: number) => void;
-  /** Waits between tries, in milliseconds. Default 20 to 1,000. */
-  readonly retryMsMin?: number;
-  readonly retryMsMax?: number;
+  readonly timing?: Timing;
   readonly clock?: Clock;
   readonly random?: Random;
 }
@@ -51,14 +51,12 @@ type State<Message, Req, Res> =
       readonly since: number;
     };
 
-/** A stream that was up for this long before it broke was a good one: the next try waits for nothing. */
-const GOOD_MS = 500;
-/** A peer that could not be reached is looked up and connected to anew, this often at most; a try waits no longer than that. */
-const RENEW_MS = 2_500;
-
 export class PersistentStream<Message, Req, Res> {
   readonly #options: PersistentStreamOptions<Message, Req, Res>;
   readonly #clock: Clock;
+  readonly #timing: Timing;
+  /** A peer that could not be reached is looked up and connected to anew, this often at most; a try waits no longer than that. */
+  readonly #renewMs: number;
   readonly #backoff: Backoff;
   #state: State<Message, Req, Res> = { kind: 'stopped' };
   #renewedAt: number;
@@ -67,7 +65,10 @@ export class PersistentStream<Message, Req, Res> {
   constructor(options: PersistentStreamOptions<Message, Req, Res>) {
     this.#options = options;
     this.#clock = options.clock ?? realClock;
-    this.#backoff = new Backoff(options.retryMsMin ?? 20, options.retryMsMax ?? 1_000, options.random ?? realRandom);
+    this.#timing = options.timing ?? DEFAULT_TIMING;
+    this.#renewMs = this.#timing.callMs / 2;
+    const { backoffMsMin, backoffMsMax } = this.#timing;
+    this.#backoff = new Backoff(2 * backoffMsMin, backoffMsMax / 2, options.random ?? realRandom);
     this.#renewedAt = this.#clock.now();
   }
 
@@ -90,11 +91,11 @@ export class PersistentStream<Message, Req, Res> {
   }
 
   /** Somebody else answers there: closes, and begins anew after a while, at whatever host the name stands for by then. */
-  startElsewhere(afterMs: number): void {
+  startElsewhere(): void {
     const state = this.#state;
     if (state.kind === 'stopped' || state.kind === 'waiting') return;
     this.#cancelWait();
-    const cancel = this.#clock.after(afterMs, () => {
+    const cancel = this.#clock.after(this.#timing.callMs, () => {
       this.#options.connection.renew();
       this.#open();
     });
@@ -112,7 +113,7 @@ export class PersistentStream<Message, Req, Res> {
     if (state.kind === 'up') {
       state.writer.end();
       // A peer that does not end its side is not waited for.
-      const cancel = this.#clock.after(GOOD_MS, () => {
+      const cancel = this.#clock.after(this.#timing.roundMs, () => {
         state.stream.cancel();
       });
       state.stream.once('status', cancel);
@@ -150,7 +151,7 @@ export class PersistentStream<Message, Req, Res> {
     });
     stream.on('end', () => {
       writer.close();
-      // A status that is an error follows as an `error` event in the same turn; only a peaceful end is reported from here.
+      // A status that is an error follows as an `error` event in the same tick; only a peaceful end is reported from here.
       setImmediate(() => {
         if (current()) this.#onBroken(new SynodError('UNAVAILABLE', `${connection.address} ended the stream`), false);
       });
@@ -162,8 +163,8 @@ export class PersistentStream<Message, Req, Res> {
   /** A host that is gone, or a process that cannot go on, may take the try and never answer it. */
   #limitWait(current: () => boolean): void {
     this.#cancelWait();
-    this.#cancelWait = this.#clock.after(RENEW_MS, () => {
-      if (current() && this.#state.kind === 'opening') this.#giveUp(`did not answer within ${String(RENEW_MS)} ms`);
+    this.#cancelWait = this.#clock.after(this.#renewMs, () => {
+      if (current() && this.#state.kind === 'opening') this.#giveUp(`did not answer within ${this.#renewMs} ms`);
     });
   }
 
@@ -183,9 +184,9 @@ export class PersistentStream<Message, Req, Res> {
   }
 
   #onBroken(reason: SynodError, refused: boolean): void {
-    const good = this.#state.kind === 'up' && this.#clock.now() - this.#state.since >= GOOD_MS;
+    const good = this.#state.kind === 'up' && this.#clock.now() - this.#state.since >= this.#timing.roundMs;
     if (good) this.#backoff.reset();
-    else if (this.#clock.now() - this.#renewedAt >= RENEW_MS) {
+    else if (this.#clock.now() - this.#renewedAt >= this.#renewMs) {
       this.#renewedAt = this.#clock.now();
       this.#options.connection.renew();
     }

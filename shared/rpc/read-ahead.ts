@@ -1,6 +1,6 @@
 /**
- * Keeps a busy member with TLS reading. Node's HTTP/2 stops reading while it writes, and a write with TLS lasts until the next turn of the
- * event loop. A caller that writes in every turn would get only 16 to 64 KiB in each, however much waits: with long turns, a learner
+ * Keeps a busy member with TLS reading. Node's HTTP/2 stops reading while it writes, and a write with TLS lasts until the next tick of the
+ * event loop. A caller that writes in every tick would get only 16 to 64 KiB in each, however much waits: with long ticks, a learner
  * would fall behind. So what waits is read here, and given to TLS. A stream in between does that too, but nearly doubles the cost of a message.
  *
  * It has a price: grpc-js drops the messages that it has not handed on when a call ends with an error, and here many arrive at once.

@@ -5,12 +5,11 @@
 import { once, setMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { followTrace, mergeTraces } from '../../shared/client/trace.ts';
-import { connect, Connection } from '../../shared/rpc/connection.ts';
+import { Connection } from '../../shared/rpc/connection.ts';
 import { serve } from '../../shared/rpc/serve.ts';
 import type { RunningServer } from '../../shared/rpc/serve.ts';
 import { Tracing } from '../../shared/host/tracing.ts';
 import { TRACE_LIMITS } from '../../shared/wire/codec/trace.ts';
-import { TraceServiceFollowRequest, TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_service.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
 
@@ -92,18 +91,6 @@ describe('Trace.Follow', () => {
     first.abort();
     await until(() => tracing.tracer.followers < TRACE_LIMITS.followersMax);
     await followTrace(server.address, { signal: stop.signal }).ready;
-  });
-
-  test('gives one caller half of the places for followers', async () => {
-    const connection = connect(server.address);
-    const follow = () =>
-      connection.serverStream(TraceServiceService.follow, TraceServiceFollowRequest.decode(new Uint8Array(0)));
-    const streams = Array.from({ length: TRACE_LIMITS.followersMax / 2 }, () => follow().on('error', () => undefined));
-    await Promise.all(streams.map((stream) => once(stream, 'data')));
-    await expect(once(follow(), 'data')).rejects.toThrow('half of it for one caller');
-    await followTrace(server.address, { signal: stop.signal }).ready;
-    for (const stream of streams) stream.cancel();
-    connection.close();
   });
 
   test('merged, a role that comes back is followed again', async () => {

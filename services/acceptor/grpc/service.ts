@@ -9,7 +9,7 @@ import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { Handlers, ServedService } from '../../../shared/rpc/methods.ts';
-import { oncePerTurn, SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/process/shared-work.ts';
 import {
   readAccept,
   readPrepare,
@@ -50,6 +50,7 @@ import type { StreamPorts } from '../member-stream.ts';
 import type { Sessions } from '../sessions.ts';
 import { logsResponse, lostWith } from './status.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
 const DEFINITION = {
@@ -79,7 +80,7 @@ export function acceptorService(parts: ServiceParts): ServedService {
     checkHeader(readClientHeader(header), self, ANY_ROLE, call);
   };
   const names = new SortedNames();
-  const status = oncePerTurn(parts.status);
+  const status = memo(parts.status);
   const handlers: Handlers<typeof DEFINITION> = {
     prepare: (request, call) => onPrepare(parts, request, call),
     accept: (request, call) => onAccept(parts, request, call),

@@ -26,11 +26,11 @@ import type { Https } from './listener.ts';
 import { loginOf } from './login.ts';
 import type { Login, User } from './login.ts';
 import { liveOverview } from './overview.ts';
-import { shared } from './polled.ts';
 import type { AnyRoute, Processes, Setting } from './route.ts';
 import { allRoutes, recordingRoutes } from './routes.ts';
 import { isLoopback } from '../../../shared/rpc/loopback.ts';
 import { givenSecret, operate } from '../../../shared/ops/credential.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 export interface ConsoleOptions {
   /** Default 127.0.0.1. */
@@ -149,12 +149,12 @@ async function sourceOf({
     );
   // Files that cannot be used end the start, and not each request.
   securedBy(tls);
-  const reach = shared(1_000, async () => {
+  const reach = memo(async () => {
     const endpoints = await findEndpoints({}, { env, listens });
     // It takes the secret of a local cluster, and certificates only from its settings: they decide whom it admits.
     if (tls === undefined) operate(endpoints, givenSecret({}, env));
     return { endpoints, timeoutMs: 2_000, tls };
-  });
+  }, 1_000);
   const { endpoints } = await reach().catch((thrown: unknown) => {
     const { code, message } = errorOf(thrown, 'none');
     throw new SynodError(code, message.replace(/^SYNOD_ENDPOINTS/, '--endpoints (SYNOD_ENDPOINTS)'));
@@ -186,7 +186,7 @@ class Site {
     this.#log = log;
     this.#hosts = [host.toLowerCase(), ...hosts];
     this.#files = new Map(
-      FILES.map(([path, name, type]) => [path, { type, read: shared(1_000, () => readPage(page, name)) }]),
+      FILES.map(([path, name, type]) => [path, { type, read: memo(() => readPage(page, name), 1_000) }]),
     );
   }
 

@@ -17,8 +17,9 @@ import { memberIn, pictureOf, standingOf } from './members/picture.ts';
 import type { Look } from './members/picture.ts';
 import { quorumsOf } from './members/quorums.ts';
 import { LOGS_MAX } from './members/rows.ts';
-import { changes, shared } from './polled.ts';
+import { changes } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 /** Between two values of a feed, and between two questions for what the overview does not have. */
 const FEED_MS = DEFAULT_TIMING.tickMs;
@@ -48,10 +49,10 @@ const WISH = z
 const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 
 export function membersRoutes(setting: Setting): Routes<MembersApi> {
-  const facts = shared(FACTS_MS, looker(setting));
+  const facts = memo(looker(setting), FACTS_MS);
   const look = async (): Promise<Look> => ({ ...(await facts()), overview: await setting.overview() });
   // Every feed begins with a picture, and anybody who may look can begin hundreds in a second.
-  const picture = shared(2 * DEFAULT_TIMING.heartbeatMs, async () => pictureOf(await look()));
+  const picture = memo(async () => pictureOf(await look()), 2 * DEFAULT_TIMING.heartbeatMs);
   return {
     'members.all': {
       kind: 'feed',

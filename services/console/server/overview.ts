@@ -6,18 +6,19 @@ import { Asker } from './overview/asker.ts';
 import { Live } from './overview/live.ts';
 import { recordedOverview } from './overview/recorded.ts';
 import { forPage } from './overview/draw.ts';
-import { changes, shared } from './polled.ts';
+import { changes } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 const LOOK_MS = DEFAULT_TIMING.tickMs / 2;
 
 /** One look at the cluster for all views and pages. */
 export function liveOverview(reached: Setting['reach']): Setting['overview'] {
   const [asker, live] = [new Asker(), new Live()];
-  return shared(LOOK_MS, async () => {
+  return memo(async () => {
     const reach = await reached();
     return live.overview(await asker.gather(reach), reach.endpoints.notFound, Date.now());
-  });
+  }, LOOK_MS);
 }
 
 export function overviewRoutes({ recording, overview: look }: Setting): Routes<OverviewApi> {

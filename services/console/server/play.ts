@@ -13,8 +13,9 @@ import type { Nothing } from '../api/protocol.ts';
 import { Audience } from './play/audience.ts';
 import { Ground } from './play/playground.ts';
 import { RunningTour } from './play/tour.ts';
-import { changes, shared } from './polled.ts';
+import { changes } from './polled.ts';
 import type { Call, Routes, Setting } from './route.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 /** How long the probe and a tour go on without a page. */
 const GRACE_MS = DEFAULT_TIMING.idleMs / 2;
@@ -38,7 +39,7 @@ export function playRoutes(setting: Setting): Routes<PlayApi> {
     () => void tour?.stop(text('No page showed it any more.', '已经没有页面在显示它。')),
   );
   const { act, idle } = inTurns(setting.stopping);
-  const offers = shared(1_000, () => offersOf(setting));
+  const offers = memo(() => offersOf(setting), 1_000);
   const requireNoTour = (): void => {
     if (tour?.isRunning === true)
       throw new SynodError('FAILED_PRECONDITION', `the tour "${tour.shown.name}" is running: finish or stop it first`);

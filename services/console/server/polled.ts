@@ -1,20 +1,6 @@
 /** One look at the cluster for all pages: members are asked as often for a hundred pages as for one, and never for none. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Calls within `ms` of the end of a look, or during one, share it. A failure is shared like an answer. */
-export function shared<T>(ms: number, look: () => Promise<T>): () => Promise<T> {
-  let last: Promise<T> | undefined;
-  let staleAt = 0;
-  return () => {
-    if (last !== undefined && performance.now() < staleAt) return last;
-    staleAt = Infinity;
-    last = look().finally(() => {
-      staleAt = performance.now() + ms;
-    });
-    return last;
-  };
-}
-
 /** Each call begins a look, but waits for it only if none has ended within `ms`. */
 export function lastKnown<T>(ms: number, look: () => Promise<T>): () => Promise<T> {
   let last: { readonly ended: Promise<T>; readonly atMs: number } | undefined;

@@ -2,7 +2,6 @@ import { z } from 'zod';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { DRAFT_MAX, FORMS } from '../api/store.ts';
 import type { InStore, StoreApi, Written } from '../api/store.ts';
-import { shared } from './polled.ts';
 import type { Call, Routes, Setting } from './route.ts';
 import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
 import { followChanges } from './store/changes.ts';
@@ -11,6 +10,7 @@ import { followLeases, followLines, LeaseIds } from './store/leases.ts';
 import { SharedClients } from './store/sharing.ts';
 import { Stores, explained } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 /** A key has up to 1,891 bytes, and a byte takes up to 4 characters. */
 const part = z.string().max(8_000);
@@ -22,7 +22,7 @@ const fromLease = z.strictObject({ store, from: z.string().regex(/^[0-9a-f]{0,16
 const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
-  const [forActs, forReads] = [new Stores(setting), new Stores(setting, (lookUp) => shared(0, lookUp))];
+  const [forActs, forReads] = [new Stores(setting), new Stores(setting, (lookUp) => memo(lookUp))];
   const clients = new SharedClients((name) => forReads.open(name));
   const ids = new LeaseIds();
 

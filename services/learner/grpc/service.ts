@@ -3,7 +3,6 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { MemberPorts } from '../../../shared/host/member.ts';
 import { reachNewcomer } from '../../../shared/host/newcomer.ts';
-import { oncePerTurn } from '../../../shared/process/shared-work.ts';
 import { requireOperator } from '../../../shared/wire/rights.ts';
 import { isStoreLog } from '../../../shared/machine/stores.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
@@ -25,6 +24,7 @@ import type { SessionTables } from '../serve/session-tables.ts';
 import type { StatusPages } from './status.ts';
 import type { Subscriptions } from '../serve/subscriptions.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 const DEFINITION = served({ ...LearnerServiceService, status: withSharedAnswers(LearnerServiceService.status) });
 
@@ -53,7 +53,7 @@ export function learnerService(parts: ServiceParts): ServedService {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
   };
-  const present = oncePerTurn(async () => ({ ...status.status(), activity: await metrics.activity() }));
+  const present = memo(async () => ({ ...status.status(), activity: await metrics.activity() }));
   const proposer = (request: SessionsRequest, call: Call): SessionsRequest => {
     checkHeader(readHeader(request.header), expected, ['proposer'], call);
     return request;

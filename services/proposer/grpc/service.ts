@@ -4,7 +4,7 @@ import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Host } from '../../../shared/host/host.ts';
 import { reachNewcomer } from '../../../shared/host/newcomer.ts';
-import { oncePerTurn, SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/process/shared-work.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Expected } from '../../../shared/wire/codec/header.ts';
 import { readHistoryRequest } from '../../../shared/wire/codec/history.ts';
@@ -23,6 +23,7 @@ import type { ProposePorts } from '../propose.ts';
 import { logsResponse, statusResponse } from './status.ts';
 import type { StatusParts } from './status.ts';
 import type { BidiHandler, Call, UnaryHandler } from '../../../shared/wire/calls.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 const CLIENT_DEFINITION = {
   ...ProposerServiceService,
@@ -54,7 +55,7 @@ function proposerService({ host, node, propose: ports, status, listed }: Service
   const { header } = host;
   const propose = new Propose(node, ports);
   const names = new SortedNames();
-  const present = oncePerTurn(async () => ({
+  const present = memo(async () => ({
     ...statusResponse(status()),
     activity: await proposerActivity(host.metrics),
   }));

@@ -15,6 +15,8 @@ import type { Log } from '../../base/log.ts';
 import { ROLES } from '../../wire/codec/header.ts';
 import type { Role as RoleName } from '../../wire/codec/header.ts';
 import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
+import type { Timing } from '../../base/timing.ts';
 
 /** What a member says of itself, as far as it matters here. */
 export interface Said {
@@ -48,27 +50,27 @@ export interface ArrivalOptions {
   /** Until the member reaches acceptors, its own network may be why nobody answers. */
   readonly reachesAcceptors: () => boolean;
   readonly clock: Clock;
+  readonly timing?: Timing;
   readonly log: Log;
 }
 
-/** Between questions, and for an answer. Milliseconds. */
-const ASK_MS = 500;
-const ANSWER_MS = 3_000;
 /** The longest pause of a connection between two attempts, with its jitter. Milliseconds. */
 const BACKOFF_MS_MAX = 1_200;
 
 export class Arrival {
   readonly #options: ArrivalOptions;
+  readonly #timing: Timing;
   readonly #startedAt: number;
   #missing: string | undefined = 'the others were not asked yet whether they reach this start';
   /** When it last reached too few acceptors. */
-  #cutOffAt = -Infinity;
+  #partitionedAt = -Infinity;
   #isAlone = false;
   #cancel = (): void => undefined;
   #isStopped = false;
 
   constructor(options: ArrivalOptions) {
     this.#options = options;
+    this.#timing = options.timing ?? DEFAULT_TIMING;
     this.#startedAt = options.clock.now();
   }
 
@@ -100,7 +102,7 @@ export class Arrival {
     }
     if (this.#missing !== before)
       log.info({ missing: this.#missing }, 'not ready yet: the others have not all found it');
-    this.#cancel = clock.after(ASK_MS, () => {
+    this.#cancel = clock.after(this.#timing.roundMs, () => {
       void this.#look();
     });
   }
@@ -109,24 +111,24 @@ export class Arrival {
     const { others, isPatient = false } = this.#options;
     const asked = others();
     if (asked === undefined) return 'it is not known yet who the others are, because DNS has not answered';
-    const mayBeCutOff = this.#mayBeCutOff();
+    const mayBePartitioned = this.#mayBePartitioned();
     const answers = await Promise.all(asked.map((other) => this.#ask(other)));
     this.#isAlone = asked.length > 0 && answers.every((answer) => answer === undefined);
-    if (this.#isAlone) return isPatient || mayBeCutOff ? 'none of the others answers' : undefined;
+    if (this.#isAlone) return isPatient || mayBePartitioned ? 'none of the others answers' : undefined;
     return answers.flat().find((missing) => missing !== undefined);
   }
 
   /** True while it reaches too few acceptors, and briefly afterwards, because its connections to the others may still be backing off. */
-  #mayBeCutOff(): boolean {
+  #mayBePartitioned(): boolean {
     const now = this.#options.clock.now();
-    if (!this.#options.reachesAcceptors()) this.#cutOffAt = now;
-    return now - this.#cutOffAt <= Math.min(this.#cutOffAt - this.#startedAt, BACKOFF_MS_MAX);
+    if (!this.#options.reachesAcceptors()) this.#partitionedAt = now;
+    return now - this.#partitionedAt <= Math.min(this.#partitionedAt - this.#startedAt, BACKOFF_MS_MAX);
   }
 
   /** What is missing by the word of another member; undefined when it cannot be reached. */
   async #ask(other: Asked): Promise<string[] | undefined> {
     try {
-      const said = await other.status(ANSWER_MS);
+      const said = await other.status(this.#timing.callMs / 2);
       // Somebody else may have the address that the member had.
       const { header } = said;
       if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return undefined;

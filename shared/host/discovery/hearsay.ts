@@ -12,7 +12,7 @@ import type { Asked } from './arrival.ts';
 
 /** Milliseconds for an answer. */
 const ANSWER_MS = 2_000;
-/** Checks under way at once. Each opens connections, and a faulty learner can name any number of configurations. */
+/** Checks under way at once. Each opens connections. */
 const CHECKS_MAX = 4;
 
 export class Hearsay {
@@ -32,7 +32,7 @@ export class Hearsay {
   /** Asks learners for their configuration, and checks those that are newer. Never rejects. */
   async ask(learners: readonly Asked[], isNewer: (told: Configuration) => boolean): Promise<void> {
     for (const named of await Promise.all(
-      learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onSilent)),
+      learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onUnreachable)),
     ))
       if (named !== undefined && isNewer(named)) void this.check(named);
   }
@@ -43,14 +43,14 @@ export class Hearsay {
     this.#checking.add(told.id);
     const asked = [...addressesOf(told, this.#listed)].map(async ([id, address]) => {
       const member = new Member('acceptor', id, address, this.#host);
-      const named = await configurationOf(member.asked(), ANSWER_MS, this.#onSilent);
+      const named = await configurationOf(member.asked(), ANSWER_MS, this.#onUnreachable);
       member.close();
       if (named !== undefined) this.#onConfirmed(named);
     });
     await Promise.all(asked).finally(() => this.#checking.delete(told.id));
   }
 
-  readonly #onSilent = (facts: object): void => {
+  readonly #onUnreachable = (facts: object): void => {
     this.#host.log.debug(facts, 'a member does not name its configuration');
   };
 }
@@ -59,13 +59,13 @@ export class Hearsay {
 async function configurationOf(
   { role, id, status }: Asked,
   ms: number,
-  onSilent: (facts: object) => void,
+  onUnreachable: (facts: object) => void,
 ): Promise<Configuration | undefined> {
   try {
     const { process } = await status(ms);
     return process?.configuration && readConfiguration(process.configuration);
   } catch (error) {
-    onSilent({ [role]: id, error: messageOf(error) });
+    onUnreachable({ [role]: id, error: messageOf(error) });
     return undefined;
   }
 }

@@ -10,6 +10,8 @@ import type { Log } from '../../base/log.ts';
 import { readHeader } from '../../wire/codec/header.ts';
 import type { Header } from '../../wire/codec/header.ts';
 import type { Said } from './arrival.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
+import type { Timing } from '../../base/timing.ts';
 
 export interface OwnAddressOptions {
   readonly header: Header;
@@ -20,20 +22,19 @@ export interface OwnAddressOptions {
   /** Another process runs there, so this one must end. */
   readonly refuse: (reason: string) => void;
   readonly clock: Clock;
+  readonly timing?: Timing;
   readonly log: Log;
 }
 
-/** Between questions, and for an answer. Milliseconds. */
-const ASK_MS = 1_000;
-const ANSWER_MS = 3_000;
-
 export class OwnAddress {
   readonly #options: OwnAddressOptions;
+  readonly #timing: Timing;
   #cancel = (): void => undefined;
   #isStopped = false;
 
   constructor(options: OwnAddressOptions) {
     this.#options = options;
+    this.#timing = options.timing ?? DEFAULT_TIMING;
   }
 
   /** Asks until this start or another one answers. Silence proves nothing: not every network lets a process reach itself. */
@@ -54,7 +55,7 @@ export class OwnAddress {
     const there = address === undefined ? undefined : await this.#whoIsAt(address);
     if (this.#isStopped) return;
     if (there?.role !== role || there.id !== id)
-      this.#cancel = clock.after(ASK_MS, () => {
+      this.#cancel = clock.after(this.#timing.tickMs, () => {
         this.start();
       });
     else if (there.incarnation !== incarnation)
@@ -66,7 +67,7 @@ export class OwnAddress {
 
   async #whoIsAt(address: string): Promise<Header | undefined> {
     try {
-      const { header, process } = await this.#options.status(address, ANSWER_MS);
+      const { header, process } = await this.#options.status(address, this.#timing.callMs / 2);
       // One that is stopping makes way for this start.
       return process?.failedChecks?.includes('running') === true ? undefined : readHeader(header);
     } catch (error) {

@@ -5,12 +5,12 @@
  * It asks once, and again only after it was ready in between: a client that connects after that has no other member, or wants this one.
  */
 import type { ArrivalOptions } from './arrival.ts';
+import { DEFAULT_TIMING } from '../../base/timing.ts';
 
 /** Longer than a balancer takes to notice, or the clients would come back here. Milliseconds. */
 const NOT_READY_MS = 10_000;
-const ANSWER_MS = 3_000;
 
-export interface ReferralOptions extends Pick<ArrivalOptions, 'role' | 'others' | 'clock'> {
+export interface ReferralOptions extends Pick<ArrivalOptions, 'role' | 'others' | 'clock' | 'timing'> {
   readonly refer: () => void;
 }
 
@@ -37,12 +37,12 @@ export class Referral {
 
   /**
    * Without a quorum nobody is ready, and a balancer takes no connection at all: clients would lose what they can still read here. If none of
-   * the others answers, it is probably this member that is cut off.
+   * the others answers, it is probably this member that is partitioned.
    */
   async #isBetterElsewhere(): Promise<boolean> {
-    const { role, others } = this.#options;
+    const { role, others, timing = DEFAULT_TIMING } = this.#options;
     const asked = (others() ?? []).filter((other) => other.role === role);
-    const answers = await Promise.allSettled(asked.map((other) => other.status(ANSWER_MS)));
+    const answers = await Promise.allSettled(asked.map((other) => other.status(timing.callMs / 2)));
     const said = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
     return said.length === 0 ? asked.length > 0 : said.some(({ process }) => process?.notReady.length === 0);
   }

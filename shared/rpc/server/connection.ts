@@ -29,7 +29,7 @@ import type { Permit } from '../../base/budget.ts';
 
 /** What the connections of a server share. */
 export interface Hub extends RequestHub {
-  /** Calls `flush` at the end of this turn. */
+  /** Calls `flush` at the end of this tick. */
   readonly later: (connection: Connection) => void;
   readonly onClosed: (connection: Connection) => void;
 }
@@ -51,7 +51,7 @@ export class Connection implements Carrier {
   readonly #sending: Sending;
   readonly #requests: Requests;
   #isReading = false;
-  /** Whether `flush` will be called at the end of this turn. */
+  /** Whether `flush` will be called at the end of this tick. */
   #isDirty = false;
   readonly #pulse: Pulse;
   readonly #began: number;
@@ -177,7 +177,7 @@ export class Connection implements Carrier {
     return this.#state !== 'ended' && this.#state !== 'refused' && this.#state !== 'closed';
   }
 
-  /** Sends everything of this turn. */
+  /** Sends everything of this tick. */
   flush(): void {
     this.#isDirty = false;
     if (!this.#isAlive) return;

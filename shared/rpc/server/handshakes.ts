@@ -1,5 +1,5 @@
 /**
- * Limits the bytes of a caller's TLS handshake. OpenSSL would take 100 KB of a stranger's certificates, and Node has no setting for that.
+ * Limits the bytes of a caller's TLS handshake. OpenSSL would take 100 KB of certificates from an unauthenticated client, and Node has no setting for that.
  *
  * Node's TLS reads from the system by itself, and a stream in between makes every call a fifth more costly. So it is stopped for the
  * handshake, and gets that from here.

@@ -40,8 +40,6 @@ export function kindOf(name: string): Kind {
 
 /** Bytes that a field counts for beyond its text (RFC 7541, section 4.1). */
 const FIELD_BYTES = 32;
-/** Headers are texts and objects on the heap, which has far less room than there is for buffers. */
-const MEMORY_FACTOR = 4;
 
 /** A header field. Those of the tables are shared, so a request that names them by number costs no text. */
 export class Field {
@@ -107,15 +105,6 @@ export class RequestHeaders {
 
   constructor(limits: HeaderLimits) {
     this.#limits = limits;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** What they count against limits for memory. */
-  get memoryBytes(): number {
-    return MEMORY_FACTOR * this.#bytes;
   }
 
   get isEmpty(): boolean {

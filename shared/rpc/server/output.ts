@@ -1,4 +1,4 @@
-/** What leaves on one connection: frames gather in a buffer, and all of one turn leave with one write. */
+/** What leaves on one connection: frames gather in a buffer, and all of one tick leave with one write. */
 import type { Socket } from 'node:net';
 import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX } from './frames.ts';
 import type { ErrorCode } from './frames.ts';
@@ -6,8 +6,8 @@ import type { ServerLimits } from './limits.ts';
 import type { Permit } from '../../base/budget.ts';
 
 const BUFFER_BYTES = 64 * 1024;
-const SPARE_BUFFERS_MAX = 256;
-const spare: Buffer[] = [];
+const POOL_BUFFERS_MAX = 256;
+const pool: Buffer[] = [];
 
 /** Bytes before a message: whether it is compressed, and its length. */
 export const PREFIX_BYTES = 5;
@@ -117,7 +117,7 @@ export class Output {
     this.#at = 0;
     this.#buffer = undefined;
     this.#count();
-    if (this.#isPlain && this.#socket.writableLength === 0 && spare.length < SPARE_BUFFERS_MAX) spare.push(buffer);
+    if (this.#isPlain && this.#socket.writableLength === 0 && pool.length < POOL_BUFFERS_MAX) pool.push(buffer);
   }
 
   readonly #onWritten = (): void => {
@@ -134,7 +134,7 @@ export class Output {
 
   #begin(length: number, type: number, flags: number, stream: number): Buffer {
     if (this.#at + HEAD_BYTES + length > BUFFER_BYTES) this.flushAll();
-    const buffer = (this.#buffer ??= spare.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
+    const buffer = (this.#buffer ??= pool.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
     let at = this.#at;
     buffer[at++] = length >>> 16;
     buffer[at++] = length >>> 8;

@@ -1,5 +1,6 @@
 /** What can be said of certificates without a handshake: at a start, or where their authority is not known. */
 import { X509Certificate } from 'node:crypto';
+import type { Log } from '../../base/log.ts';
 
 /** So long before a certificate expires, warnings begin. The alert `SynodCertificateExpiresSoon` has the same number. */
 export const SOON_DAYS = 14;
@@ -71,4 +72,25 @@ export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
     (trusted.includes(from) && from.subject === from.issuer) ||
     [...untried].some((by) => isSignedBy(from, by) && untried.delete(by) && leads(by));
   return own !== undefined && leads(own);
+}
+
+const DAY_MS = 86_400_000;
+
+/** Warns now and once a day while a certificate expires soon. `whose`: as in "this member's". Returns a function that ends this. */
+export function warnOfExpiry(certificates: { readonly expiresAt: number }, whose: string, log: Log): () => void {
+  const look = (): void => {
+    const { expiresAt } = certificates;
+    const leftMs = expiresAt - Date.now();
+    if (leftMs >= SOON_DAYS * DAY_MS) return;
+    const when = leftMs > 0 ? `expires within ${String(SOON_DAYS)} days` : 'has expired';
+    log.warn(
+      { expires: new Date(expiresAt) },
+      `${whose} certificate (tls.cert), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
+    );
+  };
+  look();
+  const daily = setInterval(look, DAY_MS).unref();
+  return () => {
+    clearInterval(daily);
+  };
 }

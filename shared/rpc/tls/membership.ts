@@ -19,7 +19,7 @@ import type { CallHead } from '../guard.ts';
 import type { ConnectOptions } from '../connection.ts';
 import type { Membership, MemberRole, ServedPort } from '../membership.ts';
 import { Certificates } from './certificates.ts';
-import { warnOfExpiry } from './expiry.ts';
+import { warnOfExpiry } from './chain.ts';
 import { Identities, isMember } from './identity.ts';
 
 /** The port for members is this much above the one for clients. */
@@ -170,7 +170,7 @@ export class TlsMembership implements Membership {
     // Probes show none.
     if ('caller' in known || known.unknown === SHOWED_NONE || this.#logged.has(socket)) return known;
     this.#logged.add(socket);
-    // Lines are limited by their message, and strangers must not hide the use of a stolen key.
+    // Lines are limited by their message, and unauthenticated clients must not hide the use of a stolen key.
     const whose = socket.authorized ? 'a certificate of a trusted authority' : 'a certificate that is not valid';
     this.#log.warn({ peer: peerOf(socket), why: known.unknown }, `${whose} was refused at a port for clients`);
     return known;
@@ -235,7 +235,7 @@ export function knownAt(socket: TLSSocket, identities: Identities): Known {
 }
 
 /**
- * Node must not convert what a stranger sent: in Node 20, `getPeerCertificate` ends the process on some certificates, and in 20 and 24
+ * Node must not convert what an unauthenticated client sent: in Node 20, `getPeerCertificate` ends the process on some certificates, and in 20 and 24
  * `getPeerX509Certificate` never frees the rest of the chain. So the result of the check answers where it can.
  */
 function hasCertificate(socket: TLSSocket): boolean {

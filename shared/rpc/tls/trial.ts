@@ -80,7 +80,7 @@ async function shakeHands(tls: SecureContextOptions): Promise<Outcome> {
   }
 }
 
-/** Bytes arrive in a later turn, as from a network: TLS is not called from within itself, and other work gets in between. */
+/** Bytes arrive in a later tick, as from a network: TLS is not called from within itself, and other work gets in between. */
 function writingTo(receive: (chunk: Buffer) => void): Duplex {
   return new Duplex({
     read: () => undefined,

@@ -24,6 +24,7 @@ import { grpcClient } from '../../support/grpc-client.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
 import { Pieces } from '../../../shared/wire/calls.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 
 interface Say {
   readonly say: string;
@@ -436,7 +437,7 @@ describe('a persistent stream', () => {
       onUp: () => seen.up++,
       onDown: (reason, refused) => seen.down.push({ reason, refused }),
       onMessage: (message) => seen.got.push(message.say),
-      retryMsMax: 50,
+      timing: { ...DEFAULT_TIMING, backoffMsMax: 100 },
       ...more,
     });
     cleanups.push(() => {

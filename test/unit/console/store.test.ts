@@ -6,7 +6,6 @@ import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
 import type { Form, Lines, Search, Version } from '../../../services/console/api/store.ts';
-import { shared } from '../../../services/console/server/polled.ts';
 import type { Call, Setting } from '../../../services/console/server/route.ts';
 import { storeRoutes } from '../../../services/console/server/store.ts';
 import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
@@ -26,6 +25,7 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { POD, enveloped, message } from '../../console/pod.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { memo } from '../../../shared/process/memo.ts';
 
 const KV = KeyValue.fromPartial({ modRevision: 2n });
 
@@ -208,7 +208,7 @@ test.each([
 
 test('requests share a search for stores that is under way, and none that has ended', async () => {
   let searches = 0;
-  const search = shared(0, async () => ++searches);
+  const search = memo(async () => ++searches);
   expect([...(await Promise.all([search(), search()])), await search()]).toEqual([1, 1, 2]);
 });
 

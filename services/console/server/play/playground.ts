@@ -7,7 +7,7 @@ import { BEATS_MAX } from '../../api/play.ts';
 import type { Beat, Hurt, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
 import { forPage } from '../overview/draw.ts';
-import { lastKnown, shared } from '../polled.ts';
+import { lastKnown } from '../polled.ts';
 import type { Setting } from '../route.ts';
 import { Hurts } from './hurts.ts';
 import type { Look } from './hurts.ts';
@@ -15,6 +15,7 @@ import { probe } from './probe.ts';
 import { hintOf, outcomeOf, seatsOf, stepAfter } from './task.ts';
 import type { Seats } from './task.ts';
 import { healedText, hurtOf, hurtText } from './words.ts';
+import { memo } from '../../../../shared/process/memo.ts';
 
 const LOOK_MS = DEFAULT_TIMING.tickMs;
 const STORY_MAX = 30;
@@ -177,7 +178,7 @@ export class Ground {
     return lastKnown(
       // A member that hangs delays the list of faults. The overview beside it goes on with a list up to this old.
       DEFAULT_TIMING.callMs,
-      shared(LOOK_MS, () => this.#hurts.look()),
+      memo(() => this.#hurts.look(), LOOK_MS),
     );
   }
 }

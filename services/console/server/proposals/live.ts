@@ -18,12 +18,12 @@ import { HistoryRequest, ProposerServiceService } from '../../../../shared/wire/
 import type { HistoryResponse } from '../../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { EntryKind } from '../../../../shared/wire/gen/synod/v1/values.ts';
 import type { Listing } from '../../api/proposals.ts';
-import { shared } from '../polled.ts';
 import type { Setting } from '../route.ts';
 import { Joiner } from './joiner.ts';
 import { Roster, clockLead } from './roster.ts';
 import type { Source } from './source.ts';
 import type { Recorded } from './story.ts';
+import { memo } from '../../../../shared/process/memo.ts';
 
 const STORIES_MAX = 2_000;
 /** Limit for the records that are asked of one proposer at a time. */
@@ -160,11 +160,11 @@ class Following {
   async #poll(onStarted: (value: unknown) => void): Promise<void> {
     const { signal } = this.#stop;
     // Undefined until the acceptors have been changed.
-    const current = shared(2 * DEFAULT_TIMING.callMs, async () => {
+    const current = memo(async () => {
       const reach = await this.#setting.reach();
       const changed = await withPresentAcceptors(reach, { standbys: false });
       return changed === reach ? undefined : changed;
-    });
+    }, 2 * DEFAULT_TIMING.callMs);
     while (!signal.aborted) {
       try {
         const [reach, changed] = await Promise.all([this.#setting.reach(), current()]);

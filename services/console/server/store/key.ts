@@ -6,20 +6,27 @@ import { spanOf } from '../../../../shared/client/store/keys.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { watch } from '../../../../shared/client/store/watching.ts';
 import type { CallOptions } from '../../../../shared/client/types.ts';
-import { Slices } from '../../../../shared/process/shared-work.ts';
 import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Form, History, KeyFacts, KeyWish, Version } from '../../api/store.ts';
 import { keyBytes } from './bytes.ts';
 import { live } from './live.ts';
 import { versionOf } from './value.ts';
+import { Scheduler } from '../../../../shared/base/scheduler.ts';
+import type { Steps } from '../../../../shared/base/scheduler.ts';
 
 const HISTORY_ROWS = 10;
 /** How far back the deletion of an absent key is looked for. The store reads all changes of these revisions. */
 const DELETION_REVISIONS = 1_000;
 
-/** A large value takes time to parse, and many feeds may get theirs in one turn. They share the event loop, so they share this. */
-const PARSING = new Slices();
+/** A large value takes time to parse, and many feeds may get theirs in one tick. They share the event loop, so they share this. */
+const PARSING = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });
+
+function* parse(kv: KeyValue, form: Form | undefined, signal: AbortSignal): Steps<Version> {
+  yield;
+  signal.throwIfAborted();
+  return versionOf(kv, form);
+}
 
 type Missing = 'absent' | 'compacted' | 'future';
 type VersionAt = (revision: number) => Promise<KeyValue | Missing>;
@@ -51,10 +58,7 @@ export function followKey(
     Number((await read(client, { key, keysOnly: true }, { signal })).kvs[0]?.modRevision ?? 0);
   const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
   const shown = (kv: KeyValue, form: Form | undefined): Promise<Version> =>
-    PARSING.get(wish.key, () => {
-      signal.throwIfAborted();
-      return versionOf(kv, form);
-    });
+    PARSING.run('client', wish.key, parse(kv, form, signal));
   const look = async (): Promise<KeyFacts> => {
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
