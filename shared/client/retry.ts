@@ -63,39 +63,42 @@ export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T
       effect !== 'once' ? 0 : stoppedAtAll(failures) === undefined ? failures.reserveMs(attempts) : WAIT_MS_MAX,
     errorOf: (failure) => errorOf(call, failures, failure),
   };
-  return retry(options, async ({ number, outcome }) => {
+  let permit: Permit | undefined;
+  const answer = retry(options, async ({ number, outcome }) => {
     when = 'never';
     throwIfGivenUp(call);
-    const permit = call.admit === undefined ? undefined : await call.admit();
+    if (call.admit !== undefined) permit ??= await call.admit();
+    const connection =
+      (effect === 'none' && number > routes.size ? failures.insteadOfStopped : undefined) ?? routes.pick(log);
+    const givenMs = upTo(effect === 'once' ? Infinity : failures.attemptMs(call.attemptMs));
+    const began = clock.now();
     try {
-      const connection =
-        (effect === 'none' && number > routes.size ? failures.insteadOfStopped : undefined) ?? routes.pick(log);
-      const givenMs = upTo(effect === 'once' ? Infinity : failures.attemptMs(call.attemptMs));
-      const began = clock.now();
-      try {
-        await connect(connection, upTo(CONNECT_MS), signal);
-        throwIfGivenUp(call);
-        // Time spent on connecting reduces the call's time, not that of the attempt.
-        const answer = await once({ connection, timeoutMs: upTo(givenMs), retry: outcome === 'unknown' });
-        routes.answered(connection);
-        return answer;
-      } catch (thrown) {
-        const error = asClientError(thrown, connection.address);
-        const tookMs = clock.now() - began;
-        // The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum.
-        const ranOut = error.code === 'DEADLINE_EXCEEDED' || tookMs >= givenMs / 2;
-        const isCutShort = ranOut && givenMs < Math.min(call.attemptMs, timeoutMs) / 2;
-        failures.add(error, { connection, tookMs, isCutShort });
-        if (isOtherCluster(error)) routes.metOtherCluster(connection);
-        when = nextAttempt(call, failures, error, number);
-        // Also if this call cannot be repeated: the next one should go elsewhere.
-        if (when !== 'never') routes.callFailed(log, connection, error);
-        throw error;
+      await connect(connection, upTo(CONNECT_MS), signal);
+      throwIfGivenUp(call);
+      // Time spent on connecting reduces the call's time, not that of the attempt.
+      const result = await once({ connection, timeoutMs: upTo(givenMs), retry: outcome === 'unknown' });
+      routes.answered(connection);
+      return result;
+    } catch (thrown) {
+      const error = asClientError(thrown, connection.address);
+      const tookMs = clock.now() - began;
+      // The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum.
+      const ranOut = error.code === 'DEADLINE_EXCEEDED' || tookMs >= givenMs / 2;
+      const isCutShort = ranOut && givenMs < Math.min(call.attemptMs, timeoutMs) / 2;
+      failures.add(error, { connection, tookMs, isCutShort });
+      if (isOtherCluster(error)) routes.metOtherCluster(connection);
+      when = nextAttempt(call, failures, error, number);
+      // Also if this call cannot be repeated: the next one should go elsewhere.
+      if (when !== 'never') routes.callFailed(log, connection, error);
+      // A refused call lets others pass. A late one keeps its permit: behind all others, each would be late in turn.
+      if (error.code !== 'DEADLINE_EXCEEDED') {
+        permit?.release();
+        permit = undefined;
       }
-    } finally {
-      permit?.release();
+      throw error;
     }
   });
+  return call.admit === undefined ? answer : answer.finally(() => permit?.release());
 }
 
 function nextAttempt(call: Call, failures: Failures, error: ClientError, attempts: number): 'now' | 'later' | 'never' {

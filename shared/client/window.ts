@@ -1,6 +1,6 @@
 /**
  * The bytes that a client has under way to proposers. Calls share a connection evenly, so of hundreds of large values
- * that leave at once, none would arrive in time. Each attempt takes a permit, and logs are served round robin.
+ * that leave at once, none would arrive in time. Each call takes a permit, and logs are served round robin.
  */
 import { Budget } from '../base/budget.ts';
 import type { Permit } from '../base/budget.ts';
@@ -8,7 +8,7 @@ import { waitFor } from './waiting.ts';
 import type { Limit } from './waiting.ts';
 
 /** For all calls of a client together, and for each of its streams. More would only wait at the proposer. */
-export const WINDOW_BYTES = 8 * 1024 * 1024;
+export const WINDOW_BYTES = 4 * 1024 * 1024;
 /** What the opening of a session counts as. Each may begin an election, and hundreds of those make one another late. */
 export const OPENING_BYTES = WINDOW_BYTES / 64;
 

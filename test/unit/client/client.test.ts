@@ -64,11 +64,11 @@ async function afterFaultsAtBoth(fault: FakeProposer['faults'][number]): Promise
 }
 
 describe('a burst of calls', () => {
-  test('sends 8 MiB of values at once, and a small value does not wait for them', async () => {
+  test('sends 4 MiB of values at once, and a small value does not wait for them', async () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
     await synod.propose('a', 'first');
     one.silent = true;
-    for (let i = 0; i < 40; i++) void failure(synod.propose('a', Buffer.alloc(512 * 1024)));
+    for (let i = 0; i < 40; i++) void failure(synod.propose('a', Buffer.alloc(256 * 1024)));
     await until(() => one.requests.length > 16);
     one.silent = false;
     await synod.propose('a', 'small');
@@ -77,7 +77,7 @@ describe('a burst of calls', () => {
 
   test('to two logs that are refused lets a large value for another log pass', async () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
-    const value = Buffer.alloc(512 * 1024);
+    const value = Buffer.alloc(256 * 1024);
     for (const name of ['a', 'b', 'healthy']) await synod.propose(name, 'first');
     for (const name of ['a', 'b']) one.faultsOfLogs.set(name, { code: RESOURCE_EXHAUSTED, outcome: 'none' });
     const refused = Array.from({ length: 20 }, (_, i) => synod.propose(i % 2 === 0 ? 'a' : 'b', value));
@@ -445,14 +445,14 @@ describe('a stream of proposals', () => {
     expect(log.texts()).toEqual(values.map(String));
   });
 
-  test('has at most 8 MiB under way', async () => {
+  test('has at most 4 MiB under way', async () => {
     const stream = client({ attemptMs: 60_000 }).proposeStream('a');
     await stream.opened();
     one.silent = two.silent = true;
     const errors = Array.from({ length: 12 }, () => failure(stream.propose(Buffer.alloc(1024 * 1024))));
     await nextTurn();
     stream.close();
-    expect((await Promise.all(errors)).filter(({ outcome }) => outcome === 'unknown')).toHaveLength(8);
+    expect((await Promise.all(errors)).filter(({ outcome }) => outcome === 'unknown')).toHaveLength(4);
   });
 
   test('whose large values waited has them chosen in order, also in a new session', async () => {

@@ -83,6 +83,19 @@ test.each([
   expect(error.message).toMatch(message);
 });
 
+test.each([
+  ['keeps its permit after an attempt that was late', 'DEADLINE_EXCEEDED', 1],
+  ['gives it back after a refusal', 'RESOURCE_EXHAUSTED', 2],
+] as const)('a call %s', async (_, code, permits) => {
+  const routes = new Routes('proposer', [ADDRESS], 0);
+  const release = jest.fn();
+  const admit = jest.fn(() => Promise.resolve(new Permit(1, release)));
+  const once = jest.fn(() => Promise.resolve()).mockRejectedValueOnce(new ClientError(code, 'no', 'none'));
+  await withRetries({ ...limitsOf(60_000, 60_000), routes, log: 'a', connect: () => Promise.resolve(), admit }, once);
+  routes.close();
+  expect([admit.mock.calls.length, release.mock.calls.length]).toEqual([permits, permits]);
+});
+
 /** A call of 1,000 ms with tries of up to 500 ms, each refused after `share` of its time by a member that says how long it had. */
 async function cutShort(share: number, code: ClientError['code']): Promise<string> {
   let now = 0;

@@ -24,19 +24,19 @@ function rig() {
   return { sent, offer, logs };
 }
 
-test('8 MiB are under way at once, and logs get what becomes free round robin', async () => {
+test('4 MiB are under way at once, and logs get what becomes free round robin', async () => {
   const { sent, offer, logs } = rig();
   for (const log of 'aaaaaaaaaaaab') void offer(log, MIB);
-  expect(await logs()).toBe('aaaaaaaa');
+  expect(await logs()).toBe('aaaa');
   for (const { permit } of sent.slice(0, 2)) permit.release();
-  expect(await logs()).toBe('aaaaaaaaab');
+  expect(await logs()).toBe('aaaaab');
 });
 
 test('a value whose time ends or whose caller gives up while it waits is never sent, and takes no permit', async () => {
   const { sent, offer, logs } = rig();
   const abort = new AbortController();
-  void offer('a', 8 * MIB);
-  const [late, aborted] = [offer('b', 8 * MIB, 0), offer('c', 8 * MIB, Infinity, abort.signal)];
+  void offer('a', 4 * MIB);
+  const [late, aborted] = [offer('b', 4 * MIB, 0), offer('c', 4 * MIB, Infinity, abort.signal)];
   void offer('d', MIB);
   abort.abort();
   expect(await late).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'none' });
