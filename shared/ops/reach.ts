@@ -1,6 +1,5 @@
 /** Requests to single members, as an operator's tools make them. */
 import { addAbortListener } from 'node:events';
-import { messageOf } from '../base/errors.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
 import { errorReader, isOtherRole } from '../client/errors.ts';
 import { ClientError } from '../client/index.ts';

@@ -1,5 +1,4 @@
 /** Leases, and the locks and elections that hang on them. The API of etcd lists all keys of a lease only in one piece. */
-import { messageOf } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { isTooLarge } from '../../../../shared/client/store/keys.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/lock-queue.ts';
