@@ -1,4 +1,7 @@
-/** The leader's copy of a log's session table (R12), as the heart asks for it. The simulator runs this very file. */
+/**
+ * The leader's copy of a log's session table (R12), and the other looks into entries that the core, which knows no
+ * kinds of them, leaves to the role.
+ */
 import { messageOf } from '../../shared/base/errors.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry, UnknownEntry } from '../../shared/machine/entry.ts';
@@ -79,8 +82,8 @@ function unreadable(why: string): Verdict {
 }
 
 /**
- * What a client is told. What is refused here was not proposed, so its outcome is none; that becomes unknown where the proposal
- * was sent before, which the proposer knows (R15).
+ * What a client is told. What is refused here was not proposed, so its outcome is none; that becomes unknown where the
+ * proposal was sent before, which the proposer knows (R15).
  */
 export function refusalOf(reason: SessionRefusal, session: number, sequence: number): Refused {
   const refused = (code: Refused['code'], message: string, outcome: Refused['outcome']): Refused => ({
@@ -116,5 +119,18 @@ export function refusalOf(reason: SessionRefusal, session: number, sequence: num
         `${number} is more than 1024 above what the client acknowledged (the session's window); acknowledge answers first`,
         'none',
       );
+  }
+}
+
+/**
+ * The core answers a decree with whatever slot 0 holds. This is its payload, if it is a decree. Undefined for other
+ * entries, and for bytes that cannot be decoded: any client may have proposed them.
+ */
+export function decreeIn(entry: Uint8Array | undefined): Uint8Array | undefined {
+  try {
+    const value = entry === undefined ? undefined : decodeEntry(entry);
+    return value?.kind === 'decree' ? value.payload : undefined;
+  } catch {
+    return undefined;
   }
 }

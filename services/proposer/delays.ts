@@ -1,6 +1,7 @@
 /**
- * How late the other members are, as measured here. The proposer's time limits follow that, so a starved, overloaded or distant cluster
- * gets slower and keeps its leaders. Only what arrives is measured: a member that has stopped makes no limit grow.
+ * How late the other members are, as measured here. The proposer's time limits follow that, so a starved, overloaded or
+ * distant cluster gets slower and keeps its leaders. Only what arrives is measured: a member that has stopped makes no
+ * limit grow.
  */
 import { RoundTrip } from '../../shared/base/timing.ts';
 import type { Timing } from '../../shared/base/timing.ts';
@@ -16,8 +17,9 @@ export interface Slack {
 }
 
 /**
- * A time limit of twice the worst recent delay. `RoundTrip` gets only the worst of each period: the answers that arrive in a burst after
- * a stall would make it forget the stall. The limit at most doubles at a time, so that one outage does not slow down the next failover.
+ * A time limit of twice the worst recent delay. `RoundTrip` gets only the worst of each period: the answers that arrive
+ * in a burst after a stall would make it forget the stall. The limit at most doubles at a time, so that one outage does
+ * not slow down the next failover.
  */
 class Limit {
   readonly #timing: Timing;
@@ -75,7 +77,10 @@ class Stopwatch<Request> {
     this.#timed.push({ request, at: now, answered: 0 });
   }
 
-  /** A member has answered something. A request is done once `isEnough` have answered it: one slow acceptor delays no round. */
+  /**
+   * A member has answered something. A request is done once `isEnough` have answered it: one slow acceptor delays no
+   * round.
+   */
   heard(
     member: number,
     answers: (request: Request) => boolean,
@@ -85,7 +90,8 @@ class Stopwatch<Request> {
     const timed = this.#timed;
     const bit = 1 << member;
     const match = timed.findLastIndex(({ request }) => answers(request));
-    // A member that answers other requests works through a queue, so the wait so far counts. One that answers a later one has lost it.
+    // A member that answers other requests works through a queue, so the wait so far counts. One that answers a later
+    // one has lost it.
     const awaited = timed[match] ?? timed.find(({ answered }) => (answered & bit) === 0);
     if (awaited !== undefined) this.limit.measured(now - awaited.at);
     for (const each of timed.slice(0, match + 1)) each.answered |= bit;
@@ -174,7 +180,9 @@ export class Delays {
     return { roundMs: Math.round(roundMs + pausedMs), silenceMs: Math.round(silenceMs + pausedMs) };
   }
 
-  /** The time in which this process stood still counts against nobody, until the waits that were open then have ended. */
+  /**
+   * The time in which this process stood still counts against nobody, until the waits that were open then have ended.
+   */
   #pausedMs(now: number): number {
     const ms = now - (this.#tickAt ?? now);
     this.#tickAt = now;

@@ -3,6 +3,7 @@ import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import type { Log } from '../../shared/base/log.ts';
 import { formatBallot } from '../../shared/paxos/ballot.ts';
 import type { Note } from '../../shared/paxos/notes.ts';
+import type { Refused } from '../../shared/paxos/peers.ts';
 import type { Cause, Wait } from '../../shared/paxos/proposer/causes.ts';
 
 const WAITS: Readonly<Record<Wait, string>> = {
@@ -58,6 +59,17 @@ export function explain(log: string, cause: Cause): string {
     case 'lost-before-move':
       return `this proposer lost log "${log}" before it could hand it over; see who leads it now`;
   }
+}
+
+/** What a decree is told if slot 0 holds something else. `retry`: it was sent before (R15). */
+export function noDecree(log: string, retry: boolean): Refused {
+  return {
+    kind: 'refused',
+    code: 'FAILED_PRECONDITION',
+    message: `slot 0 of log "${log}" holds no decree: the log is a sequence; a decree needs a log of its own`,
+    outcome: retry ? 'unknown' : 'none',
+    leader: undefined,
+  };
 }
 
 /** Only rare events get a line. */

@@ -1,7 +1,7 @@
 /**
- * How the latest proposals of this proposer ended: a limited number of records. Adding a record
- * must be cheap, because every proposal causes one: only a decree's entry is decoded then, and ids when somebody reads them.
- * No decision depends on the history.
+ * How the latest proposals of this proposer ended: a limited number of records. Adding a record must be cheap, because
+ * every proposal causes one: only a decree's entry is decoded then, and ids when somebody reads them. No decision
+ * depends on the history.
  */
 import { bytesEqual } from '../../shared/base/batch.ts';
 import { ENTRY_ID_BYTES, readEntryId } from '../../shared/machine/entry.ts';
@@ -18,7 +18,8 @@ import type { ProposalCount, ProposalRecord } from '../../shared/wire/gen/synod/
 import type { HistoryResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { EntryKind } from '../../shared/wire/gen/synod/v1/values.ts';
 import { codeNumber } from '../../shared/wire/status.ts';
-import { decreeIn, noDecree } from './decree.ts';
+import { decreeIn } from './admission.ts';
+import { noDecree } from './explain.ts';
 
 export interface HistoryOptions {
   /** How many records to keep. With 0 there are no records, only counts. */
@@ -69,7 +70,8 @@ export class History {
     const [slot, ballot, chosen] = answer.kind === 'chosen' ? [answer.slot, answer.ballot, answer.entry] : [];
     const message = answer.kind === 'refused' ? answer.message : '';
     const count = this.#countFor(proposal.protocol, answer);
-    // A forwarded proposal counts at the proposer that its client called, so that the sum over all proposers counts it once.
+    // A forwarded proposal counts at the proposer that its client called, so that the sum over all proposers counts it
+    // once.
     if (via === undefined) {
       count.count++;
       count.message = message;

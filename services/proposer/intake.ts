@@ -168,8 +168,8 @@ export class Intake {
 }
 
 /**
- * A proposal does not start in the last quarter of its time. Under overload all would start just before their deadlines, and end with an
- * unknown outcome instead of being chosen or refused.
+ * A proposal does not start in the last quarter of its time. Under overload all would start just before their
+ * deadlines, and end with an unknown outcome instead of being chosen or refused.
  */
 function isHopeless({ deadline, demand }: Pending, now: number): boolean {
   return deadline - now <= demand.timeoutMs / 4;

@@ -1,6 +1,6 @@
 /**
- * A proposer without sockets: the machine, the callers that wait for its answers, the sessions in which it proposes for callers
- * without one, and the history of ended proposals. The service connects it by gRPC.
+ * A proposer without sockets: the machine, the callers that wait for its answers, the sessions in which it proposes for
+ * callers without one, and the history of ended proposals. The service connects it by gRPC.
  *
  * All events of one turn of the event loop are handled together, and what they cause leaves together.
  */
@@ -48,7 +48,10 @@ export interface ProposerNodePorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Runs the callback once, after all that is at hand was read from the sockets: calls that arrive together make one batch. */
+  /**
+   * Runs the callback once, after all that is at hand was read from the sockets: calls that arrive together make one
+   * batch.
+   */
   readonly soon: (callback: () => void) => void;
   /** Generates a random client id: 32 hex digits. */
   readonly newId: () => string;
@@ -129,9 +132,9 @@ export class ProposerNode {
   }
 
   /**
-   * Goes on in a newer configuration (R17). From this call on, post nothing from the acceptors of the one before. When `connect` is called,
-   * `toAcceptor` must send to the new ones, and their messages may be posted. Never call it twice for one configuration: ballots may be
-   * used again afterwards (R2).
+   * Goes on in a newer configuration (R17). From this call on, post nothing from the acceptors of the one before. When
+   * `connect` is called, `toAcceptor` must send to the new ones, and their messages may be posted. Never call it twice
+   * for one configuration: ballots may be used again afterwards (R2).
    */
   reconfigure(quorum: QuorumSystem, connect: () => void): void {
     this.#onConfigured.push(() => {
@@ -172,8 +175,8 @@ export class ProposerNode {
   }
 
   /**
-   * While the window is full, the votes that a learner misses are mostly just late, and filling its gap would fetch the values from all
-   * acceptors and send them to all again. So one request is taken in a round. The learner asks again.
+   * While the window is full, the votes that a learner misses are mostly just late, and filling its gap would fetch the
+   * values from all acceptors and send them to all again. So one request is taken in a round. The learner asks again.
    */
   #takesGapFill(): boolean {
     const now = this.#ports.clock.now();

@@ -1,9 +1,9 @@
 /**
- * The sessions in which this proposer proposes for callers without a session: one per log. A session is opened through the log when
- * it is first needed. When it has expired, the proposer opens another one under a new client id.
+ * The sessions in which this proposer proposes for callers without a session: one per log. A session is opened through
+ * the log when it is first needed. When it has expired, the proposer opens another one under a new client id.
  *
- * Proposals get sequence numbers round robin between their callers, and at most a window of numbers is in use. A number is acknowledged as soon
- * as its proposal is answered, because it is never retried.
+ * Proposals get sequence numbers round robin between their callers, and at most a window of numbers is in use. A number
+ * is acknowledged as soon as its proposal is answered, because it is never retried.
  */
 import { assert } from '../../shared/base/assert.ts';
 import { SESSION_OVER } from '../../shared/base/errors.ts';
@@ -148,7 +148,8 @@ class OwnSession {
   tick(): void {
     if (this.#waiting.length === 0) return;
     const now = this.#ports.clock.now();
-    // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those of its caller before it have ended.
+    // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those of its caller
+    // before it have ended.
     for (const job of this.#waiting.drain(({ deadline }) => deadline <= now)) {
       const what =
         this.#state.kind === 'opening'

@@ -1,6 +1,7 @@
 /**
- * Streams of proposals: many in a message, pipelined, all of one session. The answers of a turn leave together, as ranges. A message keeps
- * its permit until all its proposals are answered, and a client that does not read its answers is not read from (R14).
+ * Streams of proposals: many in a message, pipelined, all of one session. The answers of a turn leave together, as
+ * ranges. A message keeps its permit until all its proposals are answered, and a client that does not read its answers
+ * is not read from (R14).
  */
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';
@@ -30,7 +31,9 @@ import type { ProposePorts } from './propose.ts';
 
 /** Proposals of one stream that wait for an answer. A correct client stays within the session window. */
 const UNANSWERED_MAX = 4 * LIMITS.sessionWindow;
-/** Lists of proposals in one message, which is handled in one step. Thousands would keep a leader from its heartbeats. */
+/**
+ * Lists of proposals in one message, which is handled in one step. Thousands would keep a leader from its heartbeats.
+ */
 const LISTS_MAX = 256;
 /** If more bytes wait for a client, it gets answers, but no progress. */
 const PROGRESS_BYTES_MAX = 1024 * 1024;
@@ -73,7 +76,8 @@ export class ProposeStream implements Listener<ProposeStreamRequest> {
     stream.onDrain = () => {
       stream.resume();
     };
-    // Proposals in flight continue. This stream no longer reports them, but the client can retry them under the same ids.
+    // Proposals in flight continue. This stream no longer reports them, but the client can retry them under the same
+    // ids.
     stream.onCancelled(() => {
       this.#enter({ kind: 'closed' });
     });

@@ -25,7 +25,8 @@ import type {
   ProposeWithProgressRequest,
   ProposeWithProgressResponse,
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { decreeIn, noDecree } from './decree.ts';
+import { decreeIn } from './admission.ts';
+import { noDecree } from './explain.ts';
 import type { OnProgress, Origin } from './intake.ts';
 import type { ProposerNode } from './node.ts';
 import type { OwnAnswer } from './own-sessions.ts';
@@ -61,7 +62,10 @@ export class RefusedError extends SynodError {
   }
 }
 
-/** A proposal is answered so long before the caller's deadline, because the proposer's own answer reports the outcome. Milliseconds. */
+/**
+ * A proposal is answered so long before the caller's deadline, because the proposer's own answer reports the outcome.
+ * Milliseconds.
+ */
 const MARGIN_MS = 50;
 
 /** How long a proposal may take: a little less than the caller waits. */
@@ -79,7 +83,10 @@ export function checkProposing(header: Header, expected: Expected, call: Pick<Ca
   checkHeader(header, expected, ['client', 'learner'], call);
 }
 
-/** Learners propose these commands for operators. A proposer cannot tell whether an operator asked, so it records which learner did. */
+/**
+ * Learners propose these commands for operators. A proposer cannot tell whether an operator asked, so it records which
+ * learner did.
+ */
 export function audit(ports: ProposePorts, log: string, call: Pick<Call, 'caller' | 'peer'>): void {
   if (log !== RETENTION_LOG && log !== STORES_LOG) return;
   const fields = { audit: true, log, by: call.caller?.name, peer: call.peer };
@@ -230,7 +237,10 @@ export class Propose {
   }
 }
 
-/** host:port of the leader, so that the caller can go there. Empty if this proposer leads, or if the leader is not known. */
+/**
+ * host:port of the leader, so that the caller can go there. Empty if this proposer leads, or if the leader is not
+ * known.
+ */
 export function leaderElsewhere(
   leader: number | undefined,
   { self, addressOf }: Pick<ProposePorts, 'self' | 'addressOf'>,

@@ -5,18 +5,18 @@ import type { Clock } from '../../shared/base/clock.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Scheduler } from '../../shared/base/scheduler.ts';
+import type { Timing } from '../../shared/base/timing.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { SessionLimits } from '../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { createAdmission } from './admission.ts';
 
-/** Every load has a permit for so many bytes. Only larger tables need one of their own, so they never keep the small ones out. */
+/**
+ * Every load has a permit for so many bytes. Only larger tables need one of their own, so they never keep the small
+ * ones out.
+ */
 export const SMALL_TABLE_BYTES = 256 * 1024;
-/** How long a learner may take to apply the slot and send the table. Milliseconds. */
-export const LOAD_MS = 2_000;
-/** A large table takes longer, and each attempt costs the learners the same work: the time doubles up to this. Milliseconds. */
-const LOAD_MS_MAX = 8 * LOAD_MS;
 /** Logs whose failed loads are remembered. */
 const FAILED_MAX = 1_000;
 
@@ -38,6 +38,7 @@ export interface TableRequest {
 
 export interface TablePorts {
   readonly clock: Pick<Clock, 'now'>;
+  readonly timing: Timing;
   readonly log: Log;
   readonly scheduler: Scheduler;
   /** For the loads under way, and for the large tables among them. */
@@ -50,6 +51,11 @@ export interface TablePorts {
   readonly fetch: (request: TableRequest) => Promise<Table | 'ended'>;
 }
 
+/** The time that a learner first gets to apply a slot and to answer. */
+export function readMs({ roundMs }: Timing): number {
+  return 4 * roundMs;
+}
+
 export class SessionTables {
   readonly #ports: TablePorts;
   readonly #loads = new Map<string, { readonly slot: number; readonly abort: AbortController }>();
@@ -60,7 +66,10 @@ export class SessionTables {
     this.#ports = ports;
   }
 
-  /** Posts the table of a log once a learner has applied all slots below `slot`. The machine asks again while it needs the table. */
+  /**
+   * Posts the table of a log once a learner has applied all slots below `slot`. The machine asks again while it needs
+   * the table.
+   */
   load(log: string, slot: number): void {
     const { post, clock, loads, limits } = this.#ports;
     // A new log has no slots below 0: its session table is empty.
@@ -85,8 +94,8 @@ export class SessionTables {
   }
 
   async #load(log: string, slot: number, abort: AbortController): Promise<void> {
-    const { post, fetch, scheduler, largeTables, limits } = this.#ports;
-    const timeoutMs = this.#failed.get(log)?.timeoutMs ?? LOAD_MS;
+    const { post, fetch, scheduler, largeTables, limits, timing } = this.#ports;
+    const timeoutMs = this.#failed.get(log)?.timeoutMs ?? readMs(timing);
     const readers: TableReader[] = [];
     const newReader = (learner: number): TableReader => {
       const reader = new TableReader(largeTables, learner);
@@ -113,11 +122,13 @@ export class SessionTables {
   }
 
   #onFailed(log: string, timeoutMs: number, code: SynodError['code'] | undefined): void {
+    const { clock, timing } = this.#ports;
     if (this.#failed.size >= FAILED_MAX) this.#failed.clear();
     this.#failed.set(log, {
-      timeoutMs: code === 'DEADLINE_EXCEEDED' ? Math.min(LOAD_MS_MAX, 2 * timeoutMs) : timeoutMs,
+      // A large table takes longer, and each attempt costs the learners the same work.
+      timeoutMs: code === 'DEADLINE_EXCEEDED' ? Math.min(timing.stallMs, 2 * timeoutMs) : timeoutMs,
       // A refusal comes at once, and the machine asks several times a second.
-      notBefore: code === 'RESOURCE_EXHAUSTED' ? this.#ports.clock.now() + LOAD_MS : -Infinity,
+      notBefore: code === 'RESOURCE_EXHAUSTED' ? clock.now() + readMs(timing) : -Infinity,
     });
   }
 }
@@ -138,7 +149,9 @@ export class TableReader {
     this.#learner = `learner ${learner}`;
   }
 
-  /** Throws RESOURCE_EXHAUSTED if there is no memory for the table now, and DATA_LOSS if it is not as its learner says. */
+  /**
+   * Throws RESOURCE_EXHAUSTED if there is no memory for the table now, and DATA_LOSS if it is not as its learner says.
+   */
   add(message: SessionsResponse): void {
     if (this.#isClosed) return;
     const { bytes } = (this.#table ??= this.#begin(message));

@@ -1,8 +1,8 @@
 /**
- * The bytes that a proposer has on their way to acceptors and peers (R14). All logs share these streams. If everything that clients ask
- * for were sent at once, it would queue there, no answer would come in time, and every log would hold an election. So proposals beyond
- * the window wait here, where no round is timed. Logs are served round robin, and so are the clients of each; the proposals of one client
- * in one log keep their order.
+ * The bytes that a proposer has on their way to acceptors and peers (R14). All logs share these streams. If everything
+ * that clients ask for were sent at once, it would queue there, no answer would come in time, and every log would hold
+ * an election. So proposals beyond the window wait here, where no round is timed. Logs are served round robin, and so
+ * are the clients of each; the proposals of one client in one log keep their order.
  */
 import { FairQueue } from '../../shared/base/fair-queue.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
@@ -10,7 +10,10 @@ import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 export const WINDOW_BYTES = 8 * 1024 * 1024;
 /** One log gets half of the window, so that it never holds up the others alone. */
 const LOG_BYTES_MAX = WINDOW_BYTES / 2;
-/** The proposals of a log share their messages, but each further log has its own, and perhaps an election. That counts as so many bytes. */
+/**
+ * The proposals of a log share their messages, but each further log has its own, and perhaps an election. That counts
+ * as so many bytes.
+ */
 export const LOG_COST = 64 * 1024;
 
 export interface Item {
@@ -85,7 +88,10 @@ export class Window<T extends Item> {
     return items;
   }
 
-  /** A log without an answer for so long is stuck, and what it has started is no longer in the streams. Others take its part. */
+  /**
+   * A log without an answer for so long is stuck, and what it has started is no longer in the streams. Others take its
+   * part.
+   */
   forgiveAfter(ms: number): void {
     const now = this.#now();
     for (const lane of this.#lanes.values()) if (now - lane.progressAt >= ms) this.#charge(lane, 0);
@@ -93,8 +99,7 @@ export class Window<T extends Item> {
   }
 
   #serve(lane: Lane<T>): void {
-    // Synod's own logs are few, and leases depend on them: they wait only for their own half.
-    if (lane.log.startsWith(RESERVED_LOG_PREFIX)) this.#beginUpTo(lane, Infinity);
+    if (isExempt(lane)) this.#beginUpTo(lane, Infinity);
     this.#review(lane);
     this.#serveReady();
   }
@@ -128,7 +133,7 @@ export class Window<T extends Item> {
     if (lane.charge === 0) lane.progressAt = this.#now();
     lane.started++;
     lane.bytes += item.bytes;
-    this.#charge(lane, Math.max(lane.charge, LOG_COST) + item.bytes);
+    if (!isExempt(lane)) this.#charge(lane, Math.max(lane.charge, LOG_COST) + item.bytes);
     this.#start(item);
   }
 
@@ -136,4 +141,9 @@ export class Window<T extends Item> {
     this.#used += charge - lane.charge;
     lane.charge = charge;
   }
+}
+
+/** Synod's own logs are few, and leases depend on them. Each has the limit of one log, beside the window. */
+function isExempt({ log }: Lane<unknown>): boolean {
+  return log.startsWith(RESERVED_LOG_PREFIX);
 }

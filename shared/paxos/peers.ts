@@ -10,7 +10,9 @@ export interface LedLog {
   readonly ballot: Ballot;
 }
 
-/** Sent between proposers every 100 ms, on a separate connection. Summarises the sender's logs by a count and a digest. */
+/**
+ * Sent between proposers every 100 ms, on a separate connection. Summarises the sender's logs by a count and a digest.
+ */
 export interface Heartbeat {
   readonly kind: 'heartbeat';
   readonly proposer: number;
@@ -51,7 +53,10 @@ export interface Forward {
   readonly entry: Uint8Array;
   /** The same id was sent before: by the client, by a forwarding proposer, or by a leader (R12). */
   readonly retry: boolean;
-  /** The sender itself received it from another proposer, and cannot be bypassed: the receiver must lead the log or refuse. */
+  /**
+   * The sender itself received it from another proposer, and cannot be bypassed: the receiver must lead the log or
+   * refuse.
+   */
   readonly relayed: boolean;
   /** Its client asked for FAST. */
   readonly fast?: boolean | undefined;
@@ -76,7 +81,10 @@ export interface ForwardedProgress {
   readonly progress: Progress;
 }
 
-/** Asks any proposer to get every slot of [from, to) chosen: there are votes, but apparently no leader that completes them. */
+/**
+ * Asks any proposer to get every slot of [from, to) chosen: there are votes, but apparently no leader that completes
+ * them.
+ */
 export interface Finish {
   readonly kind: 'finish';
   readonly log: string;
@@ -111,15 +119,15 @@ export interface Chosen {
   /** For FAST proposals: how it was chosen. */
   readonly path?: Path | undefined;
   /**
-   * For a decree: the number of ballots that this proposer tried, including the fast one. In a log: how often the value was sent.
-   * Undefined if unknown.
+   * For a decree: the number of ballots that this proposer tried, including the fast one. In a log: how often the value
+   * was sent. Undefined if unknown.
    */
   readonly rounds?: number | undefined;
 }
 
 /**
- * `fast`: a fast quorum voted for one value at a fast ballot · `recovered`: proposals collided and a classic ballot decided · `classic`:
- * the log was not open for fast voting, or too few acceptors replied for a fast quorum.
+ * `fast`: a fast quorum voted for one value at a fast ballot · `recovered`: proposals collided and a classic ballot
+ * decided · `classic`: the log was not open for fast voting, or too few acceptors replied for a fast quorum.
  */
 export type Path = 'fast' | 'recovered' | 'classic';
 

@@ -1,6 +1,6 @@
 /**
- * Phase 1 at a proposer: collects the reports of a phase-1 quorum and determines the value of every slot (R8, R10). A slot that a promise
- * does not report is unknown, never free. A promise counts only when it has reported all slots.
+ * Phase 1 at a proposer: collects the reports of a phase-1 quorum and determines the value of every slot (R8, R10). A
+ * slot that a promise does not report is unknown, never free. A promise counts only when it has reported all slots.
  */
 import { assert } from '../base/assert.ts';
 import { Batch, compareBytes } from '../base/batch.ts';
@@ -59,7 +59,10 @@ export type Heard =
   | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'counted' };
 
-/** What a kept vote counts beside its values. More than it takes, because it is on the heap, the smaller part of the memory. */
+/**
+ * What a kept vote counts beside its values. More than it takes, because it is on the heap, the smaller part of the
+ * memory.
+ */
 const VOTE_BYTES = 2_048;
 
 export class Phase1 {
@@ -142,7 +145,10 @@ export class Phase1 {
     return { kind: 'counted' };
   }
 
-  /** Acceptors mostly have the same votes, which need memory only once. Others are copied: a view would keep its whole frame. */
+  /**
+   * Acceptors mostly have the same votes, which need memory only once. Others are copied: a view would keep its whole
+   * frame.
+   */
   #kept(first: number, batch: Batch): Batch {
     for (const { batches } of this.#reports.values()) {
       const known = batches.get(first);
@@ -175,9 +181,9 @@ export class Phase1 {
   }
 
   /**
-   * The value of every slot in [from, to), by R8: that of the highest ballot with a vote; without votes, the slot is free. At a fast
-   * ballot, it is the value that may be chosen there, otherwise any value with a vote. Every promise that counts must begin at `from` or
-   * below.
+   * The value of every slot in [from, to), by R8: that of the highest ballot with a vote; without votes, the slot is
+   * free. At a fast ballot, it is the value that may be chosen there, otherwise any value with a vote. Every promise
+   * that counts must begin at `from` or below.
    */
   choose(from: number, to: number): Found[] {
     const found = new RangeMap<Best>((best, a, b) => ({
@@ -208,7 +214,8 @@ export class Phase1 {
     if (!isFast(ballot)) return values[0]?.batch;
     const possible = values.filter(({ voters }) => this.#quorum.couldBeFast(voters, quorum));
     assert(possible.length < 2, 'R8', () => `two values may be chosen at ballot ${formatBallot(ballot)}`);
-    // If none can be chosen, any value will do. Proposers that find the same votes choose the same one, regardless of the order.
+    // If none can be chosen, any value will do. Proposers that find the same votes choose the same one, regardless of
+    // the order.
     return (possible[0] ?? [...values].sort(byVotes)[0])?.batch;
   }
 }

@@ -295,6 +295,7 @@ export class SimProposer extends SimNode {
     return new SessionTables({
       clock,
       log: silentLog,
+      timing: DEFAULT_TIMING,
       scheduler: new Scheduler({ now: () => clock.now(), nextTick: (callback) => clock.after(0, callback) }),
       largeTables: state.share('large session tables', state.max / 2),
       loads: state,

@@ -1,8 +1,8 @@
 /**
  * Sessions with the acceptors: one stream to each.
  *
- * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind takes no more
- * Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
+ * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream that is far behind takes
+ * no more Accepts: the protocol allows any to be lost, and the machine sends again what still matters.
  */
 import { messageOf } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/base/every.ts';
@@ -32,12 +32,18 @@ interface AcceptorLink {
   readonly stream: MemberStream<Buffer, Buffer, Buffer, ReturnType<typeof decodeSessionResponse>>;
 }
 
-/** A stream has space for this proposer's window and for those of two peers. Only messages without values may fill the rest. */
+/**
+ * A stream has space for this proposer's window and for those of two peers. Only messages without values may fill the
+ * rest.
+ */
 export const VALUE_QUEUE_BYTES = 3 * WINDOW_BYTES;
 export const QUEUE_BYTES = 4 * WINDOW_BYTES;
 /** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
 const FRAME_BYTES = 1024 * 1024;
-/** Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another start. Milliseconds. */
+/**
+ * Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another
+ * start. Milliseconds.
+ */
 const EMPTY_FRAME_MS = 250;
 /** Every fourth of them carries a pulse, which measures the round trip. */
 const PULSE_EVERY = 4;
@@ -112,8 +118,8 @@ export class AcceptorLinks {
   }
 
   /**
-   * Whether a log exists: true once a connected acceptor has it, false once enough of them do not, undefined if too few answer.
-   * `isEnough` judges the positions of the acceptors that answered.
+   * Whether a log exists: true once a connected acceptor has it, false once enough of them do not, undefined if too few
+   * answer. `isEnough` judges the positions of the acceptors that answered.
    */
   knows(log: string, isEnough: (positions: number) => boolean, timeoutMs: number): Promise<boolean | undefined> {
     const header = writeHeader(this.#ports.header);

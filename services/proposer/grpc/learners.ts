@@ -1,12 +1,14 @@
 /**
- * What a proposer reads from learners: the session table of a log that it begins to lead, and the entry of a slot below the trim
- * floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one as well.
+ * What a proposer reads from learners: the session table of a log that it begins to lead, and the entry of a slot below
+ * the trim floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one
+ * as well.
  */
 import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
 import type { Budget } from '../../../shared/base/budget.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
+import type { Timing } from '../../../shared/base/timing.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
@@ -22,22 +24,16 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import type { SessionsResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 import { everyMs } from '../../../shared/base/every.ts';
-import { LOAD_MS, SessionTables } from '../session-tables.ts';
+import { readMs, SessionTables } from '../session-tables.ts';
 import type { Table, TableRequest } from '../session-tables.ts';
 
-/** How long to wait for one learner before the next is asked as well. Milliseconds. */
-const HEDGE_MS = 100;
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
 const LOST =
   'acceptors have dropped values that no learner has any more. Put back the data folder of a learner that had them, or see docs/salvage.md';
-/** How often learners are asked for their status, and how long an answer counts. Milliseconds. */
-const LOOK_MS = 1_000;
-const REACHABLE_MS = 5_000;
-/** A learner whose last answer is this recent may be restarting: its last status still counts. Milliseconds. */
-const RESTART_MS = 60_000;
 
 export interface LearnerPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
+  readonly timing: Timing;
   readonly scheduler: Scheduler;
   /** For what learners send. */
   readonly memory: Budget;
@@ -90,7 +86,7 @@ export class LearnerLinks {
 
   /** Whether a learner answered lately. */
   answers(id: number): boolean {
-    return this.#links.some((link) => link.member.id === id && isReachable(link));
+    return this.#links.some((link) => link.member.id === id && this.#isReachable(link));
   }
 
   loadSessions(log: string, slot: number): void {
@@ -125,7 +121,10 @@ export class LearnerLinks {
       all: true,
     };
     return this.#fromAny(new AbortController(), async ({ member }, signal) => {
-      const answer = await member.connection.unary(LearnerServiceService.read, request, { timeoutMs: LOAD_MS, signal });
+      const answer = await member.connection.unary(LearnerServiceService.read, request, {
+        timeoutMs: readMs(this.#ports.timing),
+        signal,
+      });
       // It was dropped. Whatever it was, the log is a sequence now.
       if (answer.first > slot) return encodeEntry({ kind: 'no-op' });
       const found = answer.entries.find((entry) => entry.slot === slot);
@@ -143,12 +142,12 @@ export class LearnerLinks {
       for (const link of this.#links) this.#look(link);
     };
     look();
-    this.#stopLooking = everyMs(this.#ports.clock, LOOK_MS, look);
+    this.#stopLooking = everyMs(this.#ports.clock, this.#ports.timing.tickMs, look);
   }
 
   /**
-   * Why a log takes no new values: it is stopped at every learner that answered within a minute. No client could read the values, and
-   * acceptors could never trim them. Undefined while one learner continues the log.
+   * Why a log takes no new values: it is stopped at every learner that answered within a minute. No client could read
+   * the values, and acceptors could never trim them. Undefined while one learner continues the log.
    */
   stoppedBecause(log: string): string | undefined {
     return this.#stopped.get(log);
@@ -156,17 +155,21 @@ export class LearnerLinks {
 
   /** Learners that answered lately. */
   get reachable(): number {
-    return this.#links.filter(isReachable).length;
+    return this.#links.filter((link) => this.#isReachable(link)).length;
   }
 
   links(): Link[] {
-    return this.#links.map((link) => link.member.link(isReachable(link)));
+    return this.#links.map((link) => link.member.link(this.#isReachable(link)));
   }
 
   close(): void {
     this.#stopLooking();
     this.#tables.close();
     for (const { member } of this.#links) member.close();
+  }
+
+  #isReachable({ member }: LearnerLink): boolean {
+    return (member.heardMsAgo ?? Infinity) < this.#ports.timing.callMs;
   }
 
   #link(id: number, address: string): LearnerLink {
@@ -189,7 +192,7 @@ export class LearnerLinks {
     const request = { header: writeHeader(this.#ports.header) };
     const askedAt = this.#ports.clock.now();
     member.connection
-      .unary(LearnerServiceService.status, request, { timeoutMs: LOOK_MS })
+      .unary(LearnerServiceService.status, request, { timeoutMs: this.#ports.timing.callMs })
       .then(
         ({ header, stopped, lost, process }) => {
           // The address of a learner that is gone may be given to another one.
@@ -223,7 +226,8 @@ export class LearnerLinks {
   }
 
   #stoppedEverywhere(): ReadonlyMap<string, string> {
-    const after = this.#ports.clock.now() - RESTART_MS;
+    // A learner that is away may be restarting, so its last status counts for a while.
+    const after = this.#ports.clock.now() - this.#ports.timing.idleMs;
     const [first, ...others] = this.#links.flatMap(({ said }) => (said !== undefined && said.at > after ? [said] : []));
     return new Map([...(first?.stopped ?? [])].filter(([log]) => others.every(({ stopped }) => stopped.has(log))));
   }
@@ -241,7 +245,7 @@ export class LearnerLinks {
         cancelHedge();
         const link = abort.signal.aborted ? undefined : order.shift();
         if (link === undefined) return;
-        cancelHedge = this.#ports.clock.after(HEDGE_MS, next);
+        cancelHedge = this.#ports.clock.after(this.#ports.timing.heartbeatMs, next);
         ask(link, abort.signal).then(
           (value) => {
             cancelHedge();
@@ -291,10 +295,6 @@ export class LearnerLinks {
       signal.removeEventListener('abort', cancel);
     }
   }
-}
-
-function isReachable({ member }: LearnerLink): boolean {
-  return (member.heardMsAgo ?? Infinity) < REACHABLE_MS;
 }
 
 /** The encoded entry of a slot, as it was chosen. */

@@ -1,6 +1,7 @@
 /**
- * Streams between proposers. Each proposer calls every other one and sends what it has to say on two connections: heartbeats and its
- * list of led logs on one, proposals and their answers on the other. So large proposals never delay a heartbeat.
+ * Streams between proposers. Each proposer calls every other one and sends what it has to say on two connections:
+ * heartbeats and its list of led logs on one, proposals and their answers on the other. So large proposals never delay
+ * a heartbeat.
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Forward, PeerMessage } from '../../../shared/paxos/peers.ts';
@@ -61,7 +62,10 @@ export class PeerLinks {
     for (const peer of this.#peers.values()) start(peer);
   }
 
-  /** Adds a peer, or moves it to another address. If `address` is undefined, the peer is removed. This proposer itself is ignored. */
+  /**
+   * Adds a peer, or moves it to another address. If `address` is undefined, the peer is removed. This proposer itself
+   * is ignored.
+   */
   place(id: number, address: string | undefined): void {
     if (id === this.#ports.header.id) return;
     const before = this.#peers.get(id);
@@ -194,7 +198,9 @@ export class PeerLinks {
     this.#ports.post({ kind: 'peer', from, message });
   }
 
-  /** Such a peer must count as silent. Otherwise proposals would wait for it to lead, and it would never hear of them. */
+  /**
+   * Such a peer must count as silent. Otherwise proposals would wait for it to lead, and it would never hear of them.
+   */
   #isUncallable(id: number): boolean {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.forwarding.up) return false;
@@ -237,7 +243,8 @@ export class PeerLinks {
           if (method === 'forwarding') peer.uncallableSince = undefined;
         },
         onDown: (_reason, refused) => {
-          // If the peer has a stream open here, it runs, and the refusal is an old one that a connection repeats until it tries again.
+          // If the peer has a stream open here, it runs, and the refusal is an old one that a connection repeats until
+          // it tries again.
           const isGone = refused && (this.#inbound.get(id)?.size ?? 0) === 0;
           this.#ports.post({ kind: 'peer-down', peer: id, refused: isGone });
         },

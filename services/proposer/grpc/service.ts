@@ -20,8 +20,8 @@ import type { PeerLinks } from './peers.ts';
 import { ProposeStream } from '../propose-stream.ts';
 import { checkClient, Propose } from '../propose.ts';
 import type { ProposePorts } from '../propose.ts';
-import { logsResponse, statusResponse } from './status.ts';
-import type { StatusParts } from './status.ts';
+import { logsResponse, statusResponse } from '../status.ts';
+import type { StatusParts } from '../status.ts';
 import type { BidiHandler, Call, UnaryHandler } from '../../../shared/wire/calls.ts';
 import { memo } from '../../../shared/process/memo.ts';
 

@@ -23,8 +23,8 @@ import type { ProposerMetrics } from '../metrics.ts';
 import { RefusedError } from '../propose.ts';
 import type { ProposePorts } from '../propose.ts';
 import { proposerServices } from './service.ts';
-import { statusPage, sumsOf } from './status.ts';
-import type { StatusParts } from './status.ts';
+import { statusPage, sumsOf } from '../status.ts';
+import type { StatusParts } from '../status.ts';
 
 export interface RunningProposer extends RunningRole {
   readonly host: Host;
@@ -116,7 +116,10 @@ class ProposerProcess implements RunningProposer {
     this.host.started();
   }
 
-  /** Half of the time goes to answers and to the hand-over of logs. Calls that are still open later end with outcome unknown. */
+  /**
+   * Half of the time goes to answers and to the hand-over of logs. Calls that are still open later end with outcome
+   * unknown.
+   */
   async stop(graceMs: number): Promise<void> {
     await this.host.stop({
       drain: () => within(this.host.clock, graceMs / 2, this.node.drain()),
@@ -192,6 +195,7 @@ class ProposerProcess implements RunningProposer {
         post: (event) => {
           this.node.post(event);
         },
+        timing: host.timing,
         scheduler: host.scheduler,
         memory: host.memory.state.share('calls to learners', host.memory.state.max / 4),
         onConfiguration: (newest) => {
@@ -278,7 +282,8 @@ class ProposerProcess implements RunningProposer {
     const isLed = (): boolean => machine.ledCount > 0 || machine.peers().some((peer) => peer.alive && peer.led > 0);
     const { connected } = links.acceptors;
     const { quorum } = machine;
-    // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need not go elsewhere.
+    // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need
+    // not go elsewhere.
     if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
     // Without connections the probes fail as well, but only the connections say why.
     if (!hasBothQuorums(quorum, connected))
@@ -287,7 +292,10 @@ class ProposerProcess implements RunningProposer {
     return `the last ${machine.failedProbes} probes were not answered by a quorum (${quorum.name})`;
   }
 
-  /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */
+  /**
+   * An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait
+   * here.
+   */
   #leaderForClients(log: string): number | undefined {
     const { machine } = this.node;
     const leader = machine.leaderOf(log);

@@ -1,10 +1,11 @@
 /**
- * Fast Paxos for a decree: the value goes straight to all acceptors at ballot zero, which nobody opened and where every log begins.
- * A fast quorum of votes for one value chooses it, in two message delays. As soon as no value can get such a quorum any more, or when
- * too few acceptors answer, a Basic round at a higher ballot finds what may have been chosen, and decides (R8).
+ * Fast Paxos for a decree: the value goes straight to all acceptors at ballot zero, which nobody opened and where every
+ * log begins. A fast quorum of votes for one value chooses it, in two message delays. As soon as no value can get such
+ * a quorum any more, or when too few acceptors answer, a Basic round at a higher ballot finds what may have been
+ * chosen, and decides (R8).
  *
- * Votes at ballot zero are counted as votes and never as promises. Other proposers recover from it as well, and two of them that took
- * the votes of different quorums for promises would choose two values.
+ * Votes at ballot zero are counted as votes and never as promises. Other proposers recover from it as well, and two of
+ * them that took the votes of different quorums for promises would choose two values.
  */
 import { Batch } from '../../base/batch.ts';
 import { BALLOT_ZERO, type Ballot } from '../ballot.ts';
@@ -66,7 +67,7 @@ export class FastDecree implements Attempt {
     return this.#recoverAt === undefined ? BALLOT_ZERO : this.#round?.ballot;
   }
 
-  // ── answers, at ballot zero or to the Basic round ────────────────────────────────────────────────────────────────────
+  // ── answers, at ballot zero or to the Basic round ──────────────────────────────────────────────────────────────────
 
   onPromised(acceptor: number, page: Promised): void {
     this.#round?.onPromised(acceptor, page);
@@ -120,7 +121,7 @@ export class FastDecree implements Attempt {
     this.#end({ kind: 'chosen', from: SLOT, batch, ballot: BALLOT_ZERO, tries: 1, path: 'fast' }, 'fast');
   }
 
-  // ── the Basic round ──────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── the Basic round ────────────────────────────────────────────────────────────────────────────────────────────────
 
   #recover(): void {
     const ctx = this.#ctx;

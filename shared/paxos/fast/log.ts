@@ -1,11 +1,11 @@
 /**
- * A log of many slots at a proposer that has FAST proposals for it, while it is open for fast voting: a value goes straight to all
- * acceptors at the open fast ballot, in the slot that seems to be next. A value that loses its slot goes on to the next one. Where
- * values collide, the proposer that opened the ballot recovers the slot; where nobody opened it (ballot zero), or recovery takes too
- * long, the proposals go to a leader.
+ * A log of many slots at a proposer that has FAST proposals for it, while it is open for fast voting: a value goes
+ * straight to all acceptors at the open fast ballot, in the slot that seems to be next. A value that loses its slot
+ * goes on to the next one. Where values collide, the proposer that opened the ballot recovers the slot; where nobody
+ * opened it (ballot zero), or recovery takes too long, the proposals go to a leader.
  *
- * An answer needs every slot below to be chosen, and the session table up to there (R12). This proposer feeds its copy of the table with
- * each slot that it saw chosen; where it missed one, it asks a learner that applied the slot.
+ * An answer needs every slot below to be chosen, and the session table up to there (R12). This proposer feeds its copy
+ * of the table with each slot that it saw chosen; where it missed one, it asks a learner that applied the slot.
  */
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -30,11 +30,14 @@ import { FastVotes, noteVotes } from './votes.ts';
 
 export interface FastPorts {
   /**
-   * Gives proposals to the leader of the log, or has one elected; it finds what was voted. Where another proposer is opening the log, that
-   * one is named. It takes the proposals when it is done: a leader would close the log again.
+   * Gives proposals to the leader of the log, or has one elected; it finds what was voted. Where another proposer is
+   * opening the log, that one is named. It takes the proposals when it is done: a leader would close the log again.
    */
   readonly toLeader: (proposals: readonly Proposal[], why: FastLeft, opener: number | undefined) => void;
-  /** A value was sent. If this proposer opened the log, its opener has to know: acceptors do not repeat the value to its sender. */
+  /**
+   * A value was sent. If this proposer opened the log, its opener has to know: acceptors do not repeat the value to its
+   * sender.
+   */
   readonly onSent: (slot: number, identity: string, value: Uint8Array) => void;
   /** This proposer is opening the log: nothing is sent until it is open. */
   readonly isOpening: () => boolean;
@@ -70,7 +73,6 @@ export class FastLog {
   readonly log: string;
   readonly #ctx: Context;
   readonly #ports: FastPorts;
-  /** Values leave one at a time, so a burst takes long: callers take turns (R14). */
   readonly #queue = new Fifo<Proposal>();
   /** Where fast voting is open, as far as is known here, and the slot that seems to be next. */
   #ballot: Ballot = BALLOT_ZERO;
@@ -173,7 +175,7 @@ export class FastLog {
     this.#ports.onSent(slot, identity, proposal.entry);
   }
 
-  // ── votes ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── votes ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   onAccepted(acceptor: number, message: Accepted): void {
     if (message.watermark !== undefined) this.#watermark = Math.max(this.#watermark, message.watermark);
@@ -273,12 +275,14 @@ export class FastLog {
     this.#saw(isCollision);
     if (voted > 1) this.#noteCollision(flight);
     const order = open === undefined ? -1 : compareBallots(open, ballot);
-    // An acceptor that did not hear of the opening, and voted in a recovered slot, names the successor of the open ballot.
+    // An acceptor that did not hear of the opening, and voted in a recovered slot, names the successor of the open
+    // ballot.
     const isOpen = open !== undefined && compareBallots(promised, successor(open)) <= 0;
     // The opener recovered the slot, maybe with this very value. If it was sent again, it could be chosen twice.
     if (isOpen && order === 0 && isTaken) return this.#resolve(flight, 'recovered');
     if (isOpen && (order > 0 || (order === 0 && this.#watermark > slot))) {
-      // The log was opened at another ballot since, or from a later slot on. What the slots between hold is not known here.
+      // The log was opened at another ballot since, or from a later slot on. What the slots between hold is not known
+      // here.
       this.#ballot = open;
       this.#next = Math.max(flight.highest + 1, this.#watermark);
       this.#fed = -1;
@@ -316,7 +320,7 @@ export class FastLog {
     return this.#collided.length >= WINDOW_MIN && collided > most;
   }
 
-  // ── what a learner says ──────────────────────────────────────────────────────────────────────────────────────────────
+  // ── what a learner says ────────────────────────────────────────────────────────────────────────────────────────────
 
   #resolve(flight: Flight, path: Path): void {
     const { now } = this.#ctx;
@@ -370,7 +374,7 @@ export class FastLog {
     this.#pump();
   }
 
-  // ── leaving ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── leaving ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The value in flight and all proposals that wait go to a leader. */
   #leave(why: FastLeft, path: Path, opener?: number): void {

@@ -1,6 +1,7 @@
 /**
- * Fast Paxos for logs, as the rest of the proposer sees it. A log is either led, or open for fast voting, where proposals go straight
- * to the acceptors. Where fast votes collide the log goes to a leader, and the leader opens it again after a wait that doubles.
+ * Fast Paxos for logs, as the rest of the proposer sees it. A log is either led, or open for fast voting, where
+ * proposals go straight to the acceptors. Where fast votes collide the log goes to a leader, and the leader opens it
+ * again after a wait that doubles.
  */
 import type { Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';
@@ -41,7 +42,7 @@ export class FastLogs {
     this.#proposers = proposers;
   }
 
-  // ── proposals ────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── proposals ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** A client's FAST proposal goes straight to the acceptors, unless the log is led or about to be. */
   propose(proposal: Proposal): void {
@@ -54,7 +55,10 @@ export class FastLogs {
     this.#proposers.enqueue(proposal);
   }
 
-  /** A peer forwarded a FAST proposal for a log that was led here. A leader again would close the log if it was opened since. */
+  /**
+   * A peer forwarded a FAST proposal for a log that was led here. A leader again would close the log if it was opened
+   * since.
+   */
   onForwarded(proposal: Proposal): void {
     const { log } = proposal;
     this.#wish(log);
@@ -85,9 +89,12 @@ export class FastLogs {
     return log;
   }
 
-  // ── what happens ─────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── what happens ───────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Takes every answer of an acceptor: an opener hears all votes at its ballot, also those for the values of other proposers. */
+  /**
+   * Takes every answer of an acceptor: an opener hears all votes at its ballot, also those for the values of other
+   * proposers.
+   */
   onAcceptor(from: number, message: FromAcceptor): void {
     if (this.#openers.size === 0 && this.#logs.size === 0) return;
     const opener = this.#openers.get(message.log);
@@ -148,7 +155,9 @@ export class FastLogs {
     return this.#measuredBytes;
   }
 
-  /** Forgets session tables until the rest fits: the largest of the logs at rest first, which are forgotten with them. */
+  /**
+   * Forgets session tables until the rest fits: the largest of the logs at rest first, which are forgotten with them.
+   */
   #fitTables(bytesMax: number): void {
     if (this.#measuredBytes <= bytesMax) return;
     const logs = [...this.#logs.values()];
@@ -172,7 +181,7 @@ export class FastLogs {
     for (const each of [this.#logs, this.#openers, this.#resigning]) each.clear();
   }
 
-  // ── from a leader to fast voting ─────────────────────────────────────────────────────────────────────────────────────
+  // ── from a leader to fast voting ───────────────────────────────────────────────────────────────────────────────────
 
   /** A FAST proposal goes to a leader: one day the log should be open for such proposals. */
   #wish(log: string): void {
@@ -197,7 +206,8 @@ export class FastLogs {
     for (const [log, { notBefore }] of this.#wishes) {
       const leader = this.#proposers.find(log);
       if (now < notBefore || leader?.isServing !== true || !leader.hasOnlyFast) continue;
-      // The wish may be old. A proposer that was just elected, or was given the log by an operator, leads it for a while first.
+      // The wish may be old. A proposer that was just elected, or was given the log by an operator, leads it for a
+      // while first.
       if (now - (leader.since ?? now) < options.fastWaitMsMin) continue;
       this.#resigning.add(log);
       leader.askToResign();

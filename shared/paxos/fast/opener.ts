@@ -1,9 +1,9 @@
 /**
- * A log that this proposer opened for fast voting: phase 1 at a fast ballot f that only this start owns, then Any(f, s) from a slot s
- * above everything that was found. While the log is open, this proposer hears all votes at f. Where the votes in a slot collide, it
- * takes them for promises of f's successor c, *for that one slot*: there is no ballot between f and c, so an acceptor that voted at f
- * has nothing else to report there. No other proposer may do that, and this one may do it nowhere else: not for the next slot, not at
- * another ballot, never at ballot zero.
+ * A log that this proposer opened for fast voting: phase 1 at a fast ballot f that only this start owns, then Any(f, s)
+ * from a slot s above everything that was found. While the log is open, this proposer hears all votes at f. Where the
+ * votes in a slot collide, it takes them for promises of f's successor c, *for that one slot*: there is no ballot
+ * between f and c, so an acceptor that voted at f has nothing else to report there. No other proposer may do that, and
+ * this one may do it nowhere else: not for the next slot, not at another ballot, never at ballot zero.
  */
 import { Patience } from '../proposer/patience.ts';
 import { assert } from '../../base/assert.ts';
@@ -198,7 +198,10 @@ export class Opener {
     this.#accept(undefined, first, value);
   }
 
-  /** R8, as phase 1 picks: the value that may be chosen at f, else any. Undefined while only the identity of one is known. */
+  /**
+   * R8, as phase 1 picks: the value that may be chosen at f, else any. Undefined while only the identity of one is
+   * known.
+   */
   #pick(voted: FastVotes['voted']): Uint8Array | undefined {
     const phase1 = new Phase1(successor(this.ballot), this.#ctx.quorum, 0, false, 1);
     for (const [, { voters, value }] of voted) {
@@ -290,7 +293,8 @@ export class Opener {
       if (state.patience.isOver) return this.#close('no phase-1 quorum promised');
       return this.#prepareAgain(state, 'due');
     }
-    // Acceptors outside of the quorum get the Prepare and Any until they have both; one that is not connected gets them when it is.
+    // Acceptors outside of the quorum get the Prepare and Any until they have both; one that is not connected gets them
+    // when it is.
     if (now - state.sentAt >= options.resendMs) {
       state.sentAt = now;
       const asked = this.#notOpen(state.opened);

@@ -1,6 +1,6 @@
 /**
- * The votes at one fast ballot in one slot, counted by value. The proposer of a decree, the proposer of a value in a log, and the
- * proposer that opened the log all count with it.
+ * The votes at one fast ballot in one slot, counted by value. The proposer of a decree, the proposer of a value in a
+ * log, and the proposer that opened the log all count with it.
  */
 import type { Ballot } from '../ballot.ts';
 import { checkLog } from '../broken-log.ts';

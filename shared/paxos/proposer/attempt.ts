@@ -1,4 +1,6 @@
-/** What a proposer does with the acceptors of a log to have one slot, or a few, chosen: a Basic round, or a fast decree. */
+/**
+ * What a proposer does with the acceptors of a log to have one slot, or a few, chosen: a Basic round, or a fast decree.
+ */
 import type { Batch } from '../../base/batch.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, FromAcceptor, Promised, Rejected } from '../messages.ts';
@@ -37,8 +39,9 @@ export interface Attempt {
 }
 
 /**
- * Gives an acceptor's answer to the attempt if it is the one that asked. A ballot tells: no start of a proposer uses one twice in a
- * log (R2), so an answer to an earlier ballot of the attempt, or to another attempt, is not for it. Returns whether it was.
+ * Gives an acceptor's answer to the attempt if it is the one that asked. A ballot tells: no start of a proposer uses
+ * one twice in a log (R2), so an answer to an earlier ballot of the attempt, or to another attempt, is not for it.
+ * Returns whether it was.
  */
 export function deliver(attempt: Attempt, acceptor: number, message: FromAcceptor): boolean {
   if (attempt.ballot === undefined || !sameBallot(attempt.ballot, message.ballot)) return false;

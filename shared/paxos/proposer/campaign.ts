@@ -1,6 +1,7 @@
 /**
- * Phase 1 of a proposer that wants to lead a log: one ballot for every slot from the greatest chosen watermark on. It first asks,
- * without effect, whether a phase-1 quorum would promise, and prepares only then: a campaign without a chance deposes nobody.
+ * Phase 1 of a proposer that wants to lead a log: one ballot for every slot from the greatest chosen watermark on. It
+ * first asks, without effect, whether a phase-1 quorum would promise, and prepares only then: a campaign without a
+ * chance deposes nobody.
  */
 import { Patience } from './patience.ts';
 import type { Ballot } from '../ballot.ts';

@@ -1,6 +1,6 @@
 /**
- * When this proposer stands for leader of a log, and whom it takes for the leader instead. It remembers how its campaigns ended;
- * `Routing` decides by it. A wrong guess costs time, never safety.
+ * When this proposer stands for leader of a log, and whom it takes for the leader instead. It remembers how its
+ * campaigns ended; `Routing` decides by it. A wrong guess costs time, never safety.
  */
 import type { Context } from './context.ts';
 
@@ -24,8 +24,8 @@ export class Candidacy {
   /** Acceptors named a leader instead of promising, at the last campaign. */
   #wasRefusedAsLed = false;
   /**
-   * The last campaign could have gone past a leader's grace, and only a higher ballot stopped it. That leader left its work undone,
-   * so the next campaign may go past it as well, and it does not get the work again.
+   * The last campaign could have gone past a leader's grace, and only a higher ballot stopped it. That leader left its
+   * work undone, so the next campaign may go past it as well, and it does not get the work again.
    */
   #wasOutbid = false;
   /** A campaign that begins before this time asks acceptors to promise although their leader has its grace. */
@@ -37,7 +37,7 @@ export class Candidacy {
     this.#ctx = ctx;
   }
 
-  // ── what happened ────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── what happened ──────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** A campaign begins. True when it may go past a leader's grace. */
   begin(): boolean {
@@ -77,7 +77,10 @@ export class Candidacy {
     if (this.#failures >= 2) this.ignoreGrace();
   }
 
-  /** A live peer says that it leads the log. Acceptors would refuse every campaign, and proposals would wait here meanwhile. */
+  /**
+   * A live peer says that it leads the log. Acceptors would refuse every campaign, and proposals would wait here
+   * meanwhile.
+   */
   onLeaderHeard(): void {
     if (this.#suspectsDeath) this.#eagerUntil = -Infinity;
   }
@@ -94,7 +97,7 @@ export class Candidacy {
     return hasEnded;
   }
 
-  // ── who leads instead ────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── who leads instead ──────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The other proposer that seems to lead the log. */
   get leader(): number | undefined {
@@ -124,7 +127,9 @@ export class Candidacy {
     return successor === this.#leader && this.#ctx.now < until ? successor : undefined;
   }
 
-  /** A proposer that forwards a proposal does not lead the log. But a successor may have sent it before it got the log. */
+  /**
+   * A proposer that forwards a proposal does not lead the log. But a successor may have sent it before it got the log.
+   */
   onForward(proposer: number): void {
     if (proposer !== this.successor) this.unfollow(proposer);
   }
@@ -134,7 +139,7 @@ export class Candidacy {
     if (this.#leader === proposer) this.#leader = undefined;
   }
 
-  // ── when to campaign ─────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── when to campaign ───────────────────────────────────────────────────────────────────────────────────────────────
 
   get failures(): number {
     return this.#failures;
@@ -167,7 +172,9 @@ export class Candidacy {
     this.#eagerUntil = this.#ctx.now + ms;
   }
 
-  /** The leader does not do its work: the next campaign may go past its grace, also if the next proposal is yet to come. */
+  /**
+   * The leader does not do its work: the next campaign may go past its grace, also if the next proposal is yet to come.
+   */
   ignoreGrace(): void {
     this.#ignoresGraceUntil = this.#ctx.now + GRACE_IGNORED_MS;
   }

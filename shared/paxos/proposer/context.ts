@@ -20,11 +20,16 @@ export interface ProposerOptions {
   readonly resendMs: number;
   /** If the votes at a fast ballot make no fast quorum in this time, a classic ballot decides. */
   readonly fastMs: number;
-  /** What follows a collision in a log that was opened: `coordinated`: its opener decides the slot; `classic`: the log goes to a leader. */
+  /**
+   * What follows a collision in a log that was opened: `coordinated`: its opener decides the slot; `classic`: the log
+   * goes to a leader.
+   */
   readonly fastRecovery: 'coordinated' | 'classic';
   /** How many of the last 100 slots may collide before the log goes to a leader. */
   readonly fastCollisionsMax: number;
-  /** How long a log stays with a leader before it is opened again: this time doubles from the minimum to the maximum. */
+  /**
+   * How long a log stays with a leader before it is opened again: this time doubles from the minimum to the maximum.
+   */
   readonly fastWaitMsMin: number;
   readonly fastWaitMsMax: number;
   /** Batches of one log in flight at once. More of them use a slow network better; fewer hold more values each. */
@@ -33,7 +38,10 @@ export interface ProposerOptions {
   readonly batchBytesMax: number;
   /** What all leaders that wait for space in the journals may keep in flight for proposals that have expired. */
   readonly abandonedBytesMax: number;
-  /** Memory for the session tables of all logs; fast voting gets half at most. What is above it is loaded again when it is needed. */
+  /**
+   * Memory for the session tables of all logs; fast voting gets half at most. What is above it is loaded again when it
+   * is needed.
+   */
   readonly tableBytesMax: number;
   /** The largest promise that counts. */
   readonly promisedBytesMax: number;
@@ -69,9 +77,9 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
 };
 
 /**
- * Judges proposals by the leader's copy of the session table (R12). The copy is complete up to some slot, and is then fed every value
- * that the leader sends, in the order of the slots. So it knows what will come of each proposal when it is applied. Feeding
- * changes it, so it has one owner: a leader, or fast voting.
+ * Judges proposals by the leader's copy of the session table (R12). The copy is complete up to some slot, and is then
+ * fed every value that the leader sends, in the order of the slots. So it knows what will come of each proposal when it
+ * is applied. Feeding changes it, so it has one owner: a leader, or fast voting.
  */
 export interface Admission {
   /** Approximate memory of the table. */
@@ -86,7 +94,10 @@ export type Verdict =
   | { readonly kind: 'new' }
   /** It took effect at this slot already. */
   | { readonly kind: 'known'; readonly slot: number }
-  /** Another value took effect under its number, at this slot. Once that slot is chosen, this value can never take effect. */
+  /**
+   * Another value took effect under its number, at this slot. Once that slot is chosen, this value can never take
+   * effect.
+   */
   | { readonly kind: 'taken'; readonly slot: number; readonly refused: Refused }
   /** Applying it would refuse it. */
   | { readonly kind: 'refused'; readonly refused: Refused }
@@ -103,7 +114,9 @@ export interface Proposal {
   retry: boolean;
   /** It left this proposer: whatever happens now, its outcome is unknown until it is answered. */
   sent: boolean;
-  /** The session table refuses it. Its caller is told once the slot is chosen, which confirms what the table was fed. */
+  /**
+   * The session table refuses it. Its caller is told once the slot is chosen, which confirms what the table was fed.
+   */
   refusal?: Refused;
   /** It was forwarded twice already, so it goes no further. */
   readonly relayed: boolean;
@@ -185,7 +198,10 @@ export type ProposerEvent =
   | { readonly kind: 'configured'; readonly quorum: QuorumSystem }
   /** Resign from all logs and hand them over; ends in `drained`. */
   | { readonly kind: 'drain' }
-  /** The members are slow. From now on, answers may take `roundMs` longer than the options say, and heartbeats `silenceMs`. */
+  /**
+   * The members are slow. From now on, answers may take `roundMs` longer than the options say, and heartbeats
+   * `silenceMs`.
+   */
   | { readonly kind: 'slack'; readonly roundMs: number; readonly silenceMs: number }
   | { readonly kind: 'tick' }
   /** The inbox is empty: the values that have gathered can be sent. */
@@ -204,7 +220,9 @@ export type ProposerEffect =
   | { readonly kind: 'load-sessions'; readonly log: string; readonly slot: number }
   /** Get the entry of a slot that the acceptors no longer hold, from any learner. */
   | { readonly kind: 'read-slot'; readonly log: string; readonly slot: number }
-  /** R17: messages to acceptors before this effect are for the configuration before, and those after it for the new one. */
+  /**
+   * R17: messages to acceptors before this effect are for the configuration before, and those after it for the new one.
+   */
   | { readonly kind: 'configured' }
   /** All led logs are handed over, nothing is in flight. */
   | { readonly kind: 'drained' }
@@ -287,8 +305,8 @@ export function hearPromise(
 }
 
 /**
- * Whether the acceptors outside of the excluded set are enough to choose a value: those that were asked for votes must still give
- * them, those that were asked for promises must give both.
+ * Whether the acceptors outside of the excluded set are enough to choose a value: those that were asked for votes must
+ * still give them, those that were asked for promises must give both.
  */
 export function isReachable(quorum: QuorumSystem, phase: 1 | 2, excluded: number): boolean {
   const rest = ((1 << quorum.size) - 1) & ~excluded;

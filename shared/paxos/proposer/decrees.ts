@@ -108,7 +108,8 @@ export class Decrees {
       // R15: a proposal that was refused with outcome none must not be sent later, when the attempt goes on for others.
       const left = waiting.filter((proposal) => proposal.deadline > now);
       const [first] = waiting.splice(0, waiting.length, ...left);
-      // R14: the attempt holds the value of the first, which no limit counts any more. So the others start over if it is large.
+      // R14: the attempt holds the value of the first, which no limit counts any more. So the others start over if it
+      // is large.
       if (left.length > 0 && (first === left[0] || (first?.entry.length ?? 0) <= SMALL_VALUE_BYTES)) continue;
       this.#decrees.delete(log);
       // Start with the value that expires last; otherwise the next expiry would end the new attempt, too.

@@ -1,8 +1,8 @@
 /**
- * Which proposers are alive, and which logs they lead, as far as heartbeats tell. Safety does not depend on it: a wrong guess costs a
- * message.
+ * Which proposers are alive, and which logs they lead, as far as heartbeats tell. Safety does not depend on it: a wrong
+ * guess costs a message.
  */
-import { formatBallot, type Ballot } from '../ballot.ts';
+import { formatBallot, sameBallot, type Ballot } from '../ballot.ts';
 import { firstLeader, hash32 } from '../hash.ts';
 import { LED_PAGE, type Heartbeat, type LedChange, type LedLog } from '../peers.ts';
 import { note, type Context } from './context.ts';
@@ -96,7 +96,7 @@ export class Election {
     for (const peer of this.#peers.values()) yield { id: peer.id, alive: peer.alive, led: peer.led.size };
   }
 
-  // ── what this proposer leads ─────────────────────────────────────────────────────────────────────────────────────────
+  // ── what this proposer leads ───────────────────────────────────────────────────────────────────────────────────────
 
   /** Notes at which ballot this proposer leads the log; undefined if it does not. */
   setLed(log: string, ballot: Ballot | undefined): void {
@@ -149,7 +149,7 @@ export class Election {
     );
   }
 
-  // ── what the peers say ───────────────────────────────────────────────────────────────────────────────────────────────
+  // ── what the peers say ─────────────────────────────────────────────────────────────────────────────────────────────
 
   onHeartbeat(message: Heartbeat): void {
     const peer = this.#peers.get(message.proposer);
@@ -205,7 +205,7 @@ export class Election {
     return orphans;
   }
 
-  // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** Sends heartbeats that are due. Returns the peers that fell silent, with the logs that they led. */
   onTick(): { readonly peer: number; readonly led: LedLog[] }[] {
@@ -230,7 +230,10 @@ export class Election {
     return silent;
   }
 
-  /** The members are overloaded, so heartbeats may be this much later. Taking over all logs of a live peer would add to the load. */
+  /**
+   * The members are overloaded, so heartbeats may be this much later. Taking over all logs of a live peer would add to
+   * the load.
+   */
   allowLate(ms: number): void {
     this.#lateMs = ms;
   }
@@ -250,4 +253,46 @@ function forget(peer: Peer, log: string): void {
 
 function ledHash(log: string, ballot: Ballot): number {
   return hash32(`${log}@${formatBallot(ballot)}`) | 0;
+}
+
+/** The question may be lost, so it is repeated. An unreachable acceptor must not keep that up for ever. */
+const REPEATS_MAX = 3;
+
+/**
+ * What peers claim about a log that this proposer leads, and the question that its leader asks the acceptors about
+ * that.
+ */
+export class Claims {
+  /** By peer: its last claim about which the acceptors were asked. */
+  readonly #last = new Map<number, Ballot>();
+  #question: { askedAt: number; repeats: number; answered: number } | undefined;
+
+  get awaitsAnswers(): boolean {
+    return this.#question !== undefined;
+  }
+
+  /** True if the claim is new: the caller then asks all acceptors. */
+  add(peer: number, ballot: Ballot, now: number): boolean {
+    const last = this.#last.get(peer);
+    // A claim below the peer's last one is new, too: its ballots can fall after a restart, and in a new configuration.
+    if (last !== undefined && sameBallot(ballot, last)) return false;
+    this.#last.set(peer, ballot);
+    this.#question = { askedAt: now, repeats: 0, answered: 0 };
+    return true;
+  }
+
+  onAnswer(acceptor: number): void {
+    if (this.#question !== undefined) this.#question.answered |= 1 << acceptor;
+  }
+
+  /** The connected acceptors that are to be asked again now. */
+  onTick({ now, options, quorum, down }: Context): number[] {
+    const question = this.#question;
+    if (question === undefined || now - question.askedAt < 2 * options.timeoutMs) return [];
+    const all = Array.from({ length: quorum.size }, (_, acceptor) => acceptor);
+    const silent = all.filter((acceptor) => ((question.answered | down) & (1 << acceptor)) === 0);
+    question.askedAt = now;
+    if (silent.length === 0 || ++question.repeats === REPEATS_MAX) this.#question = undefined;
+    return silent;
+  }
 }

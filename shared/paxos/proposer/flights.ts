@@ -25,8 +25,8 @@ export function flightEnd(flight: Flight): number {
 const BYTES_A_MS = 4_096;
 
 /**
- * Milliseconds that values in flight add to a time limit. Large values take long on a slow disk or link, and sending them again too early
- * only keeps the acceptors busier.
+ * Milliseconds that values in flight add to a time limit. Large values take long on a slow disk or link, and sending
+ * them again too early only keeps the acceptors busier.
  */
 export function transferMs(flights: readonly Flight[]): number {
   return Math.floor(bytesOf(flights) / BYTES_A_MS);
@@ -83,8 +83,9 @@ export function* portions(batch: Batch, valuesMax: number, bytesMax: number): It
 }
 
 /**
- * What a new leader proposes for what phase 1 found. A free slot lies below a voted one, so it takes a no-op and nothing else. Only
- * batches that fit into one Accept are joined, and `found` is emptied on the way: a copy of everything would double the memory (R14).
+ * What a new leader proposes for what phase 1 found. A free slot lies below a voted one, so it takes a no-op and
+ * nothing else. Only batches that fit into one Accept are joined, and `found` is emptied on the way: a copy of
+ * everything would double the memory (R14).
  */
 export function* portionsOf(ctx: Context, log: string, found: Found[]): Iterable<Batch> {
   const { batchValuesMax, batchBytesMax } = ctx.options;
@@ -108,8 +109,8 @@ export function* portionsOf(ctx: Context, log: string, found: Found[]): Iterable
 }
 
 /**
- * Votes to ask for again, from slot `first` on. They go in as few messages as the limits of one Accept allow, however many votes they come
- * from: an acceptor may have to look up in its journal what it voted for in the slots of each.
+ * Votes to ask for again, from slot `first` on. They go in as few messages as the limits of one Accept allow, however
+ * many votes they come from: an acceptor may have to look up in its journal what it voted for in the slots of each.
  */
 export function newFlights(ctx: Context, ballot: Ballot, first: number, batches: readonly Batch[]): Flight[] {
   const { now, options } = ctx;

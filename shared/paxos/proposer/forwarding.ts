@@ -13,8 +13,8 @@ export interface Outgoing {
 }
 
 /**
- * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would keep its copy until
- * the client's deadline, which may be days away.
+ * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would
+ * keep its copy until the client's deadline, which may be days away.
  */
 const KEPT_TIMEOUTS = 10;
 
@@ -62,7 +62,8 @@ export class Forwarding {
   take(message: Forwarded): Outgoing | undefined {
     // An answer to an earlier start of this proposer: its ids may be the same, its proposals are not.
     if (message.incarnation !== this.#ctx.self.incarnation) return undefined;
-    // Nothing is found for a sending that was taken back: a later sending of the proposal has, or gets, the answer that counts (R12).
+    // Nothing is found for a sending that was taken back: a later sending of the proposal has, or gets, the answer that
+    // counts (R12).
     const outgoing = this.#outgoing.get(message.id);
     if (outgoing === undefined) return undefined;
     this.#outgoing.delete(message.id);

@@ -1,6 +1,6 @@
 /**
- * Slots that have votes, but too few for a learner to know what is chosen. It asks a proposer to finish them. The leader of the log sends
- * them again (`LeaderGapFill`); where no proposer leads, a Basic round has them chosen.
+ * Slots that have votes, but too few for a learner to know what is chosen. It asks a proposer to finish them. The
+ * leader of the log sends them again (`LeaderGapFill`); where no proposer leads, a Basic round has them chosen.
  */
 import type { FromAcceptor } from '../messages.ts';
 import type { Finish } from '../peers.ts';
@@ -25,8 +25,8 @@ export class GapFill {
   }
 
   /**
-   * Finishes slots of a log that this proposer does not lead: at its leader, if another proposer leads it. `isBusy`: this proposer has
-   * another attempt under way there, which is not to be disturbed.
+   * Finishes slots of a log that this proposer does not lead: at its leader, if another proposer leads it. `isBusy`:
+   * this proposer has another attempt under way there, which is not to be disturbed.
    */
   finish({ log, from, to }: Finish, isBusy: boolean): void {
     const other = this.#election.ledBy(log);

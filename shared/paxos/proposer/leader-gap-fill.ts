@@ -1,6 +1,7 @@
 /**
- * Slots for which a learner could not count a quorum of votes, finished by the leader of the log: it reads them again at its own
- * ballot and sends again what it finds there. These slots are chosen, so it never sends a value of its own (R10).
+ * Slots for which a learner could not count a quorum of votes, finished by the leader of the log: it reads them again
+ * at its own ballot and sends again what it finds there. These slots are chosen, so it never sends a value of its own
+ * (R10).
  */
 import type { RangeMap } from '../../base/range-map.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
@@ -42,7 +43,10 @@ export class LeaderGapFill {
     this.#phase1 = new Phase1(ballot, ctx.quorum, from, false, to);
   }
 
-  /** The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is added there. */
+  /**
+   * The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is
+   * added there.
+   */
   onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): GapFillStep {
     if (this.#flights !== undefined) return WAITS;
     const heard = hearPromise(this.#ctx, this.#phase1, acceptor, page);
@@ -52,8 +56,8 @@ export class LeaderGapFill {
     if (from >= this.to) return OVER;
     const { ballot } = this.#phase1;
     const all = this.#phase1.choose(from, this.to);
-    // R2: what this leader sent has votes at its ballot. Answers without them are older than the votes, or the Accept was lost. They may
-    // bring another value for the same slot, if a higher ballot has chosen it since.
+    // R2: what this leader sent has votes at its ballot. Answers without them are older than the votes, or the Accept
+    // was lost. They may bring another value for the same slot, if a higher ballot has chosen it since.
     const others = all.filter((f) => f.ballot === undefined || !sameBallot(f.ballot, ballot));
     if (others.some((f) => finished.within(f.from, f.to).length > 0)) return this.#unfound({ kind: 'spent' });
     // Nothing is sent, and the learner asks again.

@@ -1,7 +1,7 @@
 /**
- * One log at one proposer, under Multi-Paxos: idle → asking → preparing → leading. A leader runs phase 1 once (`Campaign`), then
- * phase 2 for all slots that follow (`Phase2`). What it cannot send waits in its queue, from which the proposer may also route it to
- * another leader.
+ * One log at one proposer, under Multi-Paxos: idle → asking → preparing → leading. A leader runs phase 1 once
+ * (`Campaign`), then phase 2 for all slots that follow (`Phase2`). What it cannot send waits in its queue, from which
+ * the proposer may also route it to another leader.
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -27,7 +27,10 @@ export class LogProposer {
   readonly #watched: Watched;
   /** Asks whether another proposer could be elected, before this one resigns. */
   #poll: { readonly ballot: Ballot; readonly since: number; willing: number } | undefined;
-  /** Proposals timed out here. This object stays until the next campaign may begin, so that their retries know of the failed ones. */
+  /**
+   * Proposals timed out here. This object stays until the next campaign may begin, so that their retries know of the
+   * failed ones.
+   */
   #expectsRetries = false;
 
   constructor(ctx: Context, log: string) {
@@ -77,7 +80,10 @@ export class LogProposer {
     return this.#queue.toArray().every(isFast) && this.#phase2?.isOnly(isFast) !== false;
   }
 
-  /** Time matters to it: it campaigns, leads with something under way, or remembers what the next campaign needs to know. */
+  /**
+   * Time matters to it: it campaigns, leads with something under way, or remembers what the next campaign needs to
+   * know.
+   */
   get needsTick(): boolean {
     if (this.#phase2 !== undefined) return this.#phase2.needsTick || this.#poll !== undefined;
     const { isEager, ignoresGrace, mayBegin } = this.candidacy;
@@ -161,7 +167,7 @@ export class LogProposer {
 
   // ── proposals ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Takes a proposal; it is sent when the pipeline has room. */
+  /** Takes a proposal; it is sent when the pipeline takes it. */
   enqueue(proposal: Proposal): void {
     this.#queue.push(proposal);
     if (!proposal.progress) return;
@@ -169,7 +175,10 @@ export class LogProposer {
     this.#watched.add(proposal, at?.ballot, at?.promised ?? 0);
   }
 
-  /** The session table as a learner has it, with all slots below `next` applied; undefined when no learner could send one. True when it is taken. */
+  /**
+   * The session table as a learner has it, with all slots below `next` applied; undefined when no learner could send
+   * one. True when it is taken.
+   */
   onSessions(next: number, admission: Admission | undefined): boolean {
     const isTaken = this.#phase2?.onSessions(next, admission) === true;
     if (isTaken) this.pump();
@@ -177,7 +186,7 @@ export class LogProposer {
     return isTaken;
   }
 
-  /** Sends what has gathered while the pipeline has room. Called when the inbox is empty. */
+  /** Sends what has gathered until the pipeline is full. Called when the inbox is empty. */
   pump(): void {
     const full = this.#phase2?.fullFor;
     if (full !== undefined) this.#refuseAll(full);
@@ -296,8 +305,9 @@ export class LogProposer {
   }
 
   /**
-   * Somebody else is to lead. A leader works with a phase-2 quorum, and an election needs a phase-1 quorum too, which may not answer: so
-   * acceptors are asked first, without effect, whether they would promise a new ballot. If too few do, this leader stays.
+   * Somebody else is to lead. A leader works with a phase-2 quorum, and an election needs a phase-1 quorum too, which
+   * may not answer: so acceptors are asked first, without effect, whether they would promise a new ballot. If too few
+   * do, this leader stays.
    */
   askToResign(): void {
     if (this.#phase2 === undefined || this.#poll !== undefined) return;
@@ -330,7 +340,8 @@ export class LogProposer {
   }
 
   /**
-   * The log cannot go on here. The proposer refuses what it had; acceptors hear that it resigns, so that another proposer may try.
+   * The log cannot go on here. The proposer refuses what it had; acceptors hear that it resigns, so that another
+   * proposer may try.
    */
   abandon(why: string, change: 'resigned' | 'lost'): void {
     const { ballot } = this;

@@ -1,4 +1,7 @@
-/** The logs that this proposer leads, or has work for: one `LogProposer` each, and which of them time or the end of a turn may move. */
+/**
+ * The logs that this proposer leads, or has work for: one `LogProposer` each, and which of them time or the end of a
+ * turn may move.
+ */
 import { assert } from '../../base/assert.ts';
 import type { Election } from './election.ts';
 import { LogProposer } from './log-proposer.ts';
@@ -15,7 +18,10 @@ export class LogProposers {
   readonly #active = new Set<LogProposer>();
   /** Those to which something happened since the last turn. */
   readonly #touched = new Set<LogProposer>();
-  /** Memory of the session tables, by the last use of their logs: people may open thousands of sessions in every log (R14). */
+  /**
+   * Memory of the session tables, by the last use of their logs: people may open thousands of sessions in every log
+   * (R14).
+   */
   readonly #tables = new Map<LogProposer, number>();
   #tableBytes = 0;
   #noteAt = 0;
@@ -93,7 +99,10 @@ export class LogProposers {
     if (tableBytes > 0) this.#tables.set(leader, tableBytes);
   }
 
-  /** Has leaders forget their tables until the rest fits: those that were unused the longest, and then the largest of the busy ones. */
+  /**
+   * Has leaders forget their tables until the rest fits: those that were unused the longest, and then the largest of
+   * the busy ones.
+   */
   fitTables(bytesMax: number): void {
     for (const leader of this.#tables.keys()) {
       if (this.#tableBytes <= bytesMax) return;
@@ -131,7 +140,10 @@ export class LogProposers {
     if (this.#byLog.get(leader.log) === leader) this.#byLog.delete(leader.log);
   }
 
-  /** While this proposer shuts down: whether it may resign from the log at once. Otherwise it first answers all that waits. */
+  /**
+   * While this proposer shuts down: whether it may resign from the log at once. Otherwise it first answers all that
+   * waits.
+   */
   mayResign(log: string): boolean {
     return this.#ctx.pending.size === 0 || this.#election.first(log, 'self') !== undefined;
   }

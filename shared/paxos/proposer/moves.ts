@@ -1,6 +1,7 @@
 /**
- * Leadership that moves to another proposer because people want it: an operator moves one log, or this proposer shuts down and hands
- * over all of them. Either way the leader first finishes what is in flight, then resigns, then tells its successor.
+ * Leadership that moves to another proposer because people want it: an operator moves one log, or this proposer shuts
+ * down and hands over all of them. Either way the leader first finishes what is in flight, then resigns, then tells its
+ * successor.
  */
 import type { Ballot } from '../ballot.ts';
 import type { Cause } from './causes.ts';
@@ -66,7 +67,7 @@ export class Moves {
     }
   }
 
-  // ── at the end of a turn ─────────────────────────────────────────────────────────────────────────────────────────────
+  // ── at the end of a turn ───────────────────────────────────────────────────────────────────────────────────────────
 
   /** While this proposer shuts down: has leaders resign as soon as they may. */
   startResigning(): void {

@@ -1,7 +1,8 @@
 /**
- * How long phase 1 waits for its promises. They bring the values of all slots that are open, which may take long over a slow link: it gives
- * up when nothing more comes, and sends its Prepare again more and more rarely, because each one brings the same values once more. The pages
- * of one acceptor put that off for the others, whose pages may be behind them on the same link, but by two timeouts at most.
+ * How long phase 1 waits for its promises. They bring the values of all slots that are open, which may take long over a
+ * slow link: it gives up when nothing more comes, and sends its Prepare again more and more rarely, because each one
+ * brings the same values once more. The pages of one acceptor put that off for the others, whose pages may be behind
+ * them on the same link, but by two timeouts at most.
  */
 import type { Phase1 } from '../phase1.ts';
 import type { Context } from './context.ts';
@@ -40,7 +41,8 @@ export class Patience {
   /** The acceptors that get the Prepare again, each with the slot where its answers end. They count as asked now. */
   askAgain(which: 'due' | 'all'): { acceptor: number; from: number }[] {
     const { now, options } = this.#ctx;
-    // The pages of one acceptor can keep the phase going for long, so the waits for the others must not grow without an end.
+    // The pages of one acceptor can keep the phase going for long, so the waits for the others must not grow without an
+    // end.
     const longestMs = Math.max(options.resendMs, 2 * options.timeoutMs);
     return this.#asked.flatMap((asked, acceptor) => {
       const from = this.#phase1.nextFrom(acceptor);

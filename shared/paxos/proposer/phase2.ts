@@ -1,7 +1,8 @@
 /**
- * Phase 2 of a leader, at one ballot. It proposes again what phase 1 found, fills holes with no-ops, and then streams batches of
- * proposals. A proposal is answered when its slot and every slot below are chosen. The answer follows from the chosen prefix alone,
- * because the leader's copy of the session table is complete before it sends a value of its own (R12).
+ * Phase 2 of a leader, at one ballot. It proposes again what phase 1 found, fills holes with no-ops, and then streams
+ * batches of proposals. A proposal is answered when its slot and every slot below are chosen. The answer follows from
+ * the chosen prefix alone, because the leader's copy of the session table is complete before it sends a value of its
+ * own (R12).
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
@@ -13,7 +14,7 @@ import { checkLog, checkNoConflict, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, ChosenAt, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
-import { Claims } from './claims.ts';
+import { Claims } from './election.ts';
 import { countVote, feed, LeaderFlights, portionsOf, type Flight, type LeaderFlight, transferMs } from './flights.ts';
 import { LeaderGapFill } from './leader-gap-fill.ts';
 import type { Watched } from './progress.ts';
@@ -138,7 +139,7 @@ export class Phase2 {
     return this.#waiting.size === 0 && this.#flights.all.every(({ proposals }) => proposals?.every(which) === true);
   }
 
-  // ── sending ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── sending ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The session table as a learner has it, with all slots below `next` applied. True when it is taken. */
   onSessions(next: number, admission: Admission | undefined): boolean {
@@ -160,7 +161,10 @@ export class Phase2 {
     return this.#admission?.bytes;
   }
 
-  /** Forgets the session table. What is in flight was judged already, and a learner sends the table again once it has applied that. */
+  /**
+   * Forgets the session table. What is in flight was judged already, and a learner sends the table again once it has
+   * applied that.
+   */
   forgetTable(): void {
     if (this.#admission === undefined) return;
     this.#admission = undefined;
@@ -174,7 +178,7 @@ export class Phase2 {
     this.#ctx.out.push({ kind: 'load-sessions', log: this.#log, slot: this.#tableFrom });
   }
 
-  /** Sends what has gathered in the queue while the pipeline has room. */
+  /** Sends what has gathered in the queue until the pipeline is full. */
   pump(queue: Fifo<Proposal>): void {
     if (this.#isResting && queue.length > 0) this.#askSessions();
     if (this.#admission === undefined || this.#isResigning) return;
@@ -182,8 +186,8 @@ export class Phase2 {
   }
 
   /**
-   * Why nothing can be sent: too many acceptors have no place for it. They say so, and later the opposite, when they are sent what is in
-   * flight; with nothing in flight, the next batch finds out.
+   * Why nothing can be sent: too many acceptors have no space for it. They say so, and later the opposite, when they
+   * are sent what is in flight; with nothing in flight, the next batch finds out.
    */
   get fullFor(): 'space' | 'logs' | undefined {
     if (this.#admission === undefined || this.#isResigning || !this.hasFlights) return undefined;
@@ -222,7 +226,8 @@ export class Phase2 {
       case 'new':
         return true;
       case 'refused':
-        // It is proposed like the rest and told once its slot is chosen: until then a later leader may know better (R12).
+        // It is proposed like the rest and told once its slot is chosen: until then a later leader may know better
+        // (R12).
         proposal.refusal = judged(proposal, verdict.refused);
         return true;
       case 'invalid':
@@ -266,7 +271,7 @@ export class Phase2 {
       if ((flight.voters & (1 << acceptor)) === 0) this.#sendAccept(acceptor, flight.first, flight.batch);
   }
 
-  // ── answers of acceptors ─────────────────────────────────────────────────────────────────────────────────────────────
+  // ── answers of acceptors ───────────────────────────────────────────────────────────────────────────────────────────
 
   onPromised(acceptor: number, page: Promised): void {
     if ((this.#promised & (1 << acceptor)) === 0) {
@@ -286,8 +291,8 @@ export class Phase2 {
   }
 
   /**
-   * An acceptor that phase 1 did not hear may have votes of an earlier leader above all slots of this one. Reads wait for these slots
-   * (R13), and no proposal may come. Phase 1 found them free, so they get no-ops.
+   * An acceptor that phase 1 did not hear may have votes of an earlier leader above all slots of this one. Reads wait
+   * for these slots (R13), and no proposal may come. Phase 1 found them free, so they get no-ops.
    */
   #fillUpTo(end: number): void {
     const count = Math.min(end - this.next, this.#wantedBelow - this.next, this.#ctx.options.batchValuesMax);
@@ -386,8 +391,8 @@ export class Phase2 {
   }
 
   /**
-   * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors. Only their
-   * refusals depose it: the claim may be outdated, or from another configuration.
+   * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors.
+   * Only their refusals depose it: the claim may be outdated, or from another configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
     if (this.#gapFill !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
@@ -398,9 +403,12 @@ export class Phase2 {
     sendTo(this.#ctx, to, this.#prepare({ from: this.next, to: this.next + 1 }));
   }
 
-  // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Returns the memory that it keeps for expired proposals while it waits for space. Above `spareBytes`, it gives up instead. */
+  /**
+   * Returns the memory that it keeps for expired proposals while it waits for space. Above `spareBytes`, it gives up
+   * instead.
+   */
   onTick(spareBytes: number): number {
     const { now, options } = this.#ctx;
     dropDone(this.#waiting);
@@ -411,7 +419,8 @@ export class Phase2 {
     const patienceMs = 2 * options.timeoutMs + slackMs;
     const resendMs = options.resendMs + slackMs;
     this.#full.forgetUpTo(now - resendMs - patienceMs);
-    // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the log up.
+    // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the
+    // log up.
     if (this.#flights.stuckMs >= patienceMs && isReachable(this.#ctx.quorum, 2, this.#full.positions)) {
       this.#lostBecause = this.#rejected !== 0 ? 'acceptors refused its ballot' : 'no phase-2 quorum answered';
       return 0;
@@ -440,8 +449,8 @@ export class Phase2 {
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */
   onAcceptorUp(acceptor: number): void {
-    // It must know that the log is led, and by whom: acceptors outside the quorum get the Prepare too. So do all after a claim:
-    // the question may have been lost.
+    // It must know that the log is led, and by whom: acceptors outside the quorum get the Prepare too. So do all after
+    // a claim: the question may have been lost.
     if ((this.#promised & (1 << acceptor)) === 0 || this.#claims !== undefined) {
       this.#preparedAt = this.#ctx.now;
       this.#prepareNext(acceptor);
@@ -450,7 +459,7 @@ export class Phase2 {
       if ((flight.voters & (1 << acceptor)) === 0) this.#sendAccept(acceptor, flight.first, flight.batch);
   }
 
-  // ── giving up, and finishing for others ──────────────────────────────────────────────────────────────────────────────
+  // ── giving up, and finishing for others ────────────────────────────────────────────────────────────────────────────
 
   /** Takes nothing new from now on. */
   startResigning(): void {
@@ -480,10 +489,11 @@ export class Phase2 {
   }
 
   /**
-   * A learner cannot count the votes of [from, to). What is in flight is sent again anyway. Slots below the watermark are asked for
-   * at this ballot, and get the value that phase 1 finds there (R10). Slots that this leader never sent are those of an
-   * earlier proposer (`#fillUpTo`) or of a later one: acceptors that promised it a higher ballot say so, and that deposes this leader.
-   * Without that question a leader at rest would never hear that it was deposed, and the proposer that deposed it may be gone.
+   * A learner cannot count the votes of [from, to). What is in flight is sent again anyway. Slots below the watermark
+   * are asked for at this ballot, and get the value that phase 1 finds there (R10). Slots that this leader never sent
+   * are those of an earlier proposer (`#fillUpTo`) or of a later one: acceptors that promised it a higher ballot say
+   * so, and that deposes this leader. Without that question a leader at rest would never hear that it was deposed, and
+   * the proposer that deposed it may be gone.
    */
   finish(from: number, to: number): void {
     this.#wantedBelow = to;
@@ -499,8 +509,8 @@ export class Phase2 {
   }
 
   /**
-   * A Prepare at the ballot that a quorum has promised. An acceptor that still protects the leader before this one need not: it
-   * was deposed, even if it is alive.
+   * A Prepare at the ballot that a quorum has promised. An acceptor that still protects the leader before this one need
+   * not: it was deposed, even if it is alive.
    */
   #prepare(range: { readonly from: number; readonly to: number }): Prepare {
     return leadPrepare(this.#log, this.ballot, { ...range, fromWatermark: false, override: true });
@@ -510,13 +520,14 @@ export class Phase2 {
   #endGapFill(): void {
     this.#gapFill?.onTimeout();
     this.#gapFill = undefined;
-    // Acceptors that promised a higher ballot never answer at this one. A new ballot is needed, if a quorum is there to promise it.
+    // Acceptors that promised a higher ballot never answer at this one. A new ballot is needed, if a quorum is there to
+    // promise it.
     const { quorum, down } = this.#ctx;
     if (this.#rejected !== 0 && quorum.isPhase1(((1 << quorum.size) - 1) & ~down))
       this.#lostBecause = 'slots cannot be finished at its ballot: acceptors promised a higher one';
   }
 
-  // ── invariants ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── invariants ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** What holds between two steps. */
   checkInvariants(): void {
@@ -557,8 +568,8 @@ class FullAcceptors {
   }
 
   /**
-   * A full acceptor says so each time that a batch is sent again. One that has not since `time` is cut off or has promised a higher
-   * ballot, and a leader that waited for its space would keep the log for ever.
+   * A full acceptor says so each time that a batch is sent again. One that has not since `time` is cut off or has
+   * promised a higher ballot, and a leader that waited for its space would keep the log for ever.
    */
   forgetUpTo(time: number): void {
     this.#saidAt.forEach((saidAt, acceptor) => {

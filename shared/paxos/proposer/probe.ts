@@ -1,4 +1,7 @@
-/** Shows that a quorum works: has a no-op chosen from time to time, in a log in which only this proposer begins rounds of its own accord. */
+/**
+ * Shows that a quorum works: has a no-op chosen from time to time, in a log in which only this proposer begins rounds
+ * of its own accord.
+ */
 import { probeLog } from '../../base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
 import { deliver } from './attempt.ts';
@@ -17,7 +20,7 @@ export class Probe {
   #next = 0;
   /** When the next round begins. The first one waits for a random part of the interval. */
   #at: number | undefined;
-  /** The acceptors that have promised or voted in this round, and those that have no room for its log, as bits. */
+  /** The acceptors that have promised or voted in this round, and those that have no space for its log, as bits. */
   #answers = { willing: 0, full: 0 };
   /** Rounds in a row that no quorum answered in time. */
   failures = 0;

@@ -1,6 +1,7 @@
 /**
- * Reports progress to callers that asked for it: which acceptors promised and voted for their proposal. It decides nothing. An answer that
- * an acceptor repeats is not reported again, because each report is a message to up to a thousand callers (R14).
+ * Reports progress to callers that asked for it: which acceptors promised and voted for their proposal. It decides
+ * nothing. An answer that an acceptor repeats is not reported again, because each report is a message to up to a
+ * thousand callers (R14).
  */
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor } from '../messages.ts';

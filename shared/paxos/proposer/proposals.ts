@@ -1,4 +1,6 @@
-/** The proposals that wait for an answer here: how they are admitted, told of their progress, answered and forgotten. */
+/**
+ * The proposals that wait for an answer here: how they are admitted, told of their progress, answered and forgotten.
+ */
 import type { Answer, Forward, Forwarded, ForwardedProgress, Progress, Refused } from '../peers.ts';
 import { CODE_OF, type Cause } from './causes.ts';
 import { note, type Context, type Proposal } from './context.ts';
@@ -94,8 +96,8 @@ export function refuse(ctx: Context, proposal: Proposal, cause: Cause, leader?: 
 }
 
 /**
- * The outcome of a proposal that was sent, here or earlier, is unknown when it is refused (R15). ALREADY_EXISTS is the exception:
- * it says that the number belongs to another value, which holds for every sending.
+ * The outcome of a proposal that was sent, here or earlier, is unknown when it is refused (R15). ALREADY_EXISTS is the
+ * exception: it says that the number belongs to another value, which holds for every sending.
  */
 export function judged(proposal: Proposal, refused: Refused): Refused {
   const wasSent = proposal.sent || proposal.retry;

@@ -1,6 +1,6 @@
 /**
- * The proposer: takes proposals for any log and hands each event to the part that it concerns. Nothing here is durable: ballots carry
- * this start's incarnation, and are never used twice.
+ * The proposer: takes proposals for any log and hands each event to the part that it concerns. Nothing here is durable:
+ * ballots carry this start's incarnation, and are never used twice.
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { BALLOT_ZERO, type Ballot, type Owner } from '../ballot.ts';
@@ -143,7 +143,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     }
   }
 
-  // ── proposals ────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── proposals ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #onPropose(event: ProposerEvent & { kind: 'propose' }): void {
     const ctx = this.#ctx;
@@ -161,8 +161,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * R17: promises, votes and leaders belong to one configuration, so everything begins anew. A proposal that was sent may be chosen, and
-   * goes on as a retry (R12). Those that peers have stay there.
+   * R17: promises, votes and leaders belong to one configuration, so everything begins anew. A proposal that was sent
+   * may be chosen, and goes on as a retry (R12). Those that peers have stay there.
    */
   #onConfigured(quorum: QuorumSystem): void {
     const ctx = this.#ctx;
@@ -188,8 +188,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * A session table has one owner (R12): a leader feeds it values that may never be chosen, and fast voting takes all in it for chosen.
-   * Whoever goes without asks again.
+   * A session table has one owner (R12): a leader feeds it values that may never be chosen, and fast voting takes all
+   * in it for chosen. Whoever goes without asks again.
    */
   #onSessions({ log, next, admission }: ProposerEvent & { kind: 'sessions' }): void {
     const leader = this.#proposers.find(log);
@@ -198,7 +198,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     if (!isTaken) this.#fast.onSessions(log, next, admission);
   }
 
-  // ── acceptors and peers ──────────────────────────────────────────────────────────────────────────────────────────────
+  // ── acceptors and peers ────────────────────────────────────────────────────────────────────────────────────────────
 
   #onAcceptor(from: number, message: FromAcceptor): void {
     if (message.kind === 'rejected' && message.reason === 'ended') return this.#onEnded(message.log);
@@ -246,7 +246,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#gapFill.finish(finish, this.#decrees.has(log) || this.#probe.has(log));
   }
 
-  // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** The inbox is empty: what has gathered is sent. */
   #onTurn(): void {
@@ -283,8 +283,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * Whether this process stood still since the last tick. Messages that look late may then wait in its inbox, so nobody is taken for
-   * silent before the next tick, however late that one is.
+   * Whether this process stood still since the last tick. Messages that look late may then wait in its inbox, so nobody
+   * is taken for silent before the next tick, however late that one is.
    */
   #isPaused(): boolean {
     const { now, options } = this.#ctx;
@@ -342,7 +342,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       if (proposal.log === log && !elsewhere.has(proposal)) refuse(this.#ctx, proposal, cause);
   }
 
-  // ── for people ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── for people ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
   get quorum(): QuorumSystem {
     return this.#ctx.quorum;

@@ -1,7 +1,8 @@
 /**
- * Basic Paxos: a ballot of its own for a few slots, without a leader. It sends Prepare to the acceptors, picks the value when a phase-1
- * quorum has promised (R8), then sends Accept until a phase-2 quorum has voted. Duels between proposers end by random waits that grow.
- * Decrees use it (slot 0 of a log), the probe (the next slot of its own log), and slots that nobody else finishes.
+ * Basic Paxos: a ballot of its own for a few slots, without a leader. It sends Prepare to the acceptors, picks the
+ * value when a phase-1 quorum has promised (R8), then sends Accept until a phase-2 quorum has voted. Duels between
+ * proposers end by random waits that grow. Decrees use it (slot 0 of a log), the probe (the next slot of its own log),
+ * and slots that nobody else finishes.
  */
 import { Patience } from './patience.ts';
 import { Batch } from '../../base/batch.ts';
@@ -18,14 +19,18 @@ import { HeardRound } from './rounds.ts';
 
 /** What a round is for. */
 export type Task =
-  /** One value for slot 0: that of a proposal that still waits when it is sent. The answer is whatever is chosen there. */
+  /**
+   * One value for slot 0: that of a proposal that still waits when it is sent. The answer is whatever is chosen there.
+   */
   | { readonly kind: 'decree'; readonly entry: () => Uint8Array }
   /** A no-op at the next slot of the log, which belongs to this proposer alone. */
   | { readonly kind: 'probe' }
   /** Every slot of [from, to) that has a vote at or above it, no-ops included. */
   | { readonly kind: 'finish'; readonly from: number; readonly to: number };
 
-/** Bytes of values after which a round takes no further slots: it has seconds only. The learner asks again for the rest. */
+/**
+ * Bytes of values after which a round takes no further slots: it has seconds only. The learner asks again for the rest.
+ */
 const BYTES_MAX = 4 * 1024 * 1024;
 
 type Phase =
@@ -55,7 +60,10 @@ export class Round implements Attempt {
   readonly #protocol: Protocol;
   #phase: Phase;
   readonly #heardRound = new HeardRound();
-  /** The slots of this round: fixed for a decree, cut short where large values are finished, moved up to the log's end by the probe. */
+  /**
+   * The slots of this round: fixed for a decree, cut short where large values are finished, moved up to the log's end
+   * by the probe.
+   */
   #from: number;
   #to: number;
   #tries = 0;
@@ -148,7 +156,10 @@ export class Round implements Attempt {
     return this.#phase.kind === 'preparing' && this.#phase.phase1.reached;
   }
 
-  /** A quorum has promised: find the value of every slot, then ask for votes. `refused`: the acceptors that refused this ballot. */
+  /**
+   * A quorum has promised: find the value of every slot, then ask for votes. `refused`: the acceptors that refused this
+   * ballot.
+   */
   #pick(phase1: Phase1, ballot: Ballot, refused: number): void {
     const ctx = this.#ctx;
     this.#watermark = Math.max(this.#watermark, phase1.watermark);
@@ -160,8 +171,8 @@ export class Round implements Attempt {
     }
     const all = phase1.choose(this.#from, this.#to);
     if (all.some((found) => found.batch === undefined && found.from < phase1.watermark)) {
-      // R10: the slot is chosen, so it gets no new value. A higher ballot chose it after some of these promises, or a disk went back.
-      // The other acceptors may have the vote. Where one will not say, the next ballot asks again.
+      // R10: the slot is chosen, so it gets no new value. A higher ballot chose it after some of these promises, or a
+      // disk went back. The other acceptors may have the vote. Where one will not say, the next ballot asks again.
       if (((refused | ctx.down) & ~phase1.promised) !== 0) this.#backOff('rejected');
       return;
     }
@@ -186,7 +197,10 @@ export class Round implements Attempt {
     for (const flight of flights) this.#accept(undefined, flight);
   }
 
-  /** The value of slots that phase 1 found free: a no-op below a voted slot; above all votes the own value, if there is one. */
+  /**
+   * The value of slots that phase 1 found free: a no-op below a voted slot; above all votes the own value, if there is
+   * one.
+   */
   #fill(from: number, to: number, phase1: Phase1): Batch | undefined {
     const below = Math.min(to, phase1.highest + 1) - from;
     if (below > 0) {

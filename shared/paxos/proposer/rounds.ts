@@ -1,6 +1,6 @@
 /**
- * Which round a proposer uses next in a log. Each log has rounds of its own, because a round that was heard of in one log says nothing
- * about another. No start of a proposer uses a round of a log twice (R2).
+ * Which round a proposer uses next in a log. Each log has rounds of its own, because a round that was heard of in one
+ * log says nothing about another. No start of a proposer uses a round of a log twice (R2).
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';

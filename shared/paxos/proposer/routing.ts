@@ -1,6 +1,6 @@
 /**
- * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides by what
- * heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
+ * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides
+ * by what heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
  */
 import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedChange, LedLog, TakeOver } from '../peers.ts';
@@ -33,7 +33,10 @@ export class Routing {
   readonly #orphans = new Map<string, Orphan>();
   /** Logs that are being taken over, and when each makes room for the next at the latest. */
   readonly #takeOvers = new Map<string, number>();
-  /** Logs of peers that are gone, by the peer that is to take them over. It may be gone too, and be found out a moment later. */
+  /**
+   * Logs of peers that are gone, by the peer that is to take them over. It may be gone too, and be found out a moment
+   * later.
+   */
   readonly #leftTo = new Map<number, { readonly until: number; readonly logs: Map<string, LedLog> }>();
 
   constructor(ctx: Context, election: Election, proposers: LogProposers) {
@@ -50,7 +53,7 @@ export class Routing {
     return this.#election.ledBy(log) ?? leader?.candidacy.leader;
   }
 
-  // ── at the end of a turn ─────────────────────────────────────────────────────────────────────────────────────────────
+  // ── at the end of a turn ───────────────────────────────────────────────────────────────────────────────────────────
 
   /** Sends what waits for a log to its leader, or campaigns. */
   route(leader: LogProposer): void {
@@ -95,8 +98,8 @@ export class Routing {
   }
 
   /**
-   * A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is known.
-   * A proposal from the successor of a move goes back to it.
+   * A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is
+   * known. A proposal from the successor of a move goes back to it.
    */
   #handOn(proposal: Proposal, from: number, { log, candidacy }: LogProposer): boolean {
     if (candidacy.successor === from && this.#election.isAlive(from)) {
@@ -118,9 +121,12 @@ export class Routing {
     this.#proposers.touch(leader);
   }
 
-  // ── after a campaign ─────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── after a campaign ───────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Something happened to a leader. If its campaign failed or it was deposed, decides when the next campaign begins, and who leads. */
+  /**
+   * Something happened to a leader. If its campaign failed or it was deposed, decides when the next campaign begins,
+   * and who leads.
+   */
   review(leader: LogProposer): void {
     this.#proposers.touch(leader);
     const { candidacy } = leader;
@@ -131,15 +137,15 @@ export class Routing {
     const named = candidacy.wasOutbid ? undefined : candidacy.leader;
     if (named !== undefined && named !== ctx.self.proposer && this.#election.isAlive(named)) return;
     const { wasRefusedAsLed, failures } = candidacy;
-    // Acceptors still give their leader its grace, and it cannot be heard from here. Another proposer may hear it; after two
-    // refusals this one asks past the grace.
+    // Acceptors still give their leader its grace, and it cannot be heard from here. Another proposer may hear it;
+    // after two refusals this one asks past the grace.
     const isStubborn = wasRefusedAsLed && failures >= 2;
     if (candidacy.wasOutbid || isStubborn) candidacy.ignoreGrace();
     candidacy.follow(wasRefusedAsLed && !isStubborn ? this.#election.first(leader.log, 'self') : undefined);
     candidacy.waitFor(wasRefusedAsLed ? ctx.options.timeoutMs / 2 : backoffMs(ctx, failures));
   }
 
-  // ── what peers say ───────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── what peers say ─────────────────────────────────────────────────────────────────────────────────────────────────
 
   /** A peer has begun or ceased to lead logs. An idle leader here may have been overtaken. */
   onLedChange(from: number, message: LedChange): void {
@@ -167,7 +173,8 @@ export class Routing {
   /** The peer did not propose it, and may have named a leader. */
   #onReturned({ proposal, peer }: Outgoing, leads: number | undefined): void {
     const { log } = proposal;
-    // A peer names this proposer only if it has moved the log here. Until the move has failed, it sends every proposal back.
+    // A peer names this proposer only if it has moved the log here. Until the move has failed, it sends every proposal
+    // back.
     const isSuccessor = leads === this.#ctx.self.proposer;
     if (isSuccessor && this.#ctx.isDraining) return refuse(this.#ctx, proposal, { kind: 'draining' });
     const { candidacy } = this.#proposers.of(log);
@@ -255,7 +262,9 @@ export class Routing {
     if (leader.state === 'idle') this.#campaign(leader, why);
   }
 
-  /** Proposals come back from a leader that did not answer in two timeouts, and the next campaign may go past its grace. */
+  /**
+   * Proposals come back from a leader that did not answer in two timeouts, and the next campaign may go past its grace.
+   */
   onTick(): void {
     const { now, options } = this.#ctx;
     // Those that are answered already are only forgotten (R14).

@@ -8,6 +8,7 @@ import { decodeEntry } from '../../../shared/machine/entry.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Budget } from '../../../shared/base/budget.ts';
 import { Scheduler } from '../../../shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { realClock } from '../../../shared/process/clock.ts';
@@ -39,6 +40,7 @@ beforeEach(async () => {
   links = new LearnerLinks(new Map([[1, learner.address]]), {
     header,
     post,
+    timing: DEFAULT_TIMING,
     scheduler: new Scheduler({ now: () => 0, nextTick: setImmediate }),
     memory: new Budget('tables', 64 << 20, silentLog, realClock),
     log: silentLog,

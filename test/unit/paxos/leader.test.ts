@@ -1,7 +1,7 @@
 // Goal: Multi-Paxos at a leader, sentence by sentence (R2, R8, R10, R12, R15). Method: one proposer by hand,
 // acceptors' answers by hand; where the course of things matters, real acceptors.
 import { describe, expect, test } from '@jest/globals';
-import { sumsOf } from '../../../services/proposer/grpc/status.ts';
+import { sumsOf } from '../../../services/proposer/status.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
 import type { Admission, Verdict } from '../../../shared/paxos/proposer/context.ts';

@@ -1,4 +1,7 @@
-/** Goal: what goes into the machine stays within the window, and what waits is served fairly or refused (R14). Method: the test plays the machine. */
+/**
+ * Goal: what goes into the machine stays within the window, and what waits is served fairly or refused (R14). Method:
+ * the test plays the machine.
+ */
 import { expect, test } from '@jest/globals';
 import { Intake } from '../../../services/proposer/intake.ts';
 import type { Demand } from '../../../services/proposer/intake.ts';
@@ -58,6 +61,12 @@ test('stuck logs hold up others only for a moment, and a store not at all', () =
     return take().map(({ log }) => log);
   };
   expect([after(999), after(1)]).toEqual([[STORE], ['other']]);
+});
+
+test('busy stores have the limit of one log each, and leave the window to the others', () => {
+  const { submit, take } = rig();
+  for (const log of [STORE, 'synod.machine.store.2', 'other']) submit(log, 9);
+  expect(take()).toHaveLength(12);
 });
 
 test('what waits is refused when its client leaves or its time is nearly over, and leaves the window as it was', () => {

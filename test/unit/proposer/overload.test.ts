@@ -1,6 +1,8 @@
 /**
- * Goal: a starved or overloaded cluster gets slower and keeps its leaders, and a quiet one replaces a dead leader as fast as ever (R14).
- * Method: three proposers with their default settings and three acceptors, in virtual time, on links that keep their order.
+ * Goal: a starved or overloaded cluster gets slower and keeps its leaders, and a quiet one replaces a dead leader as
+ * fast as ever (R14).
+ * Method: three proposers with their default settings and three acceptors, in virtual time, on links that keep their
+ * order.
  */
 import { describe, expect, test } from '@jest/globals';
 import { ProposerNode } from '../../../services/proposer/node.ts';

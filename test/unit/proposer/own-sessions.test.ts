@@ -1,6 +1,6 @@
 /**
- * Goal: proposals without a client get numbers of one session of the proposer, never more than the window of them at once, and
- * a session that expired is replaced by another one.
+ * Goal: proposals without a client get numbers of one session of the proposer, never more than the window of them at
+ * once, and a session that expired is replaced by another one.
  * Method: the sessions over an intake whose machine is this test.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';

@@ -1,4 +1,7 @@
-/** Goal: calls, streams and the proposer's own sessions give each proposal its answer. Method: the handlers, before a machine that the test plays. */
+/**
+ * Goal: calls, streams and the proposer's own sessions give each proposal its answer. Method: the handlers, before a
+ * machine that the test plays.
+ */
 import { expect, jest, test } from '@jest/globals';
 import { ProposeStream } from '../../../services/proposer/propose-stream.ts';
 import { Propose } from '../../../services/proposer/propose.ts';

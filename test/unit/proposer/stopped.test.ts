@@ -8,6 +8,7 @@ import { LearnerLinks } from '../../../services/proposer/grpc/learners.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Budget } from '../../../shared/base/budget.ts';
 import { Scheduler } from '../../../shared/base/scheduler.ts';
+import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { BrokenLog } from '../../../shared/paxos/broken-log.ts';
 import { Proposer } from '../../../shared/paxos/proposer/proposer.ts';
@@ -123,6 +124,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
       log: { ...silentLog, error: (fields) => void errors.push(fields) },
       membership: new MembershipSecret(SECRET),
       post: () => undefined,
+      timing: DEFAULT_TIMING,
       scheduler: new Scheduler({ now: () => 0, nextTick: setImmediate }),
       memory: new Budget('tables', 64 << 20, silentLog, clock),
       faults: new Faults({ on: false, self: header, log: silentLog }),
