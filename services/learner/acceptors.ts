@@ -12,7 +12,7 @@ import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import type { Log } from '../../shared/base/log.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import type { FollowFrame, FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
 import type { Welcome } from '../../shared/wire/codec/introduction.ts';
 
@@ -21,7 +21,7 @@ export interface AcceptorsPorts {
   readonly ids: readonly number[];
   /** The position of the acceptor that is asked for values first. */
   readonly preferred: number;
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly clock: Clock;
   readonly log: Log;
   /** Sends on the stream to an acceptor; false when there is no room. Called only while that acceptor is heard. */
@@ -58,7 +58,7 @@ export interface HeardAcceptor {
 /** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
 const SLOW_MS = 2_000;
 const SLOW_FOR_MS = 10_000;
-/** After so many probes without any frame, an acceptor is silent. They are counted, not timed, so a pause of this process proves nothing. */
+/** After so many probes without any frame, an acceptor is unreachable. They are counted, not timed, so a pause of this process proves nothing. */
 const UNANSWERED_MAX = 5;
 
 /** An acceptor says so once after any short pause, and its next answer can wait behind votes for seconds. */
@@ -102,7 +102,7 @@ export class Acceptors {
     return this.all.reduce((set, { state, position }) => (state === 'heard' ? set | (1 << position) : set), 0);
   }
 
-  /** Those of them that are not silent. A stream can stand while nothing gets through. */
+  /** Those of them that are not unreachable. A stream can stand while nothing gets through. */
   get answering(): number {
     return this.all.reduce((set, each) => (answers(each) ? set | (1 << each.position) : set), 0);
   }

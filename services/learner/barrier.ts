@@ -6,13 +6,13 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { ENDED_TIP } from '../../shared/paxos/messages.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { endedError } from '../../shared/replica/damage.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { Waiting } from './waiting.ts';
 
 export interface BarrierPorts {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly readIndex: ReadIndex;
   readonly waiting: Waiting;
   readonly stopped: StoppedLogs;

@@ -15,7 +15,7 @@ import type { Log } from '../../shared/base/log.ts';
 import type { Scheduler } from '../../shared/base/scheduler.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { Hash } from '../../shared/replica/digest.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import type { ReplicaEvent, Stopped } from '../../shared/replica/types.ts';
 import type { FromLearner } from '../../shared/wire/codec/learner.ts';
 import { everyMs } from '../../shared/base/every.ts';
@@ -49,7 +49,7 @@ export interface LearnerNodeOptions {
   readonly quorum: QuorumSystem;
   /** The acceptors' ids, in the order of the configuration. */
   readonly acceptors: readonly number[];
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly newHash: () => Hash;
   /** `apply.interval`: how often what is applied is brought to disk. Milliseconds. */
   readonly saveMs: number;
@@ -107,7 +107,7 @@ export interface LearnerNodePorts {
 const WHOLE_TICKS = 60;
 
 export class LearnerNode {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly machine: Learner;
   readonly acceptors: Acceptors;
   readonly agreement: Agreement;
@@ -333,7 +333,7 @@ export class LearnerNode {
     this.retention.dropEntries();
     this.#discardUnnamed();
     this.#floors.askForFloors();
-    for (const log of this.stopped.disputed()) this.#yieldToMajority(log);
+    for (const log of this.stopped.diverged()) this.#yieldToMajority(log);
     for (const log of this.stopped.damaged()) this.#copying.ask(log);
     // The replica may not have such a log, so it is not among the idle ones that are compared.
     for (const log of this.missing.stoppedWithoutModule()) this.comparison.changed(log);
@@ -507,7 +507,7 @@ export class LearnerNode {
       onAgreed: (log) => {
         this.#held.changed(log);
       },
-      onDispute: () => {
+      onDivergence: () => {
         // A learner that finds damage in its own state need not ask who is right.
         if (this.stopped.differ(this.agreement.stopped())) this.#check.begin();
       },

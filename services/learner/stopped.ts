@@ -34,7 +34,7 @@ export class StoppedLogs {
   }
 
   /**
-   * Where and why a log stopped. If there are two reasons, the lower slot counts, because only the slots below both are sound.
+   * Where and why a log stopped. If there are two reasons, the lower slot counts, because only the slots below both are healthy.
    */
   of(log: string): Stopped | undefined {
     if (this.#isEnded(log)) return { log, slot: 0, reason: `it ${ENDED}`, isEnded: true };
@@ -75,7 +75,7 @@ export class StoppedLogs {
   }
 
   /** The logs whose digests differ from those of other learners. */
-  disputed(): string[] {
+  diverged(): string[] {
     return [...this.#differing.keys()];
   }
 
@@ -140,12 +140,12 @@ export class StoppedLogs {
   }
 
   /** Whether the digests of a log differ from those of other learners. */
-  isDisputed(log: string): boolean {
+  hasDiverged(log: string): boolean {
     return this.#differing.has(log);
   }
 
   /** Whether a log waits for an operator: no copy makes it go on. */
-  isUnmendable(log: string): boolean {
+  isIrreparable(log: string): boolean {
     return this.#differing.has(log) || !this.mayResume(log);
   }
 
@@ -192,7 +192,7 @@ export class StoppedLogs {
     // Reported again and again while digests differ; logged once.
     for (const stopped of now) if (before.get(stopped.log)?.reason !== stopped.reason) this.#say(stopped);
     for (const log of before.keys())
-      if (this.of(log) === undefined) this.#log.info({ log }, 'a log goes on: its digests are no longer disputed');
+      if (this.of(log) === undefined) this.#log.info({ log }, 'a log goes on: its digests no longer differ');
     return now.some(({ log }) => !before.has(log));
   }
 

@@ -36,7 +36,7 @@ export class Dropping {
     this.#ports = ports;
   }
 
-  /** See `LearnerStore.keep`. Throws `Damage`. */
+  /** See `Replica.keep`. Throws `Damage`. */
   keep(
     entry: LogEntry,
     { below, slots = Infinity, bytes = Infinity }: Retention,

@@ -95,7 +95,7 @@ export class Saver {
     } catch (error) {
       const text = `the learner's store could not be ${what}: ${messageOf(error)}`;
       const failure = new SynodError('DATA_LOSS', text, 'unknown', error);
-      // Another start does not mend damage, and the owner must know that.
+      // Another start does not repair damage, and the owner must know that.
       this.fail(error instanceof StoreDamage ? error : failure);
       throw failure;
     }

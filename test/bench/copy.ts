@@ -9,9 +9,9 @@ import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Entry } from '../../shared/machine/entry.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
 import { COPY_LIMITS } from '../../services/learner/copy/copying.ts';
-import { openLearnerStore } from '../../shared/replica/lmdb/open.ts';
+import { openReplica } from '../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../shared/replica/copies.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 
 export interface CopyResult {
   readonly commands: number;
@@ -51,9 +51,9 @@ export async function measureCopy(folder: string, commands: number, say: (line: 
   return { commands, counters: COUNTERS, bytes, applySeconds, copySeconds };
 }
 
-function open(folder: string, learner: string): Promise<LearnerStore> {
+function open(folder: string, learner: string): Promise<Replica> {
   const identity = { cluster: 'bench', learner, disk: learner.repeat(32) };
-  return openLearnerStore({ folder, identity, machineOf: () => counters() });
+  return openReplica({ folder, identity, machineOf: () => counters() });
 }
 
 async function timed(work: () => Promise<void>): Promise<number> {
@@ -62,7 +62,7 @@ async function timed(work: () => Promise<void>): Promise<number> {
   return (performance.now() - began) / 1_000;
 }
 
-async function applyAll(store: LearnerStore, commands: number): Promise<void> {
+async function applyAll(store: Replica, commands: number): Promise<void> {
   for (let first = 0; first <= commands; first += BATCH) {
     const entries = Array.from({ length: Math.min(BATCH, commands + 1 - first) }, (_, i) => entryAt(first + i));
     for (const _pause of store.apply({ log: LOG, first, ballot: BALLOT, batch: Batch.of(entries.map(encodeEntry)) }));

@@ -27,7 +27,7 @@ import { NO_CHANGE } from '../../shared/membership/successor.ts';
 import { openFolder, readFolder } from '../../shared/process/disk.ts';
 import { lockFolder } from '../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../shared/process/folder-lock.ts';
-import { openLearnerStore, readLearnerStore } from '../../shared/replica/lmdb/open.ts';
+import { openReplica, readLearnerStore } from '../../shared/replica/lmdb/open.ts';
 import { LmdbRows, WriteFailure } from '../../shared/replica/lmdb/rows.ts';
 import { keys } from '../../shared/replica/rows.ts';
 import { firstRevisionAfter } from '../../shared/kv/first-revision.ts';
@@ -52,7 +52,7 @@ let into: string;
 beforeEach(async () => {
   root = mkdtempSync(join(tmpdir(), 'synod-restore-'));
   [source, into] = [join(root, 'learner-2'), join(root, 'new')];
-  const store = await openLearnerStore({
+  const store = await openReplica({
     folder: source,
     identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
   });
@@ -275,7 +275,7 @@ describe('a restore', () => {
 
   test('shows how far state machines are, and the logs that it does not list, since learners are compared by it', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf: () => counters() });
+    const store = await openReplica({ folder: source, identity, machineOf: () => counters() });
     const batch = Batch.of([open(), command(0, 1, '{"add":"a"}', 0)]);
     const logs = [machineLog('counters'), ...Array.from({ length: 42 }, (_, i) => `z${i}`)];
     await applyAll(
@@ -329,7 +329,7 @@ describe('a restore', () => {
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
       machineOf: withStores(() => undefined),
     };
-    const old = await openLearnerStore({ ...options, folder: source });
+    const old = await openReplica({ ...options, folder: source });
     const put = {
       $case: 'put',
       value: PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.from('v') }),
@@ -341,7 +341,7 @@ describe('a restore', () => {
     const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.parse(time));
     expect(await restore(whole()).finally(() => clock.mockRestore())).toMatchObject({ code: 0 });
     const identity = { ...options.identity, cluster: 'new-cluster' };
-    const store = await openLearnerStore({ ...options, identity, folder: join(into, 'learner-2') });
+    const store = await openReplica({ ...options, identity, folder: join(into, 'learner-2') });
     expect(store.view(log, readHead)).toMatchObject({ revision, compacted: revision });
     const answer = store.ask(log, RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
     expect(RangeResponse.decode(answer).kvs).toMatchObject([{ modRevision: 2n }]);
@@ -376,14 +376,14 @@ describe('a restore', () => {
   test('does not keep a limit above the end of a log: what comes there is new', async () => {
     const machineOf = (log: string) => (log === machineLog('retention') ? retention : undefined);
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf });
+    const store = await openReplica({ folder: source, identity, machineOf });
     const trim = command(0, 1, JSON.stringify({ trim: 'orders', below: SLOTS + 500 }), 0);
     const end = command(0, 2, JSON.stringify({ end: 'old' }), 1);
     const batch = Batch.of([open(), trim, end]);
     await applyAll(store, [{ log: machineLog('retention'), first: 0, ballot: BALLOT, batch }]);
     await store.close();
     expect(await restore(whole())).toMatchObject({ code: 0 });
-    const restored = await openLearnerStore({
+    const restored = await openReplica({
       folder: join(into, 'learner-2'),
       identity: { ...identity, cluster: 'new-cluster' },
       machineOf,
@@ -401,7 +401,7 @@ describe('a restore', () => {
 
   test('is not made with a limit whose name changed on disk: another log would lose its values', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf: () => retention });
+    const store = await openReplica({ folder: source, identity, machineOf: () => retention });
     const batch = Batch.of([open(), command(0, 1, JSON.stringify({ trim: 'Orders', below: 300 }), 0)]);
     await applyAll(store, [{ log: machineLog('retention'), first: 0, ballot: BALLOT, batch }]);
     await store.close();
@@ -422,7 +422,7 @@ describe('a restore', () => {
   test('is not made with stores but without their list, unless they are given up', async () => {
     const [list, created] = ['synod.machine.stores', 'synod.machine.store.2'];
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf: () => retention });
+    const store = await openReplica({ folder: source, identity, machineOf: () => retention });
     for (const log of [list, created, 'synod.machine.store.1'])
       await applyAll(store, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
     await store.close();
@@ -442,7 +442,7 @@ describe('a restore', () => {
     ['#5', true],
     ['##5', false],
   ])('with --without %s has the log that is named #5: %s', async (flag, isRestored) => {
-    const store = await openLearnerStore({
+    const store = await openReplica({
       folder: source,
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
     });
@@ -456,7 +456,7 @@ describe('a restore', () => {
   });
 
   test('without the log of limits says that these are gone', async () => {
-    const store = await openLearnerStore({
+    const store = await openReplica({
       folder: source,
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
       machineOf: () => retention,
@@ -469,7 +469,7 @@ describe('a restore', () => {
 
   test('is not made if a log that is to be left out does not exist', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    await (await openLearnerStore({ folder: source, identity })).close();
+    await (await openReplica({ folder: source, identity })).close();
     const { code, err } = await restore([...whole(), '--without', 'typo']);
     expect([code, err]).toEqual([2, expect.stringContaining('--without "typo": this learner has no such log')]);
     // A name in the quoted form of the tables stands for that name.
@@ -480,7 +480,7 @@ describe('a restore', () => {
   test('is not made with a store that was created after the end of the list, and a dry run says so', async () => {
     const [list, listed, unlisted] = ['synod.machine.stores', 'synod.machine.store.2', 'synod.machine.store.3'];
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf: () => stores });
+    const store = await openReplica({ folder: source, identity, machineOf: () => stores });
     const batch = Batch.of([open(), command(0, 1, JSON.stringify({ create: 'a' }), 0)]);
     await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
     for (const log of [listed, unlisted])
@@ -502,7 +502,7 @@ describe('a restore', () => {
   test('has all stores of a damaged list in a new one, if that is asked for', async () => {
     const list = machineLog('stores');
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf: () => stores });
+    const store = await openReplica({ folder: source, identity, machineOf: () => stores });
     const batch = Batch.of([open(), command(0, 1, JSON.stringify({ create: 'marked' }), 0)]);
     await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
     for (const log of [1, 2, 10].map(storeLog))
@@ -549,7 +549,7 @@ describe('a restore', () => {
     const batch = Batch.of([open(), end]);
     await applyAll(other, [{ log: machineLog('retention'), first: 0, ballot: BALLOT, batch }]);
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    const store = await openLearnerStore({ folder: source, identity, machineOf });
+    const store = await openReplica({ folder: source, identity, machineOf });
     const given = other.copyOut(machineLog('retention'));
     const taken = store.copyIn(given.header);
     await taken.add([...given.rows]);
@@ -583,7 +583,7 @@ describe('a restore', () => {
   test('takes the rows of a state machine whose old entries are damaged', async () => {
     const [log, identity] = [machineLog('counters'), { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) }];
     const machineOf = (name: string) => (name === log ? counters() : undefined);
-    const store = await openLearnerStore({ folder: source, identity, machineOf, saveSlots: 1 });
+    const store = await openReplica({ folder: source, identity, machineOf, saveSlots: 1 });
     const adds = Array.from({ length: 300 }, (_, i) => command(0, i + 1, `{"add":"${i === 17 ? 'early' : 'a'}"}`, i));
     const batches = [open(), ...adds].map((entry, first) => ({ log, first, ballot: BALLOT, batch: Batch.of([entry]) }));
     await applyAll(store, batches);
@@ -593,7 +593,7 @@ describe('a restore', () => {
     expect(await restore([source, '--dry-run'])).toMatchObject({ code: 0 });
     expect(await restore(whole())).toMatchObject({ code: 0, err: '' });
     const folder = join(into, 'learner-2');
-    const restored = await openLearnerStore({ folder, identity: { ...identity, cluster: 'new-cluster' }, machineOf });
+    const restored = await openReplica({ folder, identity: { ...identity, cluster: 'new-cluster' }, machineOf });
     expect(restored.progress(log)).toMatchObject({ first: 19, next: 301 });
     expect(Buffer.from(restored.ask(log, Buffer.from('{"get":"early"}'))).toString()).toContain('"value":1');
     await restored.close();
@@ -608,7 +608,7 @@ describe('a restore', () => {
     await (value === undefined ? db.remove(keys.identity()) : db.put(keys.identity(), value));
     await db.close();
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
-    await expect(openLearnerStore({ folder: source, identity })).rejects.toThrow(/identity .* is damaged/);
+    await expect(openReplica({ folder: source, identity })).rejects.toThrow(/identity .* is damaged/);
     expect(await restore([source, '--dry-run'])).toMatchObject({
       code: 0,
       out: expect.stringContaining('its identity is damaged') as unknown,

@@ -14,7 +14,7 @@ import { appendCommands } from '../../services/cli/restore/revisions.ts';
 import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import { lockFolder } from '../../shared/process/folder-lock.ts';
 import { sealed } from '../../shared/replica/lmdb/checksums.ts';
-import { openLearnerStore } from '../../shared/replica/lmdb/open.ts';
+import { openReplica } from '../../shared/replica/lmdb/open.ts';
 import { keys } from '../../shared/replica/rows.ts';
 import { storeLog, withStores } from '../../shared/kv/log.ts';
 import { rowKeys } from '../../shared/kv/rows.ts';
@@ -64,7 +64,7 @@ afterEach(() => {
 
 async function makeFolder({ log }: TestStore): Promise<void> {
   const identity = { cluster: 'c', learner: '1', disk: 'ab'.repeat(16) };
-  const store = await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) });
+  const store = await openReplica({ folder, identity, machineOf: withStores(() => undefined) });
   appendCommands(store, storeLog(1), 0, log);
   await store.close();
 }

@@ -11,7 +11,7 @@ import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
 import type { CopyHeader } from '../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../shared/replica/pieces.ts';
 import { KINDS } from '../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { canonical } from './canonical.ts';
 import { onResult } from '../support/replica.ts';
@@ -49,10 +49,10 @@ interface Source {
   readonly rows: readonly CopiedRow[];
 }
 
-const openStore = (disk: MemoryDisk): Promise<LearnerStore> =>
+const openStore = (disk: MemoryDisk): Promise<Replica> =>
   openMemoryStore(disk, { identity: IDENTITY, machineOf: () => counters(1), checkpointSlots: BLOCK, saveSlots: 3 });
 
-function* applying(store: LearnerStore, slot: number): Generator<void, void> {
+function* applying(store: Replica, slot: number): Generator<void, void> {
   const { entry } = SLOTS[slot] as (typeof SLOTS)[0];
   yield* store.apply({ log: LOG, first: slot, ballot: BALLOT, batch: Batch.of([encodeEntry(entry)]) });
 }
@@ -62,7 +62,7 @@ class Learner {
   readonly marks = new Set<string>();
   readonly #sources: readonly Source[];
   readonly #disk = new MemoryDisk();
-  #store!: LearnerStore;
+  #store!: Replica;
   #running: Generator<void, void> | undefined;
   #restarts = 0;
   #copies = 0;

@@ -17,7 +17,7 @@ import type { Log } from '../../shared/base/log.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { CONTENT_KINDS, KINDS } from '../../shared/replica/rows.ts';
 import type { Rows } from '../../shared/replica/rows.ts';
-import { LearnerStore } from '../../shared/replica/store.ts';
+import { Replica } from '../../shared/replica/replica.ts';
 import { atOnce } from '../../shared/kv/steps.ts';
 import { withStores } from '../../shared/kv/log.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
@@ -109,7 +109,7 @@ export class SimLearner extends SimNode {
     this.#streams.clear();
     this.#starts.clear();
     this.world.stir();
-    LearnerStore.open(this.#slowly(this.#rows.rows()), {
+    Replica.open(this.#slowly(this.#rows.rows()), {
       identity: { cluster: 'c1'.repeat(16), learner: String(this.id), disk: this.disk },
       newHash: () => createHash('sha256'),
       machineOf: withStores((log) => MACHINES.get(log)),
@@ -215,7 +215,7 @@ export class SimLearner extends SimNode {
 
   // ── the node ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #run(store: LearnerStore): void {
+  #run(store: Replica): void {
     const { world, prng } = this;
     for (const [log, held] of this.#heldAtEnd)
       if (!this.#isRotten && !world.oracle.isEnded(log) && (store.progress(log)?.next ?? 0) < held)

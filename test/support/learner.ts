@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { SERVER_LIMITS } from '../../shared/rpc/server/limits.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { errorOf } from '../../shared/wire/status.ts';
@@ -58,7 +58,7 @@ export class TestCluster {
     return cluster;
   }
 
-  async startLearner(id = 1, changes: Partial<LearnerConfig> = {}, store?: LearnerStore): Promise<RunningLearner> {
+  async startLearner(id = 1, changes: Partial<LearnerConfig> = {}, store?: Replica): Promise<RunningLearner> {
     const config = this.#config(id, changes);
     const learner = await startLearner(config, {
       log: silentLog,

@@ -1,10 +1,10 @@
 /** Listens to one kind of a replica's events. */
 import type { Command } from '../../shared/machine/entry.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import type { ReplicaEvent } from '../../shared/replica/types.ts';
 
 export function onEvent<K extends ReplicaEvent['kind']>(
-  store: LearnerStore,
+  store: Replica,
   kind: K,
   listener: (event: Extract<ReplicaEvent, { kind: K }>) => unknown,
 ): void {
@@ -14,7 +14,7 @@ export function onEvent<K extends ReplicaEvent['kind']>(
 }
 
 export function onResult(
-  store: LearnerStore,
+  store: Replica,
   listener: (log: string, slot: number, command: Command, result: Uint8Array) => unknown,
 ): void {
   onEvent(store, 'result', ({ log, slot, command, result }) => listener(log, slot, command, result));

@@ -20,7 +20,7 @@ import { Scheduler } from '../../shared/base/scheduler.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { CLASSIC } from '../../shared/paxos/ballot.ts';
 import type { Clock } from '../../shared/base/clock.ts';
-import type { LearnerStore } from '../../shared/replica/store.ts';
+import type { Replica } from '../../shared/replica/replica.ts';
 import { storeLog, withStores } from '../../shared/kv/log.ts';
 import { MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from './silent-log.ts';
@@ -96,7 +96,7 @@ export class StoreLog {
 
 export class StoreLearner {
   readonly id: number;
-  readonly store: LearnerStore;
+  readonly store: Replica;
   /** Those who wait for their commands, by sequence number. */
   readonly #callers = new Map<number, (result: Result) => void>();
   readonly waiting: Waiting;
@@ -106,7 +106,7 @@ export class StoreLearner {
   readonly #session: { readonly client: string; readonly session: number };
   #sequence = 0;
 
-  constructor(log: StoreLog, id: number, store: LearnerStore, session: { client: string; session: number }) {
+  constructor(log: StoreLog, id: number, store: Replica, session: { client: string; session: number }) {
     this.id = id;
     this.store = store;
     this.#log = log;

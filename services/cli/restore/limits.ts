@@ -6,7 +6,7 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
 import { restoreBallot } from './revisions.ts';
 
@@ -17,7 +17,7 @@ export function endsAfterDropping(ends: ReadonlyMap<string, number>): ReadonlyMa
 }
 
 /** `store` must know the state machine of limits. `ends`: where its logs end now. */
-export function dropLimitCommands(store: LearnerStore, ends: ReadonlyMap<string, number>): void {
+export function dropLimitCommands(store: Replica, ends: ReadonlyMap<string, number>): void {
   const [log, first] = [RETENTION_LOG, ends.get(RETENTION_LOG)];
   if (first === undefined) return;
   const below = nextDigest(first);

@@ -14,7 +14,7 @@ import {
   STORES_VERSION,
 } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresCommand } from '../../../shared/machine/stores.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { revisionBeyond } from '../../../shared/kv/first-revision.ts';
 import { storeNumber } from '../../../shared/kv/log.ts';
 import { appendCommands } from './revisions.ts';
@@ -58,7 +58,7 @@ export function endsWithList(
 }
 
 /** `store` must know the state machine of the list, and not have its log yet. */
-export function writeList(store: LearnerStore, list: Relisted | undefined): void {
+export function writeList(store: Replica, list: Relisted | undefined): void {
   if (list === undefined) return;
   const commands = commandsFor(list);
   appendCommands(

@@ -10,7 +10,7 @@ import { isStoreLog } from '../../../shared/machine/stores.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { newId } from '../../../shared/process/clock.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { STORE_VERSION } from '../../../shared/kv/machine.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -24,7 +24,7 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
 }
 
 /** `store` must know the state machine of stores. `ends`: where its logs end now. */
-export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, number>): void {
+export function skipRevisions(store: Replica, ends: ReadonlyMap<string, number>): void {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
     const { revision } = store.view(log, readHead);
@@ -42,7 +42,7 @@ export function restoreBallot(): Ballot {
 }
 
 /** Opens a session in slot `first`, and applies one command in each slot after it. */
-export function appendCommands(store: LearnerStore, log: string, first: number, payloads: readonly Uint8Array[]): void {
+export function appendCommands(store: Replica, log: string, first: number, payloads: readonly Uint8Array[]): void {
   const ballot = restoreBallot();
   const client = newId();
   const entries = [

@@ -9,14 +9,14 @@ import { readList } from '../../../shared/process/kept-list.ts';
 import { requireStoreIn } from '../../../shared/replica/lmdb/files.ts';
 import { asLeftOut, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
 import { lockToRead } from '../../../shared/process/folder-lock.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
 import type { RestoreOptions } from './plan.ts';
 import { relisted } from './relist.ts';
 import type { Relisted } from './relist.ts';
 
 export interface Source {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   /** Every log with its end: all slots below are applied here. */
   readonly ends: ReadonlyMap<string, number>;
   /** The tombstones of logs that were ended. */
@@ -85,7 +85,7 @@ export function disputedIn(folder: string): Disputed[] {
 }
 
 /** With a mistyped name, the log that was meant would be restored. Closes the store if it throws. */
-async function requireKnown(store: LearnerStore, without: readonly string[]): Promise<void> {
+async function requireKnown(store: Replica, without: readonly string[]): Promise<void> {
   const known = new Set([...store.logs(), ...store.stopped()].map(({ log }) => asLeftOut(log)));
   // `#7` stands for a log whose name cannot be read.
   const unknown = without.find((log) => !known.has(log) && !/^#\d+$/.test(log));

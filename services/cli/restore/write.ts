@@ -30,12 +30,12 @@ import { isIncomplete, makeFolder, replaceFile } from '../../../shared/process/f
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import type { FolderLock } from '../../../shared/process/folder-lock.ts';
 import { reasonOf, WriteFailure } from '../../../shared/replica/lmdb/rows.ts';
-import { asLeftOut, openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { asLeftOut, openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import { readState, writeState } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { withStores } from '../../../shared/kv/log.ts';
 import type { Io } from '../io.ts';
@@ -127,7 +127,7 @@ async function writeLearner(
   { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
   source: Source,
 ): Promise<void> {
-  await fillAndClose(await openLearnerStore({ folder, identity }), async (store) => {
+  await fillAndClose(await openReplica({ folder, identity }), async (store) => {
     store.known.keepRoster(disks);
     for (const [id, memory] of remembered) store.known.remember(id, memory);
     await store.save();
@@ -148,7 +148,7 @@ async function writeLearner(
   });
   // The copies were compared without state machines, as the source is read.
   await fillAndClose(
-    await openLearnerStore({
+    await openReplica({
       folder,
       identity,
       machineOf: withStores(machinesByLog(MACHINES)),
@@ -167,7 +167,7 @@ function isOfNewDisk(error: unknown): boolean {
 }
 
 /** Fills the store, and closes it. */
-async function fillAndClose(store: LearnerStore, fill: (store: LearnerStore) => Promise<void>): Promise<void> {
+async function fillAndClose(store: Replica, fill: (store: Replica) => Promise<void>): Promise<void> {
   // A commit that fails, as on a full disk, is heard of only so: what waits for it in LMDB may never end, nor does the closing then.
   let fail: (error: unknown) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => (fail = reject));
@@ -187,7 +187,7 @@ async function fillAndClose(store: LearnerStore, fill: (store: LearnerStore) => 
  * Applies every entry of a log anew, sessions included; the digest at its end must be that of the learner (R11, R12). A log without its
  * first entries, and one with a state machine, which may not be known here, is taken as it stands.
  */
-async function copyLog(source: Source, to: LearnerStore, log: string, end: number): Promise<void> {
+async function copyLog(source: Source, to: Replica, log: string, end: number): Promise<void> {
   const from = source.store;
   if (from.progress(log)?.first !== 0 || log.startsWith(MACHINE_LOG_PREFIX)) return copyRows(source, to, log);
   for (let at = 0; at < end;) {
@@ -207,7 +207,7 @@ async function copyLog(source: Source, to: LearnerStore, log: string, end: numbe
 }
 
 /** Takes the rows of a log. Their checksums are checked, and the digest at the end. */
-async function copyRows({ store, ends }: Source, to: LearnerStore, log: string): Promise<void> {
+async function copyRows({ store, ends }: Source, to: Replica, log: string): Promise<void> {
   // This drops old entries that are damaged.
   for (const _pause of store.check(log));
   const source = store.copyOut(log);

@@ -11,7 +11,7 @@ import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-
 import type { Fetch, ToLearner, Votes } from '../../../shared/paxos/messages.ts';
 import type { Note } from '../../../shared/paxos/notes.ts';
 import type { Clock, Random } from '../../../shared/base/clock.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch, Shortage } from '../../../shared/replica/types.ts';
 import type { Lane, Scheduler } from '../../../shared/base/scheduler.ts';
 import { Inbox } from '../../../shared/base/inbox.ts';
@@ -72,7 +72,7 @@ interface Work {
 
 export class Applier {
   readonly #machine: Learner;
-  readonly #store: LearnerStore;
+  readonly #store: Replica;
   readonly #options: ApplierOptions;
   readonly #inbox: Inbox<LearnerEvent, LearnerEffect>;
   /** Logs with something to apply. */
@@ -88,7 +88,7 @@ export class Applier {
   /** Called whenever a log may have gone on. */
   readonly #onProgress = new Set<() => void>();
 
-  constructor(machine: Learner, store: LearnerStore, options: ApplierOptions) {
+  constructor(machine: Learner, store: Replica, options: ApplierOptions) {
     this.#machine = machine;
     this.#store = store;
     this.#options = options;

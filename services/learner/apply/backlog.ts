@@ -7,7 +7,7 @@ import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import { Shortage } from '../../../shared/base/shortage.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 
 /** Why a large plain log does not go on, for people. */
 export const NO_SPACE =
@@ -21,7 +21,7 @@ const RELIEF_BYTES = 16 * 1024 * 1024;
 
 export class Backlog {
   readonly bytesMax: number;
-  readonly #store: LearnerStore;
+  readonly #store: Replica;
   readonly #shortage: Shortage;
   /** Bytes of the batches that wait or are being applied. */
   readonly #byLog = new Map<string, number>();
@@ -30,7 +30,7 @@ export class Backlog {
   #isNearlyFull = false;
   #withoutSpace: ReadonlySet<string> = new Set();
 
-  constructor(store: LearnerStore, bytesMax: number, log: Log, clock: Clock) {
+  constructor(store: Replica, bytesMax: number, log: Log, clock: Clock) {
     this.bytesMax = bytesMax;
     this.#store = store;
     this.#shortage = new Shortage('memory for values that wait to be applied and saved', log, clock);

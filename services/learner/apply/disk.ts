@@ -2,20 +2,20 @@
 import type { Clock } from '../../../shared/base/clock.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 
 /** Rows that nobody needs any more are removed a few at a time. */
 export const SWEPT_ROWS = 1_000;
 
 /** One transaction at a time, and none while nothing changes. */
 export class Saving {
-  readonly #store: LearnerStore;
+  readonly #store: Replica;
   readonly #clock: Clock;
   readonly #onSaved: (slots: number, ms: number) => void;
   /** When the save under way began. */
   #since: number | undefined;
 
-  constructor(store: LearnerStore, clock: Clock, onSaved: (slots: number, ms: number) => void) {
+  constructor(store: Replica, clock: Clock, onSaved: (slots: number, ms: number) => void) {
     this.#store = store;
     this.#clock = clock;
     this.#onSaved = onSaved;
@@ -52,14 +52,14 @@ interface DiskCheckPorts {
 
 /** R16. It rests between its steps, so that it takes little of the disk and of the processor. */
 export class DiskCheck {
-  readonly #store: LearnerStore;
+  readonly #store: Replica;
   readonly #ports: DiskCheckPorts;
   #steps: Generator<void, void> | undefined;
   /** Another check was asked for since this one began, which may have passed the log that has damage. */
   #isAskedAgain = false;
   #cancelRest = (): void => undefined;
 
-  constructor(store: LearnerStore, ports: DiskCheckPorts) {
+  constructor(store: Replica, ports: DiskCheckPorts) {
     this.#store = store;
     this.#ports = ports;
   }
@@ -98,7 +98,7 @@ export class DiskCheck {
 }
 
 /** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
-function* checkAll(store: LearnerStore): Generator<void, void> {
+function* checkAll(store: Replica): Generator<void, void> {
   yield* store.check();
   yield* store.checkKeys();
 }

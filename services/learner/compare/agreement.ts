@@ -17,11 +17,11 @@ export type Verdict =
   /** Another learner differs; a majority, including this learner, agrees. */
   | { readonly kind: 'upheld'; readonly text: string }
   /** No state has a majority. */
-  | { readonly kind: 'disputed'; readonly text: string }
+  | { readonly kind: 'diverged'; readonly text: string }
   /** A majority has a different state than this learner. */
   | { readonly kind: 'outvoted'; readonly text: string };
 
-export interface Dispute {
+export interface Divergence {
   /** The lowest slot at which digests differed. */
   readonly slot: number;
   readonly mine: Uint8Array;
@@ -38,7 +38,7 @@ interface Equal {
   readonly digest: Uint8Array;
 }
 
-function differsIn({ mine, theirs }: Dispute, learner: number): boolean {
+function differsIn({ mine, theirs }: Divergence, learner: number): boolean {
   return !bytesEqual(theirs.get(learner) ?? mine, mine);
 }
 
@@ -53,7 +53,7 @@ export class Agreement {
   readonly #held = new Map<string, Map<number, number>>();
   /** The most that a learner had on disk when DNS stopped listing it, by log. */
   readonly #heldByUnlisted = new Map<string, number>();
-  readonly #disputes = new Map<string, Dispute>();
+  readonly #divergences = new Map<string, Divergence>();
   #mismatches = 0;
 
   /** `learners`: the number of learners, this one included. `checkpointSlots`: slots between two digests of a log. */
@@ -70,9 +70,9 @@ export class Agreement {
     this.#learners = learners;
     this.#isAlone = learners === 1 && isAll;
     // A majority that was found before more were listed counts again without them, so that a short listing does not undo a decision.
-    for (const [log, dispute] of this.#disputes)
-      if (learners > dispute.learners && this.#majorityOf(dispute, dispute.learners) === undefined)
-        this.#disputes.set(log, { ...dispute, learners });
+    for (const [log, divergence] of this.#divergences)
+      if (learners > divergence.learners && this.#majorityOf(divergence, divergence.learners) === undefined)
+        this.#divergences.set(log, { ...divergence, learners });
   }
 
   /** There is no other learner, and none is expected. */
@@ -82,7 +82,7 @@ export class Agreement {
 
   /**
    * The learner's digests no longer count. But if it is only `unlisted`, no verdict changes: DNS does not list a learner that waits for a
-   * machine, and it may have the sound state.
+   * machine, and it may have the healthy state.
    */
   forget(learner: number, why: Forgotten = 'new disk'): void {
     this.#equal.delete(learner);
@@ -90,27 +90,28 @@ export class Agreement {
       if (why === 'unlisted') this.#heldByUnlisted.set(log, Math.max(this.heldByUnlisted(log), held.get(learner) ?? 0));
       held.delete(learner);
     }
-    for (const [log, dispute] of this.#disputes) {
-      const differs = differsIn(dispute, learner);
-      if (why === 'new disk' || (differs && this.#isUpheld(dispute))) this.withdraw(learner, log);
+    for (const [log, divergence] of this.#divergences) {
+      const differs = differsIn(divergence, learner);
+      if (why === 'new disk' || (differs && this.#isUpheld(divergence))) this.withdraw(learner, log);
     }
   }
 
   /** The learner's digest of a log no longer counts: it found damage there. */
   withdraw(learner: number, log: string): void {
     this.#equal.get(learner)?.delete(log);
-    const dispute = this.#disputes.get(log);
-    if (dispute?.theirs.delete(learner) !== true) return;
-    if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
+    const divergence = this.#divergences.get(log);
+    if (divergence?.theirs.delete(learner) !== true) return;
+    if ([...divergence.theirs.values()].every((other) => bytesEqual(other, divergence.mine)))
+      this.#divergences.delete(log);
   }
 
   /**
    * Another learner has applied the slots of a log below `next`. If it differed at a later slot, that no longer counts: it may run on a
-   * sound backup, and could not catch up while the log is disputed. It is compared again when it gets there.
+   * healthy backup, and could not catch up while the log has diverged. It is compared again when it gets there.
    */
   reached(learner: number, log: string, next: number): void {
-    const dispute = this.#disputes.get(log);
-    const wentBack = dispute !== undefined && next < dispute.slot && differsIn(dispute, learner);
+    const divergence = this.#divergences.get(log);
+    const wentBack = divergence !== undefined && next < divergence.slot && differsIn(divergence, learner);
     if (next === 0 || wentBack) this.withdraw(learner, log);
   }
 
@@ -125,7 +126,7 @@ export class Agreement {
     this.doubt(log);
     this.#held.delete(log);
     this.#heldByUnlisted.delete(log);
-    this.#disputes.delete(log);
+    this.#divergences.delete(log);
   }
 
   /** Number of digests that differed since the start. */
@@ -136,33 +137,34 @@ export class Agreement {
   /** Compares a digest with that of another learner at the same slot. Returns true if more of the log is agreed now. */
   compare(learner: number, log: string, slot: number, mine: Uint8Array, theirs: Uint8Array): boolean {
     const isEqual = bytesEqual(mine, theirs);
-    const dispute = this.#disputes.get(log);
+    const divergence = this.#divergences.get(log);
     const equal = this.#equal.get(learner) ?? new Map<string, Equal>();
     this.#equal.set(learner, equal);
     if (!isEqual) {
       this.#mismatches++;
       equal.delete(log);
-      if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot)) {
+      if (divergence === undefined || slot < divergence.slot || this.#isNews(divergence, learner, slot)) {
         const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
-        const learners = dispute?.learners ?? this.#learners;
-        this.#disputes.set(log, { slot, mine, theirs: said, learners });
-      } else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
+        const learners = divergence?.learners ?? this.#learners;
+        this.#divergences.set(log, { slot, mine, theirs: said, learners });
+      } else if (slot === divergence.slot) divergence.theirs.set(learner, copyOf(theirs));
       return false;
     }
     if (slot >= (equal.get(log)?.slot ?? 0)) equal.set(log, { slot, digest: copyOf(mine) });
     // A digest covers all slots below it, so learners that are equal here are equal there.
-    if (dispute !== undefined && dispute.slot <= slot) {
-      dispute.theirs.set(learner, dispute.mine);
+    if (divergence !== undefined && divergence.slot <= slot) {
+      divergence.theirs.set(learner, divergence.mine);
       // Every learner that differed has replaced its state.
-      if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
+      if ([...divergence.theirs.values()].every((other) => bytesEqual(other, divergence.mine)))
+        this.#divergences.delete(log);
     }
     if (slot <= (this.#agreed.get(log) ?? 0)) return false;
     this.#agreed.set(log, slot);
     return true;
   }
 
-  /** Learners that were equal at this slot or above count from the start of a dispute. Otherwise one that has diverged would stop the log here each time that it differs anew. */
-  #equalAt(log: string, slot: number, mine: Uint8Array): Dispute['theirs'] {
+  /** Learners that were equal at this slot or above count from the start of a divergence. Otherwise one that has diverged would stop the log here each time that it differs anew. */
+  #equalAt(log: string, slot: number, mine: Uint8Array): Divergence['theirs'] {
     const theirs = new Map<number, Uint8Array>();
     for (const [learner, logs] of this.#equal) {
       const equal = logs.get(log);
@@ -173,32 +175,32 @@ export class Agreement {
   }
 
   /** Whether a difference at a higher slot must be judged anew. */
-  #isNews(dispute: Dispute, learner: number, slot: number): boolean {
-    const { slot: before, mine, theirs } = dispute;
+  #isNews(divergence: Divergence, learner: number, slot: number): boolean {
+    const { slot: before, mine, theirs } = divergence;
     if (slot <= before) return false;
     const said = theirs.get(learner);
     if (said !== undefined && bytesEqual(said, mine)) return true;
     // A learner with another state than the majority differs from then on, which says nothing about this learner.
-    if (this.#majorityOf(dispute) !== undefined) return false;
+    if (this.#majorityOf(divergence) !== undefined) return false;
     // The digest at the end of a log is available only while the log is idle. Once the log has moved on, a later one decides.
     return before % this.#checkpointSlots !== 0;
   }
 
-  /** A dispute may name learners that DNS does not list. */
-  #learnersOf({ learners, theirs }: Dispute, known = this.#learners): number {
+  /** A divergence may name learners that DNS does not list. */
+  #learnersOf({ learners, theirs }: Divergence, known = this.#learners): number {
     return Math.max(known, learners, theirs.size + 1);
   }
 
   /** The digest that a majority of all learners has, if there is one. */
-  #majorityOf(dispute: Dispute, known = this.#learners): string | undefined {
-    const majority = Math.floor(this.#learnersOf(dispute, known) / 2) + 1;
-    return [...groupsOf(dispute.mine, dispute.theirs)].find(([, who]) => who.length >= majority)?.[0];
+  #majorityOf(divergence: Divergence, known = this.#learners): string | undefined {
+    const majority = Math.floor(this.#learnersOf(divergence, known) / 2) + 1;
+    return [...groupsOf(divergence.mine, divergence.theirs)].find(([, who]) => who.length >= majority)?.[0];
   }
 
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
   agreed(log: string, held: number): number {
     // The only learner has no one to compare with: its state is the only one.
-    if (this.#isAlone && !this.#disputes.has(log)) return held;
+    if (this.#isAlone && !this.#divergences.has(log)) return held;
     return Math.min(this.#agreed.get(log) ?? 0, held);
   }
 
@@ -225,58 +227,58 @@ export class Agreement {
   }
 
   /** The logs whose digests differ. All learners are asked for their digests at these slots until there is a majority. */
-  *disputes(): Iterable<Dispute & { readonly log: string }> {
-    for (const [log, dispute] of this.#disputes) yield { log, ...dispute };
+  *divergences(): Iterable<Divergence & { readonly log: string }> {
+    for (const [log, divergence] of this.#divergences) yield { log, ...divergence };
   }
 
-  /** Takes up a dispute that an earlier start has left open. */
-  restore(log: string, dispute: Dispute): void {
-    this.#disputes.set(log, { ...dispute, learners: Math.max(dispute.learners, this.#learners) });
+  /** Takes up a divergence that an earlier start has left open. */
+  restore(log: string, divergence: Divergence): void {
+    this.#divergences.set(log, { ...divergence, learners: Math.max(divergence.learners, this.#learners) });
   }
 
-  isDisputed(): boolean {
-    return this.#disputes.size > 0;
+  hasDiverged(): boolean {
+    return this.#divergences.size > 0;
   }
 
   /** The verdict on every log whose digests differ. */
   verdicts(): Map<string, Verdict> {
-    return new Map([...this.#disputes].map(([log, dispute]) => [log, this.#judge(log, dispute)]));
+    return new Map([...this.#divergences].map(([log, divergence]) => [log, this.#judge(log, divergence)]));
   }
 
   /** The learners that share another state of the log than this one, if they are a majority; otherwise none. */
   majorityAgainst(log: string): number[] {
-    const dispute = this.#disputes.get(log);
-    if (dispute === undefined || this.#isUpheld(dispute)) return [];
-    const right = this.#majorityOf(dispute);
-    return [...dispute.theirs].flatMap(([learner, digest]) => (toHex(digest) === right ? learner : []));
+    const divergence = this.#divergences.get(log);
+    if (divergence === undefined || this.#isUpheld(divergence)) return [];
+    const right = this.#majorityOf(divergence);
+    return [...divergence.theirs].flatMap(([learner, digest]) => (toHex(digest) === right ? learner : []));
   }
 
   /** The state of the majority is on disk here, in the place of the one that differed. */
   settle(log: string): void {
-    this.#disputes.delete(log);
+    this.#divergences.delete(log);
   }
 
   /** The logs that this learner must stop, and up to which slot other learners agreed. */
   stopped(): Stopped[] {
     const stopped: Stopped[] = [];
     // This runs for every answer of a learner, and the words of a verdict take long to make.
-    for (const [log, dispute] of this.#disputes)
-      if (!this.#isUpheld(dispute))
-        stopped.push({ log, slot: this.#agreed.get(log) ?? 0, reason: this.#judge(log, dispute).text });
+    for (const [log, divergence] of this.#divergences)
+      if (!this.#isUpheld(divergence))
+        stopped.push({ log, slot: this.#agreed.get(log) ?? 0, reason: this.#judge(log, divergence).text });
     return stopped;
   }
 
-  #isUpheld(dispute: Dispute): boolean {
+  #isUpheld(divergence: Divergence): boolean {
     let equal = 1;
-    for (const digest of dispute.theirs.values()) if (bytesEqual(digest, dispute.mine)) equal++;
-    return 2 * equal > this.#learnersOf(dispute);
+    for (const digest of divergence.theirs.values()) if (bytesEqual(digest, divergence.mine)) equal++;
+    return 2 * equal > this.#learnersOf(divergence);
   }
 
-  #judge(log: string, dispute: Dispute): Verdict {
-    const { slot, mine, theirs } = dispute;
+  #judge(log: string, divergence: Divergence): Verdict {
+    const { slot, mine, theirs } = divergence;
     const groups = groupsOf(mine, theirs);
     const own = toHex(mine);
-    const right = this.#majorityOf(dispute);
+    const right = this.#majorityOf(divergence);
     const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
     const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
     const where = `log "${log}": at slot ${slot} the state of this learner has digest ${shown(own)}`;
@@ -291,20 +293,20 @@ export class Agreement {
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };
-    const all = this.#learnersOf(dispute);
+    const all = this.#learnersOf(divergence);
     if (all > this.#learners)
       return {
-        kind: 'disputed',
+        kind: 'diverged',
         text: `${text}. No majority of the ${all} learners is known to have one state, and DNS lists only ${this.#learners} of them: start the others with their data folders. If they are gone for good, see docs/runbooks/digest-mismatch.md`,
       };
     const silent = all - 1 - theirs.size;
     if (silent > 0)
       return {
-        kind: 'disputed',
+        kind: 'diverged',
         text: `${text}. No majority of the ${all} learners is known to have one state; ${silent} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/runbooks/digest-mismatch.md`,
       };
     return {
-      kind: 'disputed',
+      kind: 'diverged',
       text:
         `${text}. No majority of the ${all} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
         'find out (synodctl log --local); then stop the one that is wrong, move its data folder away and start it: it takes all logs from the others. This does not ' +

@@ -1,14 +1,14 @@
 /**
  * Learners tell one another how far their logs are, and compare digests of their state (R11): a few times a second for logs that
- * changed, once more when they come to rest, in turn for idle logs, and for all logs when a stream is new.
+ * changed, once more when they come to rest, round robin for idle logs, and for all logs when a stream is new.
  */
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { logName, refuse, whole } from '../../../shared/wire/codec/fields.ts';
 import type { Digest, Learned } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import type { Agreement, Dispute, Forgotten } from './agreement.ts';
+import type { Agreement, Divergence, Forgotten } from './agreement.ts';
 import type { StoppedLogs } from '../stopped.ts';
 
 /** What one learner tells another. */
@@ -18,7 +18,7 @@ export interface Comparisons {
 }
 
 export interface ComparisonPorts {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly agreement: Agreement;
   readonly stopped: StoppedLogs;
   readonly scheduler: Scheduler;
@@ -29,7 +29,7 @@ export interface ComparisonPorts {
   /** Learners agree on more of the log. */
   readonly onAgreed: (log: string) => void;
   /** Called whenever more is known about digests that differ, and once after they no longer do: `agreement` has the verdicts. */
-  readonly onDispute: () => void;
+  readonly onDivergence: () => void;
   readonly send: (learner: number, comparisons: Comparisons) => void;
 }
 
@@ -63,7 +63,7 @@ export class Comparison {
   readonly #idle = new Map<IdleKind, Iterator<LogProgress>>();
   /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
   #stalled = new Map<string, Map<number, number>>();
-  #disputes: Iterator<Dispute & { readonly log: string }> | undefined;
+  #divergences: Iterator<Divergence & { readonly log: string }> | undefined;
   #isLoading = false;
   /** Logs that were loaded with pauses. That is done only once, because a log might be dropped each time before it is compared. The store keeps the digest of one that gives way. */
   readonly #loaded = new Set<string>();
@@ -84,16 +84,16 @@ export class Comparison {
 
   /** A learner is no longer a member, or began again on an empty disk: see `Agreement.forget`. */
   forget(learner: number, why?: Forgotten): void {
-    const { agreement, onDispute } = this.#ports;
-    const wasDisputed = agreement.isDisputed();
+    const { agreement, onDivergence } = this.#ports;
+    const hadDiverged = agreement.hasDiverged();
     agreement.forget(learner, why);
-    if (wasDisputed) onDispute();
+    if (hadDiverged) onDivergence();
   }
 
-  /** Takes up the disputes that an earlier start has left open, by log. */
-  restore(disputes: ReadonlyMap<string, Dispute>): void {
-    for (const [log, dispute] of disputes) this.#ports.agreement.restore(log, dispute);
-    this.#ports.onDispute();
+  /** Takes up the divergences that an earlier start has left open, by log. */
+  restore(divergences: ReadonlyMap<string, Divergence>): void {
+    for (const [log, divergence] of divergences) this.#ports.agreement.restore(log, divergence);
+    this.#ports.onDivergence();
   }
 
   /** More of a log can be read here. */
@@ -128,11 +128,11 @@ export class Comparison {
   tick(): void {
     const { send } = this.#ports;
     const rested = this.#someRested();
-    const disputed = this.#someDisputed();
+    const diverged = this.#someDiverged();
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
     const atRest = this.#digestsAtRest(this.#changed.size > 0 ? [...rested, ...idle] : []);
     for (const [learner, changed] of this.#changed) {
-      const out: Gathered = { digests: [...disputed], learned: [] };
+      const out: Gathered = { digests: [...diverged], learned: [] };
       const moved = new Set<string>();
       for (const log of changed) {
         if (moved.size >= LOGS_A_TICK) break;
@@ -174,12 +174,12 @@ export class Comparison {
 
   /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
   hear(learner: number, { digests, learned }: Comparisons): void {
-    const { agreement, onDispute } = this.#ports;
-    const wasDisputed = agreement.isDisputed();
+    const { agreement, onDivergence } = this.#ports;
+    const hadDiverged = agreement.hasDiverged();
     this.#hearLearned(learner, learned);
     for (const digest of digests) this.#hearDigest(learner, digest);
-    // One more digest may make a majority, or end the dispute.
-    if (wasDisputed || agreement.isDisputed()) onDispute();
+    // One more digest may make a majority, or end the divergence.
+    if (hadDiverged || agreement.hasDiverged()) onDivergence();
   }
 
   #hearLearned(learner: number, learned: readonly Learned[]): void {
@@ -272,19 +272,19 @@ export class Comparison {
     return out;
   }
 
-  /** This learner's digests in the next disputes, in turn. Those that a majority has decided stay, and there may be thousands. */
-  #someDisputed(): Digest[] {
+  /** This learner's digests in the next divergences, round robin. Those that a majority has decided stay, and there may be thousands. */
+  #someDiverged(): Digest[] {
     const out: Digest[] = [];
-    this.#disputes ??= this.#ports.agreement.disputes()[Symbol.iterator]();
-    while (this.#disputes !== undefined && out.length < LOGS_A_TICK) {
-      const next = this.#disputes.next();
-      if (next.done === true) this.#disputes = undefined;
+    this.#divergences ??= this.#ports.agreement.divergences()[Symbol.iterator]();
+    while (this.#divergences !== undefined && out.length < LOGS_A_TICK) {
+      const next = this.#divergences.next();
+      if (next.done === true) this.#divergences = undefined;
       else out.push({ log: next.value.log, slot: next.value.slot, digest: next.value.mine });
     }
     return out;
   }
 
-  /** The next few logs of a kind, in turn. */
+  /** The next few logs of a kind, round robin. */
   #someIdle(kind: IdleKind): string[] {
     const { agreement, store } = this.#ports;
     const out: string[] = [];

@@ -10,7 +10,7 @@ import type { Scheduler, Steps } from '../../../shared/base/scheduler.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
 import { endedError } from '../../../shared/replica/damage.ts';
 import { isShort } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Stopped } from '../../../shared/replica/types.ts';
 import type { CatchUpHeader } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { NO_SPACE } from '../apply/backlog.ts';
@@ -49,7 +49,7 @@ const FULL_BYTES = LAST_BYTES * (1 + RUNNING_MAX);
 export type Outcome = 'chosen' | 'snapshot';
 
 export interface CopyingPorts {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly applier: Applier;
   readonly waiting: Waiting;
   readonly newHash: () => Hash;
@@ -244,7 +244,7 @@ export class Copying {
     const { next } = question;
     const parts = new Parts(copy, this.#ports.newHash());
     const head = await parts.header(log, next);
-    // That learner has a sound log, which can replace the damaged one once it has caught up.
+    // That learner has a healthy log, which can replace the damaged one once it has caught up.
     const mayReplace = question.isWhole && head.digest.length > 0 && head.to !== next;
     // Its own words decide: what it gives is applied here only later.
     if (head.to > next || mayReplace) this.#lacking.get(log)?.delete(learner);

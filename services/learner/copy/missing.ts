@@ -5,7 +5,7 @@
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
 import type { Learner } from '../../../shared/paxos/learner.ts';
 import type { RecordedLearner } from '../../../shared/paxos/messages.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { StoppedLogs } from '../stopped.ts';
 import type { Copying } from './copying.ts';
@@ -15,7 +15,7 @@ export interface MissingPorts {
   readonly id: number;
   /** DNS does not list a learner that is away. Whoever is not on a fixed list was taken out on purpose. */
   readonly hasDns: boolean;
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly machine: Learner;
   readonly stopped: StoppedLogs;
   readonly agreement: Agreement;
@@ -60,7 +60,7 @@ export class MissingLogs {
   /** Every check of readiness asks, and there may be 100,000: keep the work for each one small. */
   all(): string[] {
     const { machine, stopped } = this.#ports;
-    const known = new Set([...stopped.damaged(), ...stopped.disputed(), ...this.#copiedBelow.keys()]);
+    const known = new Set([...stopped.damaged(), ...stopped.diverged(), ...this.#copiedBelow.keys()]);
     const missing = [...known].filter((log) => this.has(log));
     if (machine.behind > 0)
       for (const { log, next, floor } of machine.belowFloor()) if (next < floor && !known.has(log)) missing.push(log);

@@ -6,7 +6,7 @@ import { COPY_LAYOUT, inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { NOTHING, writeBallot } from '../../../shared/wire/codec/fields.ts';
 import type { Applier } from '../apply/applier.ts';
 import { STALL_MS } from './copying.ts';
@@ -26,14 +26,14 @@ export interface CopyRequest extends CopyQuestion {
 
 interface CopySourcePorts extends Pick<CopyingPorts, 'scheduler'> {
   readonly clock: Clock;
-  /** A copy has met a damaged row in a plain log that was taken for sound. */
+  /** A copy has met a damaged row in a plain log that was taken for healthy. */
   readonly onDamage: () => void;
   /** Whether this learner lacks values of a log that nobody can give. */
   readonly isLost: (log: string) => boolean;
 }
 
 export class CopySource {
-  readonly #store: LearnerStore;
+  readonly #store: Replica;
   readonly #stopped: StoppedLogs;
   readonly #newHash: () => Hash;
   readonly #limits: CopyLimits;
@@ -44,13 +44,7 @@ export class CopySource {
   readonly #isTooSlow = new Map<CopyRequest, () => boolean>();
   #served = 0;
 
-  constructor(
-    store: LearnerStore,
-    stopped: StoppedLogs,
-    newHash: () => Hash,
-    limits: CopyLimits,
-    ports: CopySourcePorts,
-  ) {
+  constructor(store: Replica, stopped: StoppedLogs, newHash: () => Hash, limits: CopyLimits, ports: CopySourcePorts) {
     this.#ports = ports;
     this.#store = store;
     this.#stopped = stopped;
@@ -74,7 +68,7 @@ export class CopySource {
   /**
    * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
    * a log that is stopped here at `from` or below, or damaged and wanted whole, UNAVAILABLE if there is more of it that cannot be given
-   * now, OUT_OF_RANGE if it ends below `from`, and the errors of `LearnerStore.copyOut` and `readBatches`.
+   * now, OUT_OF_RANGE if it ends below `from`, and the errors of `Replica.copyOut` and `readBatches`.
    */
   *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
     const { log, from } = request;
@@ -93,7 +87,7 @@ export class CopySource {
       );
     if (request.whole && stopped?.isDamaged === true)
       throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message).because('log-stopped');
-    // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
+    // A divergence may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
     if (stopped !== undefined && from >= stopped.slot && !areRows)
       throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message).because(
         'log-stopped',
@@ -142,12 +136,12 @@ export class CopySource {
     return !log.startsWith(MACHINE_LOG_PREFIX) && !this.#store.hasMachine(log);
   }
 
-  /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
+  /** Rows need space beside the log that they replace. So a learner that has a healthy log gets them only if the entries are gone. */
   #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
     const { first = 0, next = 0 } = this.#store.progress(log) ?? {};
-    if (layout < COPY_LAYOUT || next === 0 || this.#stopped.isDisputed(log)) return false;
+    if (layout < COPY_LAYOUT || next === 0 || this.#stopped.hasDiverged(log)) return false;
     const stopped = this.#stopped.of(log);
-    // A log that stopped at its end has sound rows, which may be all that is left of its commands.
+    // A log that stopped at its end has healthy rows, which may be all that is left of its commands.
     if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next)) return false;
     if (whole || from < first) return true;
     // The commands need not lead to these rows any more: a restored cluster has others.
@@ -193,7 +187,7 @@ export class CopySource {
     const sum = this.#newHash();
     yield { $case: 'header', value: { log, from, to, layout: 0, digest: NOTHING } };
     for (let at = from; at < to;) {
-      // Rows can take their place, now or when a dispute has ended: the log is not lost.
+      // Rows can take their place, now or when a divergence has ended: the log is not lost.
       if (at < (this.#store.progress(log)?.first ?? 0) && this.#stopped.of(log)?.isDamaged !== true)
         throw new SynodError('UNAVAILABLE', `slot ${at} of log "${log}" is gone here; ask again for its rows`);
       const batches = this.#store.readBatches(log, at, to, this.#limits.partBytes);

@@ -10,7 +10,7 @@ import { nextDue } from '../../../shared/kv/leases.ts';
 import { readRights } from '../../../shared/kv/rights.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { isShort } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { StoppedLogs } from '../stopped.ts';
@@ -31,7 +31,7 @@ export type DiskState = 'enough' | 'short for now' | 'nearly full';
 
 export interface StoreNodePorts extends ReadPorts {
   readonly learner: {
-    readonly store: LearnerStore;
+    readonly store: Replica;
     readonly stopped: StoppedLogs;
     readonly waiting: Waiting;
   };

@@ -16,7 +16,7 @@ import type { Head } from '../../../shared/kv/head.ts';
 import type { AnswerRows } from '../../../shared/kv/reading.ts';
 import type { Steps } from '../../../shared/kv/steps.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { Pieces } from '../../../shared/wire/calls.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 import { cancelled } from './errors.ts';
@@ -42,7 +42,7 @@ export interface ReadPorts {
   readonly snapshots: Semaphore;
 }
 
-type LogSnapshot = ReturnType<LearnerStore['snapshotOf']>;
+type LogSnapshot = ReturnType<Replica['snapshotOf']>;
 
 /** The rows of the store. */
 interface Source {

@@ -5,15 +5,15 @@ import { storeLog } from '../../../shared/kv/log.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ReplicatedLog } from '../replicated-log.ts';
 import type { StoppedLogs } from '../stopped.ts';
 
 /** Every store asks for its own entry, so the list is decoded only once for each change. */
-const known = new WeakMap<LearnerStore, { readonly slots: number; readonly byLog: ReadonlyMap<string, StoreEntry> }>();
+const known = new WeakMap<Replica, { readonly slots: number; readonly byLog: ReadonlyMap<string, StoreEntry> }>();
 
 /** By the names of their logs. Throws SynodError if the list has to be read and cannot be. */
-export function listedStores(store: LearnerStore): ReadonlyMap<string, StoreEntry> {
+export function listedStores(store: Replica): ReadonlyMap<string, StoreEntry> {
   const slots = store.progress(STORES_LOG)?.next ?? 0;
   const last = known.get(store);
   if (last?.slots === slots) return last.byLog;
@@ -26,7 +26,7 @@ export function listedStores(store: LearnerStore): ReadonlyMap<string, StoreEntr
 const BUSY: ReadonlySet<SynodError['code']> = new Set(['RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED']);
 
 interface Learner {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly stopped: Pick<StoppedLogs, 'of'>;
   readonly logs: { of(log: string): ReplicatedLog };
 }

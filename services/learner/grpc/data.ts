@@ -15,16 +15,16 @@ import { requireComplete } from '../../../shared/process/files.ts';
 import { lockFolder } from '../../../shared/process/folder-lock.ts';
 import { watchFile } from '../../../shared/process/watched.ts';
 import type { FolderLock } from '../../../shared/process/folder-lock.ts';
-import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import type { MachineOf } from '../../../shared/machine/state-machine.ts';
 import type { Rows } from '../../../shared/replica/rows.ts';
-import { LearnerStore } from '../../../shared/replica/store.ts';
+import { Replica } from '../../../shared/replica/replica.ts';
 import type { LearnerConfig } from '../config.ts';
 import { KeptVersions } from './versions.ts';
 
 export interface DataPorts extends Pick<RolePorts, 'log' | 'onFatal'> {
   /** Used instead of the store in the folder. For tests. */
-  readonly store?: LearnerStore;
+  readonly store?: Replica;
   /** Rows in memory, for the store. With them, no folder is used at all. */
   readonly rows?: Rows;
 }
@@ -35,7 +35,7 @@ interface Full {
 }
 
 export class Data {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly versions: KeptVersions;
   readonly disputed: KeptList<Disputed>;
   readonly #lock: FolderLock;
@@ -44,7 +44,7 @@ export class Data {
   readonly #shortage: Shortage;
 
   private constructor(
-    store: LearnerStore,
+    store: Replica,
     lock: FolderLock,
     file: string | undefined,
     full: Full,
@@ -67,7 +67,7 @@ export class Data {
     const { log, onFatal, store: given, rows } = ports;
     const identity = { cluster, learner: String(id), disk: newId() };
     if (rows !== undefined) {
-      const store = await LearnerStore.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
+      const store = await Replica.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
       const noLock = { release: () => Promise.resolve() };
       return new Data(store, noLock, undefined, { why: undefined }, { log });
     }
@@ -90,7 +90,7 @@ export class Data {
       };
       const store =
         given ??
-        (await openLearnerStore({
+        (await openReplica({
           folder: data,
           identity,
           machineOf,

@@ -78,7 +78,7 @@ export class Peers {
     this.#openStreams();
     this.#directory.watch({
       onMember: (id, address) => {
-        this.#place(id, address);
+        this.#onMember(id, address);
       },
       answers: (id) => this.isUp(id),
     });
@@ -91,7 +91,7 @@ export class Peers {
   }
 
   /** Adds a learner, or moves it to another address. If `address` is undefined, the learner is removed. */
-  #place(id: number, address: string | undefined): void {
+  #onMember(id: number, address: string | undefined): void {
     const { comparison } = this.#node;
     if (id === this.#host.header.id) return;
     const at = this.links.findIndex((link) => link.id === id);
@@ -242,7 +242,7 @@ export class Peers {
         `learner ${hello.id} is not one of the others here (${this.links.map(({ id }) => String(id)).join(', ')}): check --id and --learners`,
       );
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
-    // R11: two learners with the same number would be counted as one. A learner that was cut off does not count as running.
+    // R11: two learners with the same number would be counted as one. A learner that was partitioned does not count as running.
     const isHeard = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
     // Of two that run, the one at the listed address is meant, whichever came first.
     if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
@@ -264,7 +264,7 @@ export class Peers {
   #onIntroduction(link: PeerLink, said: Pick<CompareRequest, 'disk' | 'machines'>): void {
     const disk = hexOf(said.disk, ID_BYTES, 'disk');
     link.machines = new Map(said.machines.map(({ name, version }) => [name, version]));
-    // On another disk the learner's state is another one: a dispute with the old state is over (R11).
+    // On another disk the learner's state is another one: a divergence with the old state is over (R11).
     const before = link.disk;
     link.disk = disk;
     if (before !== undefined && before !== disk) this.#node.comparison.forget(link.id);

@@ -21,7 +21,7 @@ import { PeerServiceService } from '../../../shared/wire/gen/synod/v1/peer_servi
 const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
-/** So many looks in a row without a proposer mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
+/** So many looks in a row without a proposer mean that the learner is partitioned. Looks are counted, not seconds, so a pause of this process does not count. */
 const MISSES_MAX = 10;
 /** Something else may take a connection, so proposers are asked for their status: at every so many looks, and with ample time for a busy one. */
 const ASK_EVERY = 10;
@@ -39,7 +39,7 @@ export class ProposerLinks implements Proposers {
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
   /** Those whose connection does not count, until they answer again. */
-  readonly #silent = new WeakSet<Member>();
+  readonly #unreachable = new WeakSet<Member>();
   /** Those that refused their last questions: how many in a row, and why. */
   readonly #refusals = new WeakMap<Member, { readonly count: number; readonly why: string }>();
   #isRefused = false;
@@ -56,9 +56,9 @@ export class ProposerLinks implements Proposers {
   start(): void {
     this.#directory.watch({
       onMember: (id, address) => {
-        this.#place(id, address);
+        this.#onMember(id, address);
       },
-      // Proposers are asked in turn, so none of them is needed in particular.
+      // Proposers are asked round robin, so none of them is needed in particular.
       answers: () => false,
     });
   }
@@ -79,7 +79,7 @@ export class ProposerLinks implements Proposers {
   }
 
   whyUnreachable(): string | undefined {
-    return this.isCutOff
+    return this.isPartitioned
       ? 'this learner can call no proposer: check that one runs, its --proposers, and firewalls'
       : undefined;
   }
@@ -108,7 +108,7 @@ export class ProposerLinks implements Proposers {
   }
 
   /** No proposer can be called, so commands fail. Readiness does not depend on it: reads go on, and proposers need learners to begin. */
-  get isCutOff(): boolean {
+  get isPartitioned(): boolean {
     return this.#misses >= MISSES_MAX && !this.#isConnected;
   }
 
@@ -138,7 +138,7 @@ export class ProposerLinks implements Proposers {
   }
 
   get #connected(): Member[] {
-    return this.#proposers.filter((proposer) => proposer.connection.isUp && !this.#silent.has(proposer));
+    return this.#proposers.filter((proposer) => proposer.connection.isUp && !this.#unreachable.has(proposer));
   }
 
   /** Only the log is told. Commands are still sent, because their errors name the reason. */
@@ -172,16 +172,16 @@ export class ProposerLinks implements Proposers {
       if (error instanceof SynodError && NOT_REACHED.has(error.code)) {
         // A later question may have been answered meanwhile.
         if ((proposer.heardMsAgo ?? Infinity) < clock.now() - askedAt) return;
-        this.#silent.add(proposer);
+        this.#unreachable.add(proposer);
         proposer.lookAgain(error);
         return;
       }
     }
     proposer.heard();
-    this.#silent.delete(proposer);
+    this.#unreachable.delete(proposer);
   }
 
-  #place(id: number, address: string | undefined): void {
+  #onMember(id: number, address: string | undefined): void {
     const at = this.#proposers.findIndex((proposer) => proposer.id === id);
     for (const gone of at < 0 ? [] : this.#proposers.splice(at, 1)) gone.close();
     if (address !== undefined) this.#proposers.push(new Member('proposer', id, address, this.#ports));

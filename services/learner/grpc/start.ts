@@ -26,7 +26,7 @@ import type { RolePages, RolePorts, RunningRole } from '../../../shared/host/hos
 import type { Member } from '../../../shared/host/member.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { AcceptorStreams } from './acceptors.ts';
@@ -36,7 +36,7 @@ import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
 import type { VirtualTime } from '../etcd/grpc/server.ts';
 import { Stores } from '../etcd/grpc/stores.ts';
-import { keepDisputes, restoreDisputes } from './disputes.ts';
+import { keepDivergences, restoreDivergences } from './divergences.ts';
 import { ProposerLinks } from './proposers.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from '../serve/machines.ts';
@@ -65,7 +65,7 @@ export interface LearnerPorts extends RolePorts, DataPorts {
 export interface RunningLearner extends RunningRole {
   readonly host: Host;
   readonly stores: Stores;
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly node: LearnerNode;
   /** Logs that are damaged here or lack values that acceptors have dropped, and that no learner can give to this one. */
   readonly lost: () => string[];
@@ -96,7 +96,7 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
 }
 
 class LearnerProcess implements RunningLearner {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly #config: LearnerConfig;
   readonly #trace: LearnerTrace;
   readonly #data: Data;
@@ -165,7 +165,7 @@ class LearnerProcess implements RunningLearner {
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
       stalled: () => this.#readiness.stalled,
-      lacksProposer: () => this.#proposers.isCutOff,
+      lacksProposer: () => this.#proposers.isPartitioned,
       stores: () => this.#stores,
     });
     this.#stores = new Stores(config, {
@@ -204,7 +204,7 @@ class LearnerProcess implements RunningLearner {
 
   async start(): Promise<void> {
     const host = this.#host;
-    restoreDisputes(this.#node, this.#data.disputed, this.#config.learners);
+    restoreDivergences(this.#node, this.#data.disputed, this.#config.learners);
     await host.servePages(this.#pages());
     await host.serve({
       services: [this.#service()],
@@ -246,7 +246,7 @@ class LearnerProcess implements RunningLearner {
         this.#node.silence();
         this.#acceptors.close();
         this.#peers.keepVersions();
-        keepDisputes(this.#node, this.#data.disputed);
+        keepDivergences(this.#node, this.#data.disputed);
         this.#peers.close();
         this.#proposers.close();
         // What waits for space on a full disk, or is not applied in time, is learned again by the next start.
@@ -259,7 +259,7 @@ class LearnerProcess implements RunningLearner {
   #keepHouse(): void {
     this.#peers.count();
     this.#peers.keepVersions();
-    keepDisputes(this.#node, this.#data.disputed);
+    keepDivergences(this.#node, this.#data.disputed);
     this.#readiness.look();
     this.#proposers.look();
     this.#data.lookAtSpace();
@@ -323,7 +323,7 @@ class LearnerProcess implements RunningLearner {
   }
 
   #fatal(error: unknown): void {
-    // Neither an error in the program nor damage to the store is mended by another start.
+    // Neither an error in the program nor damage to the store is repaired by another start.
     if (error instanceof InvariantError || error instanceof StoreDamage) this.#ports.onRefused(error.message);
     else this.#ports.onFatal(messageOf(error), error);
   }

@@ -1,5 +1,5 @@
 /** Converts stored slots to the form that clients see. */
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { StoredEntry } from '../../../shared/replica/types.ts';
 import { bytesOf, ID_BYTES, NOTHING, writeBallot } from '../../../shared/wire/codec/fields.ts';
 import { Effect } from '../../../shared/wire/gen/synod/v1/learner.ts';
@@ -7,7 +7,7 @@ import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts'
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 
 /** Where to begin. A reader that asks for slot 0 wants the log from its beginning, wherever that is by now. */
-export function firstSlot(store: LearnerStore, log: string, from: number): number {
+export function firstSlot(store: Replica, log: string, from: number): number {
   return from === 0 ? (store.progress(log)?.first ?? 0) : from;
 }
 

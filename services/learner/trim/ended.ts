@@ -5,11 +5,11 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 
 export interface EndedLogsPorts {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly quorum: QuorumSystem;
   readonly acceptors: Acceptors;
   readonly clock: Clock;

@@ -2,7 +2,7 @@
  * Tells all acceptors what this learner's disk holds: this allows them to drop votes. Only durable slots are reported, a few times
  * a second, and only for logs that changed.
  */
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { StoppedLogs } from '../stopped.ts';
@@ -11,7 +11,7 @@ import type { StoppedLogs } from '../stopped.ts';
 const TOLD_AT_ONCE = 2_000;
 
 export class HeldReports {
-  readonly #store: LearnerStore;
+  readonly #store: Replica;
   readonly #agreement: Agreement;
   readonly #acceptors: Acceptors;
   readonly #stopped: StoppedLogs;
@@ -19,9 +19,9 @@ export class HeldReports {
   /** What each acceptor is still to hear since it connected, by position. */
   readonly #untold = new Map<number, Iterator<readonly [log: string, held: number], void>>();
   /** The logs that reports call stopped. */
-  readonly #unmendable = new Set<string>();
+  readonly #irreparable = new Set<string>();
 
-  constructor(store: LearnerStore, agreement: Agreement, acceptors: Acceptors, stopped: StoppedLogs) {
+  constructor(store: Replica, agreement: Agreement, acceptors: Acceptors, stopped: StoppedLogs) {
     this.#store = store;
     this.#agreement = agreement;
     this.#acceptors = acceptors;
@@ -57,8 +57,8 @@ export class HeldReports {
   /** Call a few times a second. */
   tick(): void {
     for (const log of this.#stopped.takeChanged()) {
-      if (this.#stopped.isUnmendable(log) === this.#unmendable.has(log)) continue;
-      if (!this.#unmendable.delete(log)) this.#unmendable.add(log);
+      if (this.#stopped.isIrreparable(log) === this.#irreparable.has(log)) continue;
+      if (!this.#irreparable.delete(log)) this.#irreparable.add(log);
       this.#changed.add(log);
     }
     for (const log of this.#changed) {
@@ -71,6 +71,6 @@ export class HeldReports {
 
   #tell(acceptor: number, log: string, held: number): void {
     const report = { kind: 'held', log, held, agreed: this.#agreement.agreed(log, held) } as const;
-    this.#acceptors.send(acceptor, this.#unmendable.has(log) ? { ...report, isStopped: true } : report);
+    this.#acceptors.send(acceptor, this.#irreparable.has(log) ? { ...report, isStopped: true } : report);
   }
 }

@@ -7,7 +7,7 @@ import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { changeOf, endedBy, hasLimits } from '../../../shared/machine/retention.ts';
 import type { Retention as Limits, RetentionList } from '../../../shared/machine/retention.ts';
 import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { Agreement } from '../compare/agreement.ts';
 import type { Barrier } from '../barrier.ts';
 import type { CopySource } from '../copy/source.ts';
@@ -15,7 +15,7 @@ import type { EndedLogs } from './ended.ts';
 import type { StoppedLogs } from '../stopped.ts';
 
 export interface RetentionParts {
-  readonly store: LearnerStore;
+  readonly store: Replica;
   readonly copies: CopySource;
   readonly agreement: Agreement;
   readonly barrier: Barrier;

@@ -6,17 +6,17 @@ import { createHash } from 'node:crypto';
 import { textOfBytes } from '../../../shared/base/bytes.ts';
 import type { Passed, Row } from '../../../shared/machine/state-machine.ts';
 import type { Change, Rows, RowSnapshot } from '../../../shared/replica/rows.ts';
-import { LearnerStore } from '../../../shared/replica/store.ts';
-import type { StoreOptions } from '../../../shared/replica/store.ts';
+import { Replica } from '../../../shared/replica/replica.ts';
+import type { StoreOptions } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 
 /** Opens a store on the rows of a disk. */
-export function openMemoryStore(disk: MemoryDisk, options: Omit<StoreOptions, 'newHash'>): Promise<LearnerStore> {
-  return LearnerStore.open(disk.rows(), { ...options, newHash: () => createHash('sha256') });
+export function openMemoryStore(disk: MemoryDisk, options: Omit<StoreOptions, 'newHash'>): Promise<Replica> {
+  return Replica.open(disk.rows(), { ...options, newHash: () => createHash('sha256') });
 }
 
 /** Applies batches to their end, and brings them to disk. */
-export async function applyAll(store: LearnerStore, batches: readonly ChosenBatch[]): Promise<void> {
+export async function applyAll(store: Replica, batches: readonly ChosenBatch[]): Promise<void> {
   for (const batch of batches) {
     const run = store.apply(batch);
     while (run.next().done !== true);

@@ -9,8 +9,8 @@ import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
 import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
-import { LearnerStore } from '../store.ts';
-import type { StoreOptions } from '../store.ts';
+import { Replica } from '../replica.ts';
+import type { StoreOptions } from '../replica.ts';
 import { readIdentity } from '../head.ts';
 import { StoreDamage } from '../damage.ts';
 import { keys, logInKey } from '../rows.ts';
@@ -22,15 +22,15 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
   readonly onFull?: (why: string | undefined) => void;
 }
 
-/** Opens or makes a store. Errors as `LearnerStore.open`; DATA_LOSS where LMDB cannot read its file, RESOURCE_EXHAUSTED where the disk is full. */
-export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
+/** Opens or makes a store. Errors as `Replica.open`; DATA_LOSS where LMDB cannot read its file, RESOURCE_EXHAUSTED where the disk is full. */
+export async function openReplica(options: LmdbStoreOptions): Promise<Replica> {
   const { folder } = options;
   if (hasEarlyHead(folder)) await new LmdbRows({ folder, rollsBack: true }).close();
   const rows = await openInPresentFormat(options);
   try {
     requireOwnNumbers(rows, folder);
     checkKeysAtStart(folder, rows.checkKeys());
-    const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
+    const store = await Replica.open(rows, { ...options, newHash: () => createHash('sha256') });
     if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
     return store;
   } catch (error) {
@@ -67,9 +67,9 @@ export function asLeftOut(log: string): string {
  * Opens the store of a learner that does not run, to be read: only LMDB's lock file changes. The caller has called `requireStoreIn`, and holds the folder's lock.
  * `without`: logs that may be damaged, see `asLeftOut`; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
  * A damaged identity is no obstacle: the store then has `LOST_IDENTITY`.
- * NOT_FOUND for a store that was never begun; otherwise errors as `openLearnerStore`.
+ * NOT_FOUND for a store that was never begun; otherwise errors as `openReplica`.
  */
-export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
+export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<Replica> {
   const skipsScan = without.includes(UNSCANNED);
   const rows = keepingOwner(folder, () =>
     skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder),
@@ -83,7 +83,7 @@ export async function readLearnerStore(folder: string, without: readonly string[
     const onUnnamed = (number: number): void => {
       unnamed.push(`#${number}`);
     };
-    const store = await LearnerStore.open(rows, { identity, onUnnamed, newHash: () => createHash('sha256') });
+    const store = await Replica.open(rows, { identity, onUnnamed, newHash: () => createHash('sha256') });
     // A learner takes such a log from the others; whoever reads the folder instead of them must not take it for all there is.
     const damaged = [...store.stopped()].find(({ log }) => !without.includes(asLeftOut(log)));
     if (damaged !== undefined) throw new SynodError('DATA_LOSS', damaged.reason);

@@ -15,7 +15,7 @@ import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../../sha
 import { endedKey } from '../../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
-import { LearnerStore } from '../../../shared/replica/store.ts';
+import { Replica } from '../../../shared/replica/replica.ts';
 import { logsThat, resourcesOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../../support/learner.ts';
@@ -225,7 +225,7 @@ test.each([
     'latin1',
   );
   // On a large disk, the checks of keys and rows come too late.
-  const store = await LearnerStore.open(new LmdbRows({ folder: data }), {
+  const store = await Replica.open(new LmdbRows({ folder: data }), {
     identity: before.identity,
     machineOf: machinesByLog(MACHINES),
     newHash: () => createHash('sha256'),
@@ -293,7 +293,7 @@ test('a module gets commands and questions in memory of their own, which holds n
   writeFileSync(machines, `export const machines = { sizes: { check: ${say}, apply: (c) => c, read: ${say} } };`);
   const sizes = (await loadMachines(machines)).get('sizes')!;
   const shared = new Uint8Array(100).subarray(10, 13);
-  const store = await LearnerStore.open(new LmdbRows({ folder: join(cluster.folder, 'sizes') }), {
+  const store = await Replica.open(new LmdbRows({ folder: join(cluster.folder, 'sizes') }), {
     identity: learner.store.identity,
     machineOf: () => sizes,
     newHash: () => createHash('sha256'),

@@ -12,7 +12,7 @@ import { CONNECT_MS } from '../../../shared/client/routes.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../../services/learner/grpc/start.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { TestCluster, command, open } from '../../support/learner.ts';
 import { refusalSaying } from '../../support/refusal.ts';
@@ -42,7 +42,7 @@ const agreed = (): number[] =>
   [...(cluster.acceptors[0]?.held.values() ?? [])].map((logs) => logs.get('x')?.agreed ?? 0);
 
 /** A store whose digests are wrong from the first fixed slot on. */
-async function planted(learner: number): Promise<LearnerStore> {
+async function planted(learner: number): Promise<Replica> {
   const identity = { cluster: 'test', learner: String(learner), disk: 'ab'.repeat(16) };
   const store = await openMemoryStore(new MemoryDisk(), { identity });
   const real = store.digestAt.bind(store);
@@ -137,7 +137,7 @@ describe('digests', () => {
     expect(await restoreSays('--dry-run', '--without', 'x')).not.toContain('DISPUTED');
     await cluster.stopLearner(2);
     await cluster.startLearner(1);
-    expect(JSON.parse(await restoreSays('--dry-run', '--json'))).toMatchObject({ disputed: { x: 100 } });
+    expect(JSON.parse(await restoreSays('--dry-run', '--json'))).toMatchObject({ diverged: { x: 100 } });
     // The control: the other learner begins again on an empty disk.
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 100);
     await cluster.startLearner(1);
@@ -173,7 +173,7 @@ describe('digests', () => {
     expect([cluster.refusals, cluster.fatals]).toEqual([[], []]);
     const client = cluster.client(sound);
     await until(() => agreed().filter((slot) => slot >= 256).length >= 2);
-    // It may hear the end of the dispute a moment after it told what is agreed.
+    // It may hear the end of the divergence a moment after it told what is agreed.
     let read: unknown;
     while (read === undefined) read = await client.unary(service.read, request, call).catch(() => undefined);
   });

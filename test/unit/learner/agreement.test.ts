@@ -29,7 +29,7 @@ describe('R11, among learners', () => {
     expect(new Agreement(1).agreed('x', 700)).toBe(700);
   });
 
-  test('a restored dispute has its verdict although the others are not found yet, and ends when they agree', () => {
+  test('a restored divergence has its verdict although the others are not found yet, and ends when they agree', () => {
     const agreement = new Agreement(1);
     const theirs = new Map([2, 3].map((learner) => [learner, B]));
     agreement.restore('x', { slot: 256, mine: A, theirs, learners: 3 });
@@ -49,7 +49,7 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe(verdict);
   });
 
-  test('a learner that is left alone in a dispute agrees to nothing, and one that was upheld forgets who differed', () => {
+  test('a learner that is left alone in a divergence agrees to nothing, and one that was upheld forgets who differed', () => {
     const [alone, upheld] = [new Agreement(2), new Agreement(3)];
     upheld.compare(3, 'x', 256, A, A);
     for (const agreement of [alone, upheld]) {
@@ -57,7 +57,7 @@ describe('R11, among learners', () => {
       agreement.forget(2, 'unlisted');
     }
     alone.setLearners(1, true);
-    expect([verdictOf(alone), alone.agreed('x', 900), verdictOf(upheld)]).toEqual(['disputed', 0, 'agreed']);
+    expect([verdictOf(alone), alone.agreed('x', 900), verdictOf(upheld)]).toEqual(['diverged', 0, 'agreed']);
   });
 
   test('two of four learners do not become a majority because DNS lists fewer', () => {
@@ -66,7 +66,7 @@ describe('R11, among learners', () => {
     agreement.compare(3, 'x', 256, A, B);
     agreement.setLearners(3, true);
     agreement.forget(3, 'unlisted');
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
     expect(agreement.verdicts().get('x')?.text).toContain(
       '4 learners is known to have one state, and DNS lists only 3',
     );
@@ -83,13 +83,13 @@ describe('R11, among learners', () => {
       agreement.setLearners(learners, true);
       return verdictOf(agreement);
     };
-    expect([3, 4, 3].map(verdictWith)).toEqual(['upheld', 'disputed', 'upheld']);
+    expect([3, 4, 3].map(verdictWith)).toEqual(['upheld', 'diverged', 'upheld']);
   });
 
   test('two that differ have no majority', () => {
     const agreement = new Agreement(2);
     agreement.compare(2, 'x', 256, A, B);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
     expect(agreement.agreed('x', 900)).toBe(0);
   });
 
@@ -98,13 +98,13 @@ describe('R11, among learners', () => {
     const [mine, theirs] = [Buffer.alloc(32), Buffer.alloc(32).fill(1, 31)];
     agreement.compare(2, 'x', 256, mine, theirs);
     const text = expect.stringContaining(theirs.toString('hex'));
-    expect(agreement.verdicts().get('x')).toEqual({ kind: 'disputed', text });
+    expect(agreement.verdicts().get('x')).toEqual({ kind: 'diverged', text });
   });
 
   test('one that differs from a majority is outvoted, once that majority has spoken', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 256, A, B);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
     agreement.compare(3, 'x', 256, A, B);
     expect(verdictOf(agreement)).toBe('outvoted');
   });
@@ -132,14 +132,14 @@ describe('R11, among learners', () => {
   test('a difference at the end of a log that rested is judged anew at the next slot, once the log moved', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 100, A, B);
-    expect([...agreement.disputes()]).toMatchObject([{ log: 'x', slot: 100, mine: A }]);
+    expect([...agreement.divergences()]).toMatchObject([{ log: 'x', slot: 100, mine: A }]);
     agreement.compare(3, 'x', 256, C, B);
-    expect([...agreement.disputes()]).toMatchObject([{ log: 'x', slot: 256, mine: C }]);
+    expect([...agreement.divergences()]).toMatchObject([{ log: 'x', slot: 256, mine: C }]);
     agreement.compare(2, 'x', 256, C, B);
     expect(verdictOf(agreement)).toBe('outvoted');
     // The control: a fixed slot can be asked for at any time, and stays.
     agreement.compare(2, 'x', 300, C, A);
-    expect([...agreement.disputes()]).toMatchObject([{ log: 'x', slot: 256, mine: C }]);
+    expect([...agreement.divergences()]).toMatchObject([{ log: 'x', slot: 256, mine: C }]);
   });
 
   test('one that a majority outvoted differs from then on, and the log goes on at the others each time it rests', () => {
@@ -161,7 +161,7 @@ describe('R11, among learners', () => {
     agreement.compare(2, 'x', slot, A, A);
     expect(verdictOf(agreement)).toBe('upheld');
     agreement.compare(2, 'x', 512, A, C);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
   });
 
   test('one that had the same digest before another differs counts for the majority, however often that one differs anew', () => {
@@ -187,14 +187,14 @@ describe('R11, among learners', () => {
     agreement.compare(2, 'x', 300, A, A);
     change(agreement);
     agreement.compare(3, 'x', 256, A, B);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
   });
 
   test('nor if this learner has another digest at that slot now', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 300, A, A);
     agreement.compare(3, 'x', 300, B, A);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
   });
 
   test('who has not said its state yet may decide, and nobody is told to remove anything before', () => {
@@ -206,20 +206,20 @@ describe('R11, among learners', () => {
     expect(text()).toMatch(/move its data folder away/);
   });
 
-  test('who is equal at a later slot is equal below it, so a dispute ends there too', () => {
+  test('who is equal at a later slot is equal below it, so a divergence ends there too', () => {
     const agreement = new Agreement(2);
     agreement.compare(2, 'x', 256, A, B);
     agreement.compare(2, 'x', 200, A, A);
-    expect(agreement.isDisputed()).toBe(true);
+    expect(agreement.hasDiverged()).toBe(true);
     expect(agreement.compare(2, 'x', 512, C, C)).toBe(true);
-    expect(agreement.isDisputed()).toBe(false);
+    expect(agreement.hasDiverged()).toBe(false);
   });
 
   test('three that all differ have no majority, though each differs from two', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 256, A, B);
     agreement.compare(3, 'x', 256, A, C);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
   });
 
   test('a majority is one of all that are known, heard or not: more of them make it larger, and a word is heard no more than once', () => {
@@ -229,18 +229,18 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe('outvoted');
     // Two more that nobody heard yet may share this state.
     agreement.setLearners(5, false);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
     agreement.compare(4, 'x', 256, A, B);
     expect(verdictOf(agreement)).toBe('outvoted');
   });
 
-  test('learners that were listed while a dispute was open count for its majority', () => {
+  test('learners that were listed while a divergence was open count for its majority', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 256, A, B);
     agreement.setLearners(5, true);
     agreement.setLearners(3, true);
     agreement.compare(3, 'x', 256, A, A);
-    expect([verdictOf(agreement), [...agreement.disputes()][0]?.learners]).toEqual(['disputed', 5]);
+    expect([verdictOf(agreement), [...agreement.divergences()][0]?.learners]).toEqual(['diverged', 5]);
     agreement.compare(4, 'x', 256, A, A);
     expect(verdictOf(agreement)).toBe('upheld');
   });
@@ -250,9 +250,9 @@ describe('R11, among learners', () => {
     for (const learner of [2, 3, 4]) agreement.compare(learner, 'x', 256, A, B);
     expect(verdictOf(agreement)).toBe('outvoted');
     agreement.forget(2);
-    expect(verdictOf(agreement)).toBe('disputed');
+    expect(verdictOf(agreement)).toBe('diverged');
     for (const learner of [3, 4]) agreement.forget(learner);
-    expect(agreement.isDisputed()).toBe(false);
+    expect(agreement.hasDiverged()).toBe(false);
   });
 
   test('a digest of a learner that found damage in that log counts no more, and those of other logs do', () => {
@@ -284,7 +284,7 @@ describe('logs that are stopped', () => {
     expect([stopped.resumeFull(), stopped.list().map(({ log }) => log)]).toEqual([['full'], ['x']]);
   });
 
-  test('a log that was ended is no longer disputed', () => {
+  test('a log that was ended is no longer diverged', () => {
     const stopped = stoppedLogs();
     stopped.differ([differs(256)]);
     expect([stopped.length, stopped.agrees]).toEqual([1, false]);
@@ -292,7 +292,7 @@ describe('logs that are stopped', () => {
     expect([stopped.length, stopped.agrees]).toEqual([0, true]);
   });
 
-  test('of two reasons the one further down counts, but a dispute does not hide damage (R11)', () => {
+  test('of two reasons the one further down counts, but a divergence does not hide damage (R11)', () => {
     const stopped = stoppedLogs();
     stopped.halt(damaged(500));
     stopped.differ([differs(256)]);
@@ -310,7 +310,7 @@ describe('logs that are stopped', () => {
     expect(stopped.of('x')).toEqual({ ...damaged(7), isDamaged: true });
   });
 
-  test('a log whose digests are no longer disputed goes on, and one that holds what cannot be applied does not', () => {
+  test('a log whose digests no longer differ goes on, and one that holds what cannot be applied does not', () => {
     const stopped = stoppedLogs();
     stopped.differ([differs(0), { ...differs(0), log: 'y' }]);
     stopped.halt(damaged(3));
@@ -319,10 +319,10 @@ describe('logs that are stopped', () => {
   });
 });
 
-/** A learner that has one digest for everything, and whether a log was disputed after each message. */
-function comparing(): { readonly comparison: Comparison; readonly disputes: boolean[] } {
+/** A learner that has one digest for everything, and whether a log was diverged after each message. */
+function comparing(): { readonly comparison: Comparison; readonly divergences: boolean[] } {
   const agreement = new Agreement(2);
-  const disputes: boolean[] = [];
+  const divergences: boolean[] = [];
   const comparison = new Comparison({
     store: {
       digestAt: () => Buffer.alloc(32, 1),
@@ -333,31 +333,31 @@ function comparing(): { readonly comparison: Comparison; readonly disputes: bool
     agreement,
     stopped: { isHalted: () => false },
     onKnown: () => undefined,
-    onDispute: () => disputes.push(agreement.isDisputed()),
+    onDivergence: () => divergences.push(agreement.hasDiverged()),
   } as unknown as ComparisonPorts);
-  return { comparison, disputes };
+  return { comparison, divergences };
 }
 
 test('digests count in answers to this learner, and not in questions, which anybody may ask in the name of a learner', () => {
-  const { comparison, disputes } = comparing();
+  const { comparison, divergences } = comparing();
   const other = { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: [] };
   comparison.answer(other);
-  expect(disputes).toEqual([]);
+  expect(divergences).toEqual([]);
   comparison.hear(2, other);
-  expect(disputes).toEqual([true]);
+  expect(divergences).toEqual([true]);
 });
 
-test('a learner that says it has nothing of a log ends the dispute about it', () => {
-  const { comparison, disputes } = comparing();
+test('a learner that says it has nothing of a log ends the divergence about it', () => {
+  const { comparison, divergences } = comparing();
   const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0 }];
   comparison.hear(2, { digests: [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(0) });
-  expect(disputes).toEqual([true, true, false]);
+  expect(divergences).toEqual([true, true, false]);
 });
 
-test('a learner that is back below the slot at which it differed ends the dispute, until it differs again', () => {
-  const { comparison, disputes } = comparing();
+test('a learner that is back below the slot at which it differed ends the divergence, until it differs again', () => {
+  const { comparison, divergences } = comparing();
   const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0 }];
   const digests = [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }];
   comparison.hear(2, { digests, learned: learned(3) });
@@ -365,10 +365,10 @@ test('a learner that is back below the slot at which it differed ends the disput
   comparison.hear(2, { digests: [], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(2) });
   comparison.hear(2, { digests, learned: learned(3) });
-  expect(disputes).toEqual([true, true, false, true]);
+  expect(divergences).toEqual([true, true, false, true]);
 });
 
-test('a learner that agreed still counts for the majority when it is back below the disputed slot', () => {
+test('a learner that agreed still counts for the majority when it is back below the diverged slot', () => {
   const agreement = new Agreement(3);
   agreement.compare(2, 'x', 256, A, B);
   agreement.compare(3, 'x', 256, A, A);
@@ -420,7 +420,7 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   expect(told.length).toBeLessThan(50);
 });
 
-test('of very many disputes, each is asked about in its turn', () => {
+test('of very many divergences, each is asked about in its turn', () => {
   const agreement = new Agreement(3);
   for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${i}`, 5, A, B);
   const told = new Set<string>();
@@ -528,7 +528,7 @@ test('idle logs on which learners agree are all told of again, in turn', () => {
     store: { checkpointSlots: 256, logs: () => logs, names: () => logs.map(({ log }) => log), progress: () => logs[0] },
     stopped: { of: () => undefined },
     scheduler: { hasTime: () => true },
-    agreement: { agreed: () => 5, disputes: () => [] },
+    agreement: { agreed: () => 5, divergences: () => [] },
     send: (_learner: number, { learned }: Comparisons) => {
       for (const { log } of learned) told.add(log);
     },

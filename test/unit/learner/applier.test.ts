@@ -16,7 +16,7 @@ import { Waiting } from '../../../services/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { MemoryCall } from '../../support/calls.ts';
@@ -31,7 +31,7 @@ const logs = logsThat(() => Promise.reject(new Error('it is proposed')));
 interface Rig {
   readonly applier: Applier;
   readonly backlog: Backlog;
-  readonly store: LearnerStore;
+  readonly store: Replica;
   /** Runs what was put off until nothing is left, or so many steps of it. */
   readonly run: (steps?: number) => void;
   /** The logs whose slots were requested from acceptors. */

@@ -16,7 +16,7 @@ import { LearnerNode } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { resourcesOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
@@ -272,7 +272,7 @@ describe('a replaced learner', () => {
   });
 
   test.each([0, 96, 100])(
-    'takes no state that is disputed from slot %d on, and is not ready without it (R11)',
+    'takes no state that has diverged from slot %d on, and is not ready without it (R11)',
     async (slot) => {
       const { learners, first } = await withOne();
       first.stopped.differ([{ log: LOG, slot, reason: 'digests differ' }]);
@@ -792,10 +792,10 @@ describe.each(['plain', LOG])('a session row of log %s that is missing', (log) =
   }
 
   test.each([
-    ['the check of the disk', (store: LearnerStore) => store.check()],
+    ['the check of the disk', (store: Replica) => store.check()],
     [
       'the next command',
-      (store: LearnerStore) =>
+      (store: Replica) =>
         store.apply({ log, first: 100, batch: Batch.of([encodeEntry(command(1, 0, 100, 99))]), ballot: BALLOT }),
     ],
   ])('is found by %s', async (_, find) => {

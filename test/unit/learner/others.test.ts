@@ -163,7 +163,7 @@ test('any number of learners are forgotten with one write, and rows of no learne
   await kept.close();
 });
 
-test('the disk of a learner that moved is remembered, so that another one ends the dispute with it (R11)', () => {
+test('the disk of a learner that moved is remembered, so that another one ends the divergence with it (R11)', () => {
   const { peers, move } = learner([2]);
   peers.links[0]!.disk = 'cd'.repeat(16);
   move(2);

@@ -18,7 +18,7 @@ import type { LearnerNodePorts } from '../../../services/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { UNSAVED_SESSIONS_BYTES } from '../../../shared/replica/dropping.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { schedulerOn, withoutProposers } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -28,7 +28,7 @@ import { batchesOf, clientOf, command, IDENTITY, open } from '../replica/support
 
 const KEPT_BYTES = 400_000;
 
-function nodeOn(store: LearnerStore, clock: ManualClock): LearnerNode {
+function nodeOn(store: Replica, clock: ManualClock): LearnerNode {
   const nothing = (): void => undefined;
   return new LearnerNode(
     {
@@ -110,7 +110,7 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
       payload: Buffer.from(text),
     })),
   ];
-  const storeAfter = async (...commands: string[]): Promise<LearnerStore> => {
+  const storeAfter = async (...commands: string[]): Promise<Replica> => {
     const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
     const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf });
     await applyAll(
@@ -154,7 +154,7 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
 describe('a session table that is not in memory', () => {
   const CLIENTS = 40;
   const disk = new MemoryDisk();
-  const started = (on = disk): Promise<LearnerStore> => openMemoryStore(on, { identity: IDENTITY });
+  const started = (on = disk): Promise<Replica> => openMemoryStore(on, { identity: IDENTITY });
 
   beforeAll(async () => {
     const clients = Array.from({ length: CLIENTS }, (_, i) => i);

@@ -1,10 +1,10 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
 import { expect, test } from '@jest/globals';
-import { keepDisputes, restoreDisputes } from '../../../services/learner/grpc/disputes.ts';
+import { keepDivergences, restoreDivergences } from '../../../services/learner/grpc/divergences.ts';
 import { Forgetting } from '../../../services/learner/grpc/forgetting.ts';
 import { reused } from '../../../services/learner/reused.ts';
 import { Agreement } from '../../../services/learner/compare/agreement.ts';
-import type { Dispute } from '../../../services/learner/compare/agreement.ts';
+import type { Divergence } from '../../../services/learner/compare/agreement.ts';
 import type { LearnerNode } from '../../../services/learner/node.ts';
 import type { MemberList } from '../../../shared/process/config/values.ts';
 import { DISPUTED } from '../../../shared/process/disputed.ts';
@@ -67,21 +67,21 @@ test('a disk that may hold what a learner lacks is forgotten only by force', asy
 });
 
 test.each([
-  ['DNS lists', { kind: 'dns' }, 'disputed'],
+  ['DNS lists', { kind: 'dns' }, 'diverged'],
   ['a fixed list names', new Map([1, 2, 3].map((id) => [id, ''])), 'upheld'],
-])('a dispute among four learners is judged rightly after a restart at which %s three', (_, learners, verdict) => {
+])('a divergence among four learners is judged rightly after a restart at which %s three', (_, learners, verdict) => {
   const [mine, theirs] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
   const [before, after] = [new Agreement(4), new Agreement(3)];
   before.compare(2, 'x', 256, mine, mine);
   before.compare(3, 'x', 256, mine, theirs);
   const kept = new KeptList(undefined, DISPUTED, silentLog);
-  const stopping = { agreement: before, stopped: { isDisputed: () => true }, ended: new Set() };
-  keepDisputes(stopping as unknown as LearnerNode, kept);
+  const stopping = { agreement: before, stopped: { hasDiverged: () => true }, ended: new Set() };
+  keepDivergences(stopping as unknown as LearnerNode, kept);
   kept.set((JSON.parse(JSON.stringify(kept.rows)) as unknown[]).filter(DISPUTED.isRow));
-  const restore = (disputes: Map<string, Dispute>): void => {
-    for (const [log, dispute] of disputes) after.restore(log, dispute);
+  const restore = (divergences: Map<string, Divergence>): void => {
+    for (const [log, divergence] of divergences) after.restore(log, divergence);
   };
   const starting = { comparison: { restore }, store: { progress: () => ({}) } };
-  restoreDisputes(starting as unknown as LearnerNode, kept, learners as MemberList);
+  restoreDivergences(starting as unknown as LearnerNode, kept, learners as MemberList);
   expect(after.verdicts().get('x')?.kind).toBe(verdict);
 });

@@ -110,7 +110,7 @@ test('a vote does not keep the frame that it came in', () => {
 test('a digest that differs does not keep its message', async () => {
   const agreement = new Agreement(3);
   for (const learner of [2, 3]) agreement.compare(learner, 'x', 256, new Uint8Array(32), inLarge(utf8('other')));
-  expect([await stillKept(), agreement.isDisputed()]).toEqual([0, true]);
+  expect([await stillKept(), agreement.hasDiverged()]).toEqual([0, true]);
 });
 
 test('a snapshot reads only a few thousand keys at a time, however short they are', async () => {

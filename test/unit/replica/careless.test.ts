@@ -11,13 +11,13 @@ import { briefBytes } from '../../../shared/base/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { ROW_VALUE_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/machine/state-machine.ts';
-import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { newEntry } from '../../../shared/replica/head.ts';
 import type { LogEntry } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import { sinkOf } from '../../../shared/replica/sink.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { BALLOT, IDENTITY, clientOf, open } from './support.ts';
@@ -57,9 +57,9 @@ function machineWith({ apply = () => A, read = () => A }: Partial<StateMachine>)
   return { identity: IDENTITY, machineOf: (log: string) => (log === 'own' ? machine : undefined) };
 }
 
-async function storeWith(methods: Partial<StateMachine>, commandBytesMax = Infinity): Promise<LearnerStore> {
+async function storeWith(methods: Partial<StateMachine>, commandBytesMax = Infinity): Promise<Replica> {
   const folder = mkdtempSync(join(tmpdir(), 'synod-careless-'));
-  const store = await openLearnerStore({ folder, commandBytesMax, ...machineWith(methods) });
+  const store = await openReplica({ folder, commandBytesMax, ...machineWith(methods) });
   ends.push(
     () => {
       rmSync(folder, { recursive: true });

@@ -10,11 +10,11 @@ import { applyAll } from '../../../services/local/embedded/memory-learner-store.
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
-import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { addChecksums } from '../../../shared/replica/upgrade/checksums.ts';
 import { keys } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { BALLOT, IDENTITY, command, open } from './support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synod-keys-'));
@@ -32,8 +32,8 @@ const machine: StateMachine = {
   },
 };
 
-const openIn = (folder: string): Promise<LearnerStore> =>
-  openLearnerStore({ folder, identity: IDENTITY, machineOf: () => machine });
+const openIn = (folder: string): Promise<Replica> =>
+  openReplica({ folder, identity: IDENTITY, machineOf: () => machine });
 
 function making(log: string, first: number, names: readonly string[]) {
   const commands = names.map((name, at) => ({ ...command(1, 0, Math.max(1, first) + at), payload: bytes(name) }));
@@ -98,7 +98,7 @@ describe.each(['format 2', 'format 1', 'format 1, opened'])('in a store of %s', 
     ['becomes one of the log before', [2, 'row-10'], [1, 'row-35']],
   ])('a key that %s stops its log', (_, key, changed) => {
     const [log, name] = [LOGS[key[0] - 1]!, key[1]];
-    async function damaged(): Promise<LearnerStore> {
+    async function damaged(): Promise<Replica> {
       const folder = copyOf(format);
       changeKey(folder, key, changed);
       return openIn(folder);

@@ -27,7 +27,7 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { Row } from '../../../shared/machine/state-machine.ts';
 import { sealed } from '../../../shared/replica/lmdb/checksums.ts';
-import { openLearnerStore, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { keys, KINDS } from '../../../shared/replica/rows.ts';
@@ -39,7 +39,7 @@ const root = mkdtempSync(join(tmpdir(), 'synod-damaged-'));
 const whole = join(root, 'whole');
 
 beforeAll(async () => {
-  const store = await openLearnerStore({ folder: whole, identity: IDENTITY });
+  const store = await openReplica({ folder: whole, identity: IDENTITY });
   for (const batch of batchesOf('x', someLog(3_000), () => 300)) await applyAll(store, [batch]);
   await store.save();
   await store.close();
@@ -58,20 +58,20 @@ function copy(name: string): string {
 test('a store that is opened again writes a transaction: LMDB would take the last one of a killed process for synced', async () => {
   const folder = copy('again');
   const before = readFileSync(join(folder, 'data.mdb'));
-  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  const store = await openReplica({ folder, identity: IDENTITY });
   const after = readFileSync(join(folder, 'data.mdb'));
   await store.close();
   expect(after.equals(before)).toBe(false);
 });
 
 test('a whole copy opens, and so does an empty file', async () => {
-  const store = await openLearnerStore({ folder: copy('copy'), identity: IDENTITY });
+  const store = await openReplica({ folder: copy('copy'), identity: IDENTITY });
   expect(store.progress('x')?.next).toBe(3_000);
   await store.close();
   const folder = join(root, 'empty');
   mkdirSync(folder);
   writeFileSync(join(folder, 'data.mdb'), '');
-  await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+  await (await openReplica({ folder, identity: IDENTITY })).close();
 });
 
 test.each<[string, (file: string) => void, RegExp]>([
@@ -107,7 +107,7 @@ test.each<[string, (file: string) => void, RegExp]>([
   const folder = copy(name);
   damage(join(folder, 'data.mdb'));
   const refused = { code: 'DATA_LOSS', message: expect.stringMatching(why) as unknown };
-  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toMatchObject(refused);
+  await expect(openReplica({ folder, identity: IDENTITY })).rejects.toMatchObject(refused);
   await expect(readLearnerStore(folder)).rejects.toMatchObject(refused);
 });
 
@@ -140,7 +140,7 @@ test('damage to the list of free pages, which only a write meets, is named as da
 /** A store with a second log, in whose file something has changed. */
 async function withSecondLog(name: string, from: string, to: string): Promise<string> {
   const folder = copy(name);
-  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  const store = await openReplica({ folder, identity: IDENTITY });
   await applyAll(
     store,
     batchesOf('second', someLog(10), () => 10),
@@ -154,7 +154,7 @@ async function withSecondLog(name: string, from: string, to: string): Promise<st
 
 test('a store in which a log got the number of another is refused: one would remove the rows of both', async () => {
   const folder = await withSecondLog('numbers', '\x02\x06second', '\x01\x06second');
-  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/numbers of its logs are repeated/);
+  await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(/numbers of its logs are repeated/);
 });
 
 test('a log whose name cannot be read can be left out by its number, so that the others can be restored', async () => {
@@ -230,7 +230,7 @@ test('a restore takes a sound log although the damaged key of another has its nu
 
 test('negative control: the rows of a log that was ended, and are not removed yet, are no damage for a restore', async () => {
   const folder = copy('ended');
-  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  const store = await openReplica({ folder, identity: IDENTITY });
   store.end('x');
   await store.close();
   const read = await readLearnerStore(folder);
@@ -278,7 +278,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   test('in a leaf: the store is refused, but its sound logs can be read for a restore', async () => {
     const folder = await withRows('leaf');
     misplace(folder, 'key-0003');
-    await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: a key .* out of order/);
+    await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: a key .* out of order/);
     const store = await readLearnerStore(folder, ['#9']);
     expect(store.read('x', 2_999, EVERYTHING)).toHaveLength(1);
     await store.close();
@@ -289,7 +289,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     ['the last rows', 'key-2490'],
   ])('in %s: the store that runs fails at its next check', async (where, name) => {
     const folder = await withRows(where);
-    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const store = await openReplica({ folder, identity: IDENTITY });
     const failures: string[] = [];
     onEvent(store, 'failed', ({ error: { message } }) => failures.push(message));
     for (const _pause of store.checkKeys());
@@ -308,13 +308,13 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     let now = 0;
     const clock = jest.spyOn(performance, 'now').mockImplementation(() => (now += 60_000));
     try {
-      const store = await openLearnerStore({ folder, identity: IDENTITY });
+      const store = await openReplica({ folder, identity: IDENTITY });
       for (const _pause of store.checkKeys());
       await store.close();
       for (const _start of [1, 2])
-        await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow('out of order');
+        await expect(openReplica({ folder, identity: IDENTITY })).rejects.toThrow('out of order');
       writeFileSync(file, sound);
-      await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+      await (await openReplica({ folder, identity: IDENTITY })).close();
       expect(existsSync(join(folder, 'misplaced-key'))).toBe(false);
     } finally {
       clock.mockRestore();
@@ -333,11 +333,11 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     const rows = new LmdbRows({ folder });
     await rows.commit([{ key: keys.batch(1, 2_700), value: undefined }]);
     await rows.close();
-    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const store = await openReplica({ folder, identity: IDENTITY });
     for (const _pause of store.check());
     expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
     if (!isInOrder) misplace(folder, 'key-1234');
-    const other = await openLearnerStore({ folder: copy(`other-${isInOrder}`), identity: IDENTITY });
+    const other = await openReplica({ folder: copy(`other-${isInOrder}`), identity: IDENTITY });
     const out = other.copyOut('x');
     const taken = store.copyIn(out.header);
     await taken.add([...out.rows]);
@@ -390,7 +390,7 @@ describe('one byte of a value that changed on disk', () => {
   }
 
   beforeAll(async () => {
-    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const store = await openReplica({ folder, identity: IDENTITY });
     for (const log of ['x', 'y'])
       for (const batch of batchesOf(log, log === 'x' ? orders : orders.slice(0, 10), () => 100))
         await applyAll(store, [batch]);
@@ -399,7 +399,7 @@ describe('one byte of a value that changed on disk', () => {
   });
 
   test('stops that log below the batch that holds it, and no other', async () => {
-    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const store = await openReplica({ folder, identity: IDENTITY });
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(700);
     expect([...store.stopped()]).toMatchObject([
       { log: 'x', slot: 700, reason: expect.stringContaining('holds a damaged record at slot 700') as unknown },
@@ -410,7 +410,7 @@ describe('one byte of a value that changed on disk', () => {
 
   test('negative control: the byte put right, everything is read', async () => {
     expect(change('ORDER-000777', WORD)).toBe(true);
-    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const store = await openReplica({ folder, identity: IDENTITY });
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(1_000);
     await store.close();
   });
@@ -432,7 +432,7 @@ test('a row whose key changed on disk is damaged', async () => {
   const values = [...rows.range(...keys.machines(1))].map(({ value }) => Buffer.from(value).toString());
   await rows.close();
   expect(values).toEqual(['value', '']);
-  await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+  await (await openReplica({ folder, identity: IDENTITY })).close();
 });
 
 test('checksums never change, because files hold them (R16)', () => {
@@ -444,7 +444,7 @@ test('a file of format 1 gets checksums when its learner starts', async () => {
   const db = open<Uint8Array, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
   await db.put(keys.identity(), Buffer.from(JSON.stringify({ format: 1, ...IDENTITY })));
   await db.close();
-  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  const store = await openReplica({ folder, identity: IDENTITY });
   await applyAll(
     store,
     batchesOf('x', someLog(10), () => 10),
@@ -453,7 +453,7 @@ test('a file of format 1 gets checksums when its learner starts', async () => {
   const rows = new LmdbRows({ folder });
   expect(rows.hasChecksums).toBe(true);
   await rows.close();
-  const again = await openLearnerStore({ folder, identity: IDENTITY });
+  const again = await openReplica({ folder, identity: IDENTITY });
   expect(again.read('x', 0, EVERYTHING)).toHaveLength(10);
   await again.close();
 });

@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { hasEarlyHead } from '../../../shared/replica/lmdb/files.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
-import { LearnerStore } from '../../../shared/replica/store.ts';
-import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { Replica } from '../../../shared/replica/replica.ts';
+import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
@@ -211,7 +211,7 @@ describe('a process killed while it writes', () => {
       let before = 0;
       for (let round = 0; round < 3; round++) {
         const reported = await writeUntilKilled(folder);
-        const store = await openLearnerStore({ folder, identity: IDENTITY });
+        const store = await openReplica({ folder, identity: IDENTITY });
         const { entries: read, sessions, next } = seen(store, 'x');
         // What the process had been told to be durable is still there.
         expect(next).toBeGreaterThanOrEqual(reported);
@@ -264,7 +264,7 @@ describe('the head of a store in LMDB (R4)', () => {
   afterEach(() => rm(folder, { recursive: true }));
 
   test('is written only after its pages are synced', async () => {
-    await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+    await (await openReplica({ folder, identity: IDENTITY })).close();
     expect(hasEarlyHead(folder)).toBe(false);
   });
 
@@ -274,7 +274,7 @@ describe('the head of a store in LMDB (R4)', () => {
   ])('%s', async (_, isSynced, next) => {
     const file = join(folder, 'data.mdb');
     const rows = new LmdbRows({ folder, rollsBack: true });
-    const earlier = await LearnerStore.open(rows, { identity: IDENTITY, newHash: () => createHash('sha256') });
+    const earlier = await Replica.open(rows, { identity: IDENTITY, newHash: () => createHash('sha256') });
     const files: Buffer[] = [];
     for (const batch of batchesOf('x', someLog(20), () => 10).slice(0, 2)) {
       await applyAll(earlier, [batch]);
@@ -289,7 +289,7 @@ describe('the head of a store in LMDB (R4)', () => {
     await writeFile(file, after);
     expect(hasEarlyHead(folder)).toBe(true);
 
-    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const store = await openReplica({ folder, identity: IDENTITY });
     const found = store.progress('x')?.next;
     await store.close();
     expect([found, hasEarlyHead(folder)]).toEqual([next, false]);

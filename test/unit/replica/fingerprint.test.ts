@@ -11,7 +11,7 @@ import { machineLog, sessionOpening } from '../../../shared/machine/machines.ts'
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { readLogs } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { BALLOT, IDENTITY, clientOf, command, open } from './support.ts';
 
 const LOG = machineLog('mine');
@@ -33,7 +33,7 @@ const ENTRIES = Array.from({ length: END }, (_, slot): Entry => {
   return { ...command(1, 0, slot), payload: Uint8Array.of(slot) } as Entry;
 });
 
-const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
+const openOn = (disk: MemoryDisk): Promise<Replica> =>
   openMemoryStore(disk, { identity: IDENTITY, machineOf: () => machine, checkpointSlots: 8 });
 
 const slots = (first: number, end: number) => ({
@@ -55,7 +55,7 @@ async function leftAt(slot: number): Promise<MemoryDisk> {
 
 const versionOn = (disk: MemoryDisk): unknown => readLogs(disk.rows()).logs.get(LOG)?.sum.version;
 
-function digestsOf(store: LearnerStore): unknown[] {
+function digestsOf(store: Replica): unknown[] {
   for (const _pause of store.check());
   expect([...store.stopped()]).toEqual([]);
   return [8, 16, 24, 32, 40].map((slot) => Buffer.from(store.digestAt(LOG, slot)!).toString('hex'));

@@ -29,12 +29,12 @@ import { schedulerOn } from '../../support/learner-ports.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { openLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica } from '../../../shared/replica/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/replica/lmdb/rows.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
@@ -84,7 +84,7 @@ function fill(left = 256 * 1024): void {
 
   test('waits, tells why, and applies all in order once there is space', async () => {
     const told: (string | undefined)[] = [];
-    const store = await openLearnerStore({
+    const store = await openReplica({
       folder: join(folder, 'a'),
       identity: IDENTITY,
       onFull: (why) => told.push(why),
@@ -109,7 +109,7 @@ function fill(left = 256 * 1024): void {
   test('removes a log that was ended before what waits, and so goes on with no byte free', async () => {
     const options = { folder: join(folder, 'ended'), identity: IDENTITY };
     let isFull = false;
-    const store = await openLearnerStore({ ...options, onFull: (why) => (isFull = why !== undefined) });
+    const store = await openReplica({ ...options, onFull: (why) => (isFull = why !== undefined) });
     const write = (log: string, first: number, bytes: number): Promise<void> => {
       const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
       return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
@@ -128,7 +128,7 @@ function fill(left = 256 * 1024): void {
     await Promise.all(waiting);
     await write('other', 4, 100_000);
     await store.close();
-    const again = await openLearnerStore(options);
+    const again = await openReplica(options);
     for (const _pause of again.check());
     expect([[...again.logs()], [...again.stopped()]]).toMatchObject([[{ log: 'other', held: 5 }], []]);
     await again.close();
@@ -138,7 +138,7 @@ function fill(left = 256 * 1024): void {
   test('removes a log that was ended although others have taken the last byte, and its file has no free pages', async () => {
     let isFull = false;
     const options = { folder: join(folder, 'last'), identity: IDENTITY };
-    const store = await openLearnerStore({ ...options, onFull: (why) => (isFull = why !== undefined) });
+    const store = await openReplica({ ...options, onFull: (why) => (isFull = why !== undefined) });
     const write = (log: string, first: number, bytes: number): Promise<void> => {
       const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
       return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
@@ -152,7 +152,7 @@ function fill(left = 256 * 1024): void {
     await waiting;
     expect(isFull).toBe(false);
     await store.close();
-    const again = await openLearnerStore(options);
+    const again = await openReplica(options);
     for (const _pause of again.check());
     expect([[...again.logs()], [...again.stopped()]]).toMatchObject([[{ log: 'other', held: 1 }], []]);
     await again.close();
@@ -257,11 +257,11 @@ function fill(left = 256 * 1024): void {
       const { header, rows } = source.copyOut('x');
       const parts = [...inParts(rows, 200_000)];
       const options = { folder: join(folder, 'copy'), identity: IDENTITY, onFull: () => undefined };
-      let store = await openLearnerStore(options);
+      let store = await openReplica(options);
       const abandoned = store.copyIn(header);
       for (const part of parts.slice(0, -1)) await abandoned.add(part);
       abandoned.close();
-      if (restarts) store = await store.close().then(() => openLearnerStore(options));
+      if (restarts) store = await store.close().then(() => openReplica(options));
       const copy = store.copyIn(header);
       for (const part of parts) await copy.add(part);
       await copy.finish();
@@ -285,7 +285,7 @@ function fill(left = 256 * 1024): void {
   test('refuses rows of a copy that do not fit, and goes on saving', async () => {
     const told: (string | undefined)[] = [];
     const options = { folder: join(folder, 'large-row'), identity: IDENTITY };
-    const store = await openLearnerStore({ ...options, onFull: (why) => told.push(why) });
+    const store = await openReplica({ ...options, onFull: (why) => told.push(why) });
     const copy = store.copyIn({ log: 'x', next: 1, digest: new Uint8Array(32) });
     const row = (bytes: number) => ({
       kind: KINDS.machine,
@@ -311,7 +311,7 @@ function fill(left = 256 * 1024): void {
     'a check of the disk does not fill it, and still finds a damaged row (there is one: %s)',
     async (isDamaged) => {
       const options = { folder: join(folder, 'checked'), identity: IDENTITY };
-      const store = await openLearnerStore(options);
+      const store = await openReplica(options);
       const write = (log: string, first: number, payload: Uint8Array): Promise<void> => {
         const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload })]);
         return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
@@ -342,7 +342,7 @@ function fill(left = 256 * 1024): void {
     for (let first = 0; first < 90; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
     const { header, rows } = source.copyOut('x');
     const options = { folder: join(folder, 'unfit'), identity: IDENTITY };
-    const store = await openLearnerStore({ ...options, onFull: () => undefined });
+    const store = await openReplica({ ...options, onFull: () => undefined });
     const copy = store.copyIn(header);
     const take = async (): Promise<void> => {
       for (const part of inParts(rows, 200_000)) await copy.add(part);
@@ -388,7 +388,7 @@ function fill(left = 256 * 1024): void {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=0', 'none', sizeless]);
     try {
       expect(statfsSync(sizeless).blocks).toBe(0);
-      const store = await openLearnerStore({ folder: join(sizeless, 'a'), identity: IDENTITY });
+      const store = await openReplica({ folder: join(sizeless, 'a'), identity: IDENTITY });
       await applyAll(
         store,
         batchesOf('x', someLog(20), () => 20),
@@ -405,7 +405,7 @@ function fill(left = 256 * 1024): void {
     const small = mkdtempSync(join(tmpdir(), 'synod-files-'));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m,nr_inodes=3', 'none', small]);
     try {
-      await expect(openLearnerStore({ folder: join(small, 'a'), identity: IDENTITY })).rejects.toThrow(
+      await expect(openReplica({ folder: join(small, 'a'), identity: IDENTITY })).rejects.toThrow(
         /cannot be opened: the file system has no room for more files \(inodes\), although it has space: \d are left/,
       );
     } finally {
@@ -416,7 +416,7 @@ function fill(left = 256 * 1024): void {
 
   test('fails with that reason where nobody waits, and is not begun without space', async () => {
     mkdirSync(join(folder, 'b'));
-    const store = await openLearnerStore({ folder: join(folder, 'b'), identity: IDENTITY });
+    const store = await openReplica({ folder: join(folder, 'b'), identity: IDENTITY });
     fill();
     await expect(
       applyAll(
@@ -425,7 +425,7 @@ function fill(left = 256 * 1024): void {
       ),
     ).rejects.toThrow(/could not be written: the disk is full/);
     await store.close();
-    await expect(openLearnerStore({ folder: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
+    await expect(openReplica({ folder: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
       /cannot be opened: the disk is full/,
     );
     // A page without a block would end the process when many readers come.
@@ -458,13 +458,13 @@ function fill(left = 256 * 1024): void {
   };
   const deletions = batchOf(11, DELETE, PARTS);
   let disk: string;
-  let store: LearnerStore;
+  let store: Replica;
 
   beforeEach(async () => {
     disk = mkdtempSync(join(tmpdir(), 'synod-deletions-'));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=48m', 'none', disk]);
     const machineOf = (log: string): StateMachine | undefined => (log === 'a' ? machine : undefined);
-    store = await openLearnerStore({ folder: join(disk, 'data'), identity: IDENTITY, machineOf });
+    store = await openReplica({ folder: join(disk, 'data'), identity: IDENTITY, machineOf });
     await applyAll(store, [...batchesOf('a', [open(1)], () => 1), batchOf(1, WRITE, PARTS)]);
   });
   afterEach(async () => {

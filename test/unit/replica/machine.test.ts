@@ -24,7 +24,7 @@ import { endedError } from '../../../shared/replica/damage.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { BALLOT, IDENTITY, batchesOf, clientOf, open, someLog } from './support.ts';
@@ -41,7 +41,7 @@ const failing: StateMachine = {
   read: (_question, rows) => Buffer.from(String([...rows.range(Buffer.alloc(0))].length)),
 };
 
-function openWith(disk: MemoryDisk, pause = 100): Promise<LearnerStore> {
+function openWith(disk: MemoryDisk, pause = 100): Promise<Replica> {
   const machineOf = (log: string): StateMachine | undefined =>
     log.startsWith('counters') ? counters(pause) : log === 'failing' ? failing : undefined;
   return openMemoryStore(disk, { identity: IDENTITY, machineOf, saveSlots: 100 });
@@ -62,11 +62,11 @@ function logOf(commands: readonly CounterCommand[]): Entry[] {
 
 const add = (name: string, by = 1): CounterCommand => ({ add: name, by });
 
-function ask(store: LearnerStore, question: CounterQuestion, log = 'counters'): unknown {
+function ask(store: Replica, question: CounterQuestion, log = 'counters'): unknown {
   return JSON.parse(Buffer.from(store.ask(log, Buffer.from(JSON.stringify(question)))).toString());
 }
 
-const everything = (store: LearnerStore, log?: string): unknown => ask(store, { list: '' }, log);
+const everything = (store: Replica, log?: string): unknown => ask(store, { list: '' }, log);
 
 function someCommands(count: number): CounterCommand[] {
   const prng = new Prng(3);
@@ -249,7 +249,7 @@ describe('a machine of somebody else', () => {
         payload: Buffer.from(command),
       })),
     );
-  const applyWith = async (apply: StateMachine['apply'], commands = ['x', 'y', 'z']): Promise<LearnerStore> => {
+  const applyWith = async (apply: StateMachine['apply'], commands = ['x', 'y', 'z']): Promise<Replica> => {
     const read: StateMachine['read'] = (_question, rows) =>
       Buffer.from(
         [...rows.range(Buffer.alloc(0))]
@@ -264,7 +264,7 @@ describe('a machine of somebody else', () => {
     await applyAll(store, [{ ...sent!, batch }]);
     return store;
   };
-  const rowsOf = (store: LearnerStore): string => Buffer.from(store.ask('own', Buffer.alloc(0))).toString();
+  const rowsOf = (store: Replica): string => Buffer.from(store.ask('own', Buffer.alloc(0))).toString();
 
   test('may use its arrays again: a row keeps what it was given', async () => {
     const shared = Buffer.alloc(1);
@@ -379,8 +379,7 @@ describe('recorded logs', () => {
 describe('a log that was ended', () => {
   const trim = { trim: 'x', below: 1 };
   const machineOf = (log: string): StateMachine | undefined => (log === RETENTION_LOG ? retention : undefined);
-  const openStore = (disk: MemoryDisk): Promise<LearnerStore> =>
-    openMemoryStore(disk, { identity: IDENTITY, machineOf });
+  const openStore = (disk: MemoryDisk): Promise<Replica> => openMemoryStore(disk, { identity: IDENTITY, machineOf });
   const batches = (log: string, commands: readonly object[]): ChosenBatch[] =>
     batchesOf(log, logOf(commands as CounterCommand[]), () => 9);
 
@@ -621,7 +620,7 @@ describe('an error between the rows of a command and the progress of its log', (
   afterEach(() => void jest.restoreAllMocks());
 
   /** After a restart, the rest of the log gives what it gives without any error. */
-  async function expectSoundAfterRestart(store: LearnerStore, disk: MemoryDisk): Promise<void> {
+  async function expectSoundAfterRestart(store: Replica, disk: MemoryDisk): Promise<void> {
     jest.restoreAllMocks();
     await store.close();
     const [again, control] = [await openWith(disk), await openWith(new MemoryDisk())];

@@ -7,7 +7,7 @@ import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { checkSums } from '../../../shared/replica/disk-check.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, open } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
@@ -27,7 +27,7 @@ const row =
   (key) =>
     key[0] === kind && numbers.includes(numberInKey(key));
 
-const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
+const openOn = (disk: MemoryDisk): Promise<Replica> =>
   openMemoryStore(disk, {
     identity: IDENTITY,
     machineOf: (log) => (log === LOG ? counters() : undefined),
@@ -36,7 +36,7 @@ const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
   });
 
 /** A store that was started again after these rows were hit. Its session rows are as of slot 100. */
-async function damaged(isHit: Hit, { log = LOG, below = 0, isGone = false } = {}): Promise<LearnerStore> {
+async function damaged(isHit: Hit, { log = LOG, below = 0, isGone = false } = {}): Promise<Replica> {
   const disk = new MemoryDisk();
   const store = await openOn(disk);
   await applyAll(
@@ -49,7 +49,7 @@ async function damaged(isHit: Hit, { log = LOG, below = 0, isGone = false } = {}
   return openOn(disk);
 }
 
-async function copied(from: LearnerStore, log = LOG): Promise<LearnerStore> {
+async function copied(from: Replica, log = LOG): Promise<Replica> {
   const to = await openOn(new MemoryDisk());
   const { header, rows } = from.copyOut(log);
   const copy = to.copyIn(header);
@@ -59,7 +59,7 @@ async function copied(from: LearnerStore, log = LOG): Promise<LearnerStore> {
 }
 
 /** The store and a copy of it have the entries from `first` on, take more, and count all commands. */
-async function expectSound(store: LearnerStore, first: number): Promise<void> {
+async function expectSound(store: Replica, first: number): Promise<void> {
   for (const each of [store, await copied(store)]) {
     await applyAll(
       each,
@@ -90,7 +90,7 @@ describe('the old entries of a state machine', () => {
     expect(told).toEqual([[LOG, first]]);
   });
 
-  test.each<[string, Hit, (store: LearnerStore) => unknown, number]>([
+  test.each<[string, Hit, (store: Replica) => unknown, number]>([
     ['a read', row(KINDS.batch, 30), (store) => store.read(LOG, 0, EVERYTHING), 40],
     ['a copy of entries', row(KINDS.batch, 30), (store) => store.readBatches(LOG, 0, SLOTS, Infinity), 40],
     ['a copy of rows', row(KINDS.batch, 30), (store) => [...store.copyOut(LOG).rows], 40],

@@ -22,7 +22,7 @@ import { StoreDamage } from '../../../shared/replica/damage.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
 import { Saver } from '../../../shared/replica/saver.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import { store as storeMachine, STORE_VERSION } from '../../../shared/kv/machine.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { readOnlyTxn } from '../../../shared/kv/txn.ts';
@@ -33,7 +33,7 @@ import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/e
 import { BALLOT, EVERYTHING, IDENTITY, batchesOf, clientOf, command, open, someLog } from './support.ts';
 import { onEvent } from '../../support/replica.ts';
 
-const openOn = (disk: MemoryDisk): Promise<LearnerStore> =>
+const openOn = (disk: MemoryDisk): Promise<Replica> =>
   openMemoryStore(disk, { identity: IDENTITY, machineOf: (log) => (log === 'counters' ? counters() : undefined) });
 
 /** Commands that add one to each of these counters, or clear them, in one batch, after a session was opened. */
@@ -59,7 +59,7 @@ function asBefore(row: Uint8Array): Uint8Array {
   return to.varint(from.varint()).varint(from.varint()).varint(from.varint()).done().slice();
 }
 
-const valueOf = (store: LearnerStore, name: string): unknown =>
+const valueOf = (store: Replica, name: string): unknown =>
   JSON.parse(Buffer.from(store.ask('counters', Buffer.from(JSON.stringify({ get: name })))).toString());
 
 test('commands before a damaged row of the same batch count once, also after a restart (R11)', async () => {
@@ -79,7 +79,7 @@ test('commands before a damaged row of the same batch count once, also after a r
 
 describe('dropped entries', () => {
   const entries = someLog(3_000);
-  const bytesIn = (store: LearnerStore): number => store.progress('plain')?.bytes ?? 0;
+  const bytesIn = (store: Replica): number => store.progress('plain')?.bytes ?? 0;
 
   test('that were not removed before a restart do not make the next limit drop more', async () => {
     const disk = new MemoryDisk();
@@ -171,7 +171,7 @@ test.each([
 
 describe('two learners whose disks were damaged', () => {
   /** A store with both logs, in which the rows that `isHit` names are damaged, and in which that was found. */
-  async function damagedStore(isHit: (key: Uint8Array) => boolean): Promise<LearnerStore> {
+  async function damagedStore(isHit: (key: Uint8Array) => boolean): Promise<Replica> {
     const disk = new MemoryDisk();
     const store = await openOn(disk);
     const entries = batchesOf('plain', someLog(600), () => 10);
@@ -183,7 +183,7 @@ describe('two learners whose disks were damaged', () => {
     return opened;
   }
 
-  async function copy(log: string, from: LearnerStore, to: LearnerStore): Promise<void> {
+  async function copy(log: string, from: Replica, to: Replica): Promise<void> {
     const { header, rows } = from.copyOut(log);
     const taken = to.copyIn(header);
     await taken.add([...rows]);
@@ -292,7 +292,7 @@ test('a copy of a log that 0.1.0 wrote is taken, and its entries are counted', a
 
 describe('a learner without the state machine of a log', () => {
   const LOG = `${MACHINE_LOG_PREFIX}counters`;
-  const openAs = (disk: MemoryDisk, hasMachine: boolean): Promise<LearnerStore> =>
+  const openAs = (disk: MemoryDisk, hasMachine: boolean): Promise<Replica> =>
     openMemoryStore(disk, { identity: IDENTITY, machineOf: () => (hasMachine ? counters() : undefined) });
 
   async function storeWithCounters(): Promise<MemoryDisk> {

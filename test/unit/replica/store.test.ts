@@ -15,7 +15,7 @@ import { Sessions } from '../../../shared/machine/sessions.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import type { CopyHeader } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/pieces.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch, Stopped } from '../../../shared/replica/types.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { applyAll } from '../../../services/local/embedded/memory-learner-store.ts';
@@ -38,7 +38,7 @@ import { onEvent } from '../../support/replica.ts';
 
 describe.each(HOMES)('a learner store in $name', ({ make }) => {
   let home: Home;
-  let store: LearnerStore;
+  let store: Replica;
   let spare: Home;
 
   beforeEach(async () => {
@@ -638,13 +638,13 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   });
 
   describe('a copy', () => {
-    const rowsOf = (from: LearnerStore, log: string): CopiedRow[] => {
+    const rowsOf = (from: Replica, log: string): CopiedRow[] => {
       const copy = from.copyOut(log);
       const rows = [...copy.rows];
       copy.close();
       return rows;
     };
-    const headerOf = (from: LearnerStore, log: string): CopyHeader => {
+    const headerOf = (from: Replica, log: string): CopyHeader => {
       const copy = from.copyOut(log);
       copy.close();
       return copy.header;
@@ -790,7 +790,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
 
   test('a log that a copy replaces while its dropped entries are being removed does not come back', async () => {
     const entries = someLog(1500);
-    const apply = (to: LearnerStore, count: number): Promise<void> =>
+    const apply = (to: Replica, count: number): Promise<void> =>
       applyAll(
         to,
         batchesOf('x', entries.slice(0, count), () => 50),

@@ -8,9 +8,9 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
-import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { Replica } from '../../../shared/replica/replica.ts';
 import type { ChosenBatch, StoredEntry, StoreIdentity } from '../../../shared/replica/types.ts';
-import { openLearnerStore, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
+import { openReplica, readLearnerStore } from '../../../shared/replica/lmdb/open.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 
@@ -63,7 +63,7 @@ export function batchesOf(log: string, entries: readonly Entry[], size: () => nu
 
 /** Where the tests keep a store: on disk or in memory, with the same calls. */
 export interface Home {
-  open(options?: { identity?: StoreIdentity; cacheBytesMax?: number; saveSlots?: number }): Promise<LearnerStore>;
+  open(options?: { identity?: StoreIdentity; cacheBytesMax?: number; saveSlots?: number }): Promise<Replica>;
   /** Rejects where `synodctl cluster restore` could not read the store. Only what is on disk can be read from outside. */
   readByOthers(): Promise<void>;
   remove(): Promise<void>;
@@ -75,7 +75,7 @@ export const HOMES: readonly { readonly name: string; readonly make: () => Promi
     make: async () => {
       const folder = await mkdtemp(join(tmpdir(), 'synod-store-'));
       return {
-        open: (options) => openLearnerStore({ folder, identity: IDENTITY, ...options }),
+        open: (options) => openReplica({ folder, identity: IDENTITY, ...options }),
         readByOthers: async () => (await readLearnerStore(folder)).close(),
         remove: () => rm(folder, { recursive: true }),
       };
@@ -96,7 +96,7 @@ export const HOMES: readonly { readonly name: string; readonly make: () => Promi
 
 /** What a reader can see of a log: every entry with its outcome, and the session table. */
 export function seen(
-  store: LearnerStore,
+  store: Replica,
   log: string,
   from = 0,
 ): { entries: StoredEntry[]; sessions: string; next: number } {
@@ -109,7 +109,7 @@ export function seen(
 }
 
 /** A digest of the whole log, block by block and at its end. */
-export function digests(store: LearnerStore, log: string): string[] {
+export function digests(store: Replica, log: string): string[] {
   const next = store.progress(log)?.next ?? 0;
   const all: (Uint8Array | undefined)[] = [];
   for (let slot = 256; slot <= next; slot += 256) all.push(store.digestAt(log, slot));

@@ -1,5 +1,5 @@
 /**
- * The learner's store, on top of any sorted rows: LMDB in production, memory in the simulator.
+ * A learner's replica of all logs, on top of any sorted rows: LMDB in production, memory in the simulator.
  *
  * An entry is applied in memory and can be read at once. `save` brings everything that was applied to disk, in one transaction with the
  * digests and the new end of each log. Session rows are written only every few thousand slots or 16 MiB: the session table is a function of the log
@@ -72,7 +72,7 @@ export interface StoreOptions {
   readonly onUnnamed?: (number: number) => void;
 }
 
-export class LearnerStore {
+export class Replica {
   readonly identity: StoreIdentity;
   /** Slots between two digests of a log. */
   readonly checkpointSlots: number;
@@ -149,9 +149,9 @@ export class LearnerStore {
    * Opens the store. Rejects with FAILED_PRECONDITION if the rows belong to another cluster or learner, or have another format, and with
    * DATA_LOSS if they contradict one another.
    */
-  static async open(rows: Rows, options: StoreOptions): Promise<LearnerStore> {
+  static async open(rows: Rows, options: StoreOptions): Promise<Replica> {
     const identity = await openIdentity(rows, options.identity);
-    const store = new LearnerStore(rows, options, identity);
+    const store = new Replica(rows, options, identity);
     // What an earlier process wrote may not have been synced.
     await rows.flush();
     return store;

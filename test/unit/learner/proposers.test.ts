@@ -74,12 +74,12 @@ async function listening(code: status): Promise<{ address: string; code: status;
   return fake;
 }
 
-test('a learner is cut off after ten looks without a proposer, and warns once', () => {
+test('a learner is partitioned after ten looks without a proposer, and warns once', () => {
   const { links, lines, look } = learner();
   look(9);
-  expect([links.isCutOff, lines]).toEqual([false, []]);
+  expect([links.isPartitioned, lines]).toEqual([false, []]);
   look(21);
-  expect([links.isCutOff, lines]).toEqual([true, [expect.stringMatching(/^no proposer can be reached/)]]);
+  expect([links.isPartitioned, lines]).toEqual([true, [expect.stringMatching(/^no proposer can be reached/)]]);
 });
 
 test('one proposer that answers ends that, without any write', async () => {
@@ -88,25 +88,25 @@ test('one proposer that answers ends that, without any write', async () => {
   look(10);
   find(proposer.address);
   look(1);
-  await until(() => !links.isCutOff);
+  await until(() => !links.isPartitioned);
   look(30);
-  expect([links.isCutOff, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
+  expect([links.isPartitioned, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
 });
 
 test.each([
   ['a member of another role does not', status.UNIMPLEMENTED, true],
   ['one behind a cut does not', status.DEADLINE_EXCEEDED, true],
   ['a proposer that is busy does', status.RESOURCE_EXHAUSTED, false],
-])('a connection counts only if a proposer answers on it: %s', async (_, code, isCutOff) => {
+])('a connection counts only if a proposer answers on it: %s', async (_, code, isPartitioned) => {
   const other = await listening(code);
   const { links, lines, look, find } = learner();
   find(other.address);
   const lookUntil = (condition: () => boolean): Promise<void> => until(() => (look(1), condition()));
   await lookUntil(() => other.asked >= 40);
-  expect(links.isCutOff).toBe(isCutOff);
-  if (isCutOff) expect(lines.at(-1)).toMatch(/^no proposer can be reached/);
+  expect(links.isPartitioned).toBe(isPartitioned);
+  if (isPartitioned) expect(lines.at(-1)).toMatch(/^no proposer can be reached/);
   other.code = status.OK;
-  await lookUntil(() => !links.isCutOff);
+  await lookUntil(() => !links.isPartitioned);
 });
 
 /** A learner whose connected proposers answer its questions with these codes. */
@@ -125,7 +125,7 @@ test.each([
 ])('a learner warns once if all proposers that it reaches refuse %s, and says when that ends', async (_, code) => {
   const { links, proposers, lookUntil, said } = await askingAt(code, code);
   // Its commands are still sent, so that their errors name the reason.
-  expect([links.isCutOff, said()]).toEqual([false, [expect.stringMatching(/^all proposers that answer refuse/)]]);
+  expect([links.isPartitioned, said()]).toEqual([false, [expect.stringMatching(/^all proposers that answer refuse/)]]);
   proposers[0]!.code = status.OK;
   await lookUntil(() => said().length > 1);
   expect(said().slice(1)).toEqual(['a proposer no longer refuses this learner']);
@@ -139,7 +139,7 @@ test('a learner does not warn of refusals while one proposer takes its calls', a
 test.each([
   ['says nothing if a later one was answered', true, false],
   ['counts otherwise (negative control)', false, true],
-])('a question to a proposer that fails late %s', async (_, isAnswered, isCutOff) => {
+])('a question to a proposer that fails late %s', async (_, isAnswered, isPartitioned) => {
   const { links, clock, look, find } = learner();
   const questions: { resolve: (said: Said) => void; reject: (error: Error) => void }[] = [];
   const asked = jest.spyOn(Member.prototype, 'asked').mockReturnValue({
@@ -156,5 +156,5 @@ test.each([
   questions[0]!.reject(new ClientError('DEADLINE_EXCEEDED', 'late', 'none'));
   await new Promise(setImmediate);
   look(10);
-  expect(links.isCutOff).toBe(isCutOff);
+  expect(links.isPartitioned).toBe(isPartitioned);
 });

@@ -1,7 +1,7 @@
-/** Keeps disputes in the learner's folder. Otherwise a restart would serve a state that was outvoted, and give it to empty learners (R11). */
+/** Keeps divergences in the learner's folder. Otherwise a restart would serve a state that was outvoted, and give it to empty learners (R11). */
 import { isDeepStrictEqual } from 'node:util';
 import { toHex } from '../../../shared/machine/bytes.ts';
-import type { Dispute } from '../compare/agreement.ts';
+import type { Divergence } from '../compare/agreement.ts';
 import type { LearnerNode } from '../node.ts';
 import { isFixed } from '../../../shared/process/config/values.ts';
 import type { MemberList } from '../../../shared/process/config/values.ts';
@@ -9,33 +9,33 @@ import type { Disputed } from '../../../shared/process/disputed.ts';
 import type { KeptList } from '../../../shared/process/kept-list.ts';
 
 /** Call it before the learner serves anybody. Whoever is not on a fixed list of `learners` was taken out on purpose. */
-export function restoreDisputes(
+export function restoreDivergences(
   { comparison, store }: LearnerNode,
   kept: KeptList<Disputed>,
   learners: MemberList,
 ): void {
-  const disputes = new Map<string, Dispute>();
+  const divergences = new Map<string, Divergence>();
   for (const [log, slot, digests] of kept.rows) {
-    // A log that is no longer here has no state to dispute.
+    // A log that is no longer here has no state that could differ.
     if (digests === undefined || store.progress(log) === undefined) continue;
     const said = digests.theirs.filter(([learner]) => !isFixed(learners) || learners.has(learner));
     if (said.every(([, digest]) => digest === digests.mine)) continue;
     const theirs = new Map(said.map(([learner, digest]) => [learner, Buffer.from(digest, 'hex')]));
     const all = isFixed(learners) ? learners.size : (digests.learners ?? 0);
-    disputes.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs, learners: all });
+    divergences.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs, learners: all });
   }
-  comparison.restore(disputes);
+  comparison.restore(divergences);
 }
 
-/** A log stays on the list until it is agreed up to the disputed slot, or ended. It has digests while it is stopped. */
-export function keepDisputes({ agreement, stopped, ended }: LearnerNode, kept: KeptList<Disputed>): void {
+/** A log stays on the list until it is agreed up to the diverged slot, or ended. It has digests while it is stopped. */
+export function keepDivergences({ agreement, stopped, ended }: LearnerNode, kept: KeptList<Disputed>): void {
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)
     if (agreement.agreed(log, slot) < slot && !ended.has(log)) open.set(log, [log, slot]);
-  for (const { log, slot, mine, theirs, learners } of agreement.disputes()) {
+  for (const { log, slot, mine, theirs, learners } of agreement.divergences()) {
     const said = [...theirs].map(([id, digest]) => [id, toHex(digest)] as const);
     const digests = { mine: toHex(mine), theirs: said, learners };
-    if (stopped.isDisputed(log)) open.set(log, [log, slot, digests]);
+    if (stopped.hasDiverged(log)) open.set(log, [log, slot, digests]);
   }
   const rows = [...open.values()];
   if (kept.hasFailed || !isDeepStrictEqual(rows, kept.rows)) kept.set(rows);
