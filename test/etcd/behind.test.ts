@@ -1,6 +1,6 @@
 /**
  * Goal: a learner that is behind takes new tokens, and lets ended ones do no harm. Method: two learners on a log in memory, called over real
- * sockets. The second applies nothing until it waits for a slot.
+ * sockets. The second applies nothing until it waits for a slot or a command.
  */
 import { finished } from 'node:stream/promises';
 import { Metadata } from '@grpc/grpc-js';
@@ -49,6 +49,13 @@ beforeEach(async () => {
     apply(next);
     return Promise.resolve();
   });
+  const { replicated } = learner.node.ports;
+  const execute = replicated.execute.bind(replicated);
+  replicated.execute = (command, deadline) => {
+    const applied = execute(command, deadline);
+    apply();
+    return applied;
+  };
   const linearizable = jest.spyOn(learner.barrier, 'linearizable');
   [catchUp, quorumReads] = [apply, () => linearizable.mock.calls.length];
   await addUser('root');
