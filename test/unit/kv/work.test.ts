@@ -277,13 +277,16 @@ test('a deletion does not go through all of a huge range, except in older comman
 
 describe('the renewal of a lease by a user', () => {
   /** A user with so many permissions, whose lease holds a key. */
-  function setUp(permissions: number): { store: TestStore; renewal: Request; costly: Request } {
+  function setUp(permissions: number, keyBytes = 50): { store: TestStore; renewal: Request; costly: Request } {
     const store = withBig();
     store.grant(1, 1_000);
-    const grants = times(permissions, (at) => ({ name: 'r', perm: { permType: 2, key: utf8(`${at}`.padEnd(50)) } }));
+    const grants = times(permissions, (at) => ({
+      name: 'r',
+      perm: { permType: 2, key: utf8(`${at}`.padEnd(keyBytes)) },
+    }));
     store.apply({
       requests: [
-        put('0'.padEnd(50), { lease: 1n }),
+        put('0'.padEnd(keyBytes), { lease: 1n }),
         of({ $case: 'roleAdd', value: { name: 'r' } }),
         ...grants.map((value) => of({ $case: 'roleGrantPermission', value })),
         ...['root', 'u'].flatMap((name) => [
@@ -307,7 +310,7 @@ describe('the renewal of a lease by a user', () => {
   });
 
   test('passes the costly requests of its caller if it is put off', async () => {
-    const { store, renewal, costly } = setUp(1_000);
+    const { store, renewal, costly } = setUp(120, 1_800);
     const learner = new Learner(store);
     let done = 0;
     for (let at = 0; at < 100; at++) void learner.submit(costly, 'a').then(() => done++);
