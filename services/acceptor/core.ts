@@ -93,7 +93,7 @@ export interface CorePorts {
   /** While this is true, messages of proposers and questions of readers are lost. */
   readonly isPaused?: () => boolean;
   /** The acceptor is a member: from now on it promises and votes. */
-  readonly onSpeak: () => void;
+  readonly onVoting: () => void;
   readonly onRefused: (refusal: Refusal, finding?: Finding) => void;
   /** The process must end at once; nothing more is sent (R4). */
   readonly onFatal: (reason: string, error: unknown) => void;
@@ -260,7 +260,7 @@ export class Core {
   }
 
   #makeMembership(): Membership {
-    const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
+    const { clock, random, log, ask, saveRoster, onVoting, onRefused } = this.#ports;
     const { id, disk, acceptors } = this.#options;
     return new Membership(
       { acceptor: id, disk, acceptors },
@@ -269,7 +269,7 @@ export class Core {
         random,
         log,
         ask,
-        onSpeak,
+        onVoting,
         position: () => this.journal.synced,
         save: saveRoster,
         onRefused: (refusal, finding) => {

@@ -41,7 +41,7 @@ export interface MembershipPorts {
   /** Introduces this acceptor to another one. */
   readonly ask: (to: number, introduction: Introduction) => Promise<IntroductionAnswer>;
   /** From now on this acceptor may promise, vote and answer reads. */
-  readonly onSpeak: () => void;
+  readonly onVoting: () => void;
   /** The process must end, once what was answered before has left. */
   readonly onRefused: (refusal: Refusal, finding?: Finding) => void;
   /** The state cannot be made durable, or an invariant broke: the process must end at once (R4). */
@@ -228,7 +228,7 @@ export class Membership {
         return this.#save(effect);
       case 'speak':
         this.#ports.log.info({ ...this.present, roster: undefined }, 'this acceptor speaks from now on');
-        return this.#ports.onSpeak();
+        return this.#ports.onVoting();
       case 'refuse':
         this.#failAsked();
         return this.#ports.onRefused(effect.refusal, effect.finding);
@@ -264,7 +264,7 @@ export class Membership {
         this.#step({ kind: 'answered', from: to, answer });
       },
       (error: unknown) => {
-        // It runs, and has no part in this configuration (R17): it is a spare, which says so itself, or has deleted a closed journal.
+        // It runs, and has no part in this configuration (R17): it is a standby, which says so itself, or has deleted a closed journal.
         const level = error instanceof SynodError && error.code === 'NOT_FOUND' ? 'info' : 'warn';
         // grpc-js ends its text with the heading of a note that is empty.
         this.#noteFailure(to, messageOf(error).replace(/\. Resolution note: $/, ''), level);

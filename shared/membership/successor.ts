@@ -15,7 +15,7 @@ export interface Register {
 
 /** What an acceptor's disk keeps about configurations. */
 export interface ConfigurationState {
-  /** The newest last. Empty before the first change, unless a spare has changed its cluster. Every configuration but the newest is closed. */
+  /** The newest last. Empty before the first change, unless a standby has changed its cluster. Every configuration but the newest is closed. */
   readonly history: readonly Configuration[];
   /** The journals on this disk, by the number of their configuration. Without a history there is only that of the first. */
   readonly journals: readonly { readonly number: number; readonly isComplete: boolean }[];

@@ -12,7 +12,7 @@ import { gather, setOf } from './peer.ts';
 import type { Peer } from './peer.ts';
 
 /** An acceptor where it is expected, on whatever disk. */
-export type Place = Pick<ConfigurationMember, 'acceptor' | 'address' | 'isPinned'> & { readonly disk?: string };
+export type Endpoint = Pick<ConfigurationMember, 'acceptor' | 'address' | 'isPinned'> & { readonly disk?: string };
 
 /** This acceptor, as its parts see it. */
 export interface Own {
@@ -23,10 +23,10 @@ export interface Own {
   /** A successor that has its vote. */
   readonly proposed: Configuration | undefined;
   /** The acceptors in its settings. */
-  readonly listed: readonly Place[];
+  readonly listed: readonly Endpoint[];
   /** Where it reaches an acceptor. */
-  addressOf(place: Place): string;
-  peerOf(place: Place): Peer;
+  addressOf(endpoint: Endpoint): string;
+  peerOf(endpoint: Endpoint): Peer;
   /** Takes note of configurations that are chosen. */
   learn(history: readonly Configuration[]): void;
 }
@@ -61,8 +61,8 @@ export class Contacts {
   }
 
   /** Who answered last at a place. */
-  heard(place: Place): Heard | undefined {
-    return this.#heard.get(this.#key(place));
+  heard(endpoint: Endpoint): Heard | undefined {
+    return this.#heard.get(this.#key(endpoint));
   }
 
   /** For people: that too few members of the newest configuration have answered for a while, if that is a later one than the first. */
@@ -123,21 +123,21 @@ export class Contacts {
   }
 
   /** The same for these places. */
-  async ask(places: readonly Place[]): Promise<readonly Standing[]> {
-    const each = new Map(places.map((place) => [this.#key(place), place]));
-    return (await gather([...each.values()].map((place) => [place.acceptor, this.exchange(place)]))).answers;
+  async ask(endpoints: readonly Endpoint[]): Promise<readonly Standing[]> {
+    const each = new Map(endpoints.map((endpoint) => [this.#key(endpoint), endpoint]));
+    return (await gather([...each.values()].map((endpoint) => [endpoint.acceptor, this.exchange(endpoint)]))).answers;
   }
 
   /** Rejects if nobody answers there. `reserve`: the acceptor is to make the journal for the next configuration. */
-  async exchange(place: Place, reserve = false): Promise<Standing> {
+  async exchange(endpoint: Endpoint, reserve = false): Promise<Standing> {
     const own = this.#own;
     const number = own.history.at(-1)?.number ?? 0;
-    const knows = !reserve && (this.heard(place)?.standing.number ?? 0) >= number;
+    const knows = !reserve && (this.heard(endpoint)?.standing.number ?? 0) >= number;
     const { standing, history } = await own
-      .peerOf(place)
+      .peerOf(endpoint)
       .exchange({ number, history: knows ? [] : own.history, reserve });
-    const [before, at] = [this.heard(place), this.#clock.now()];
-    this.#heard.set(this.#key(place), {
+    const [before, at] = [this.heard(endpoint), this.#clock.now()];
+    this.#heard.set(this.#key(endpoint), {
       standing,
       since: before?.standing.disk === standing.disk ? before.since : at,
       at,
@@ -146,8 +146,8 @@ export class Contacts {
     return standing;
   }
 
-  #key(place: Place): string {
-    return `${place.acceptor}@${this.#own.addressOf(place)}`;
+  #key(endpoint: Endpoint): string {
+    return `${endpoint.acceptor}@${this.#own.addressOf(endpoint)}`;
   }
 }
 

@@ -74,7 +74,7 @@ const STORING = 'the acceptors are storing their roster';
 function nothingToAdopt(cluster: string): string {
   return (
     `all acceptors have empty disks, and an id that was given, ${cluster}, is only for data that exists. ` +
-    'Start them with their data folders. For a new cluster, run init without an id and without this record'
+    'Start them with their data directories. For a new cluster, run init without an id and without this record'
   );
 }
 
@@ -90,6 +90,6 @@ function requireFit({ acceptor, disk, acceptors }: Initialised, ids: readonly nu
     throw new SynodError(
       'FAILED_PRECONDITION',
       `${name} has disk ${disk}, and the cluster was begun with ${disks[acceptor] ?? 'no disk'} in its place. ` +
-        "Put that data folder back. If it is lost, begin a new cluster: delete the record of init and all members' data",
+        "Put that data directory back. If it is lost, begin a new cluster: delete the record of init and all members' data",
     );
 }

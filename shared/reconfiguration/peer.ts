@@ -4,7 +4,6 @@ import type { Ballot } from '../paxos/ballot.ts';
 import type { Configuration } from '../membership/configuration.ts';
 import type { Introduction, IntroductionAnswer } from '../membership/introduction.ts';
 import type { Register } from '../membership/successor.ts';
-import type { Clock } from '../base/clock.ts';
 import type { Exchange, Exchanged, HandedOver, Listed, Listing, Wanted } from '../wire/codec/succession.ts';
 
 /** A configuration as a header names it. */
@@ -56,10 +55,4 @@ export function gather<T>(
 /** A set of positions, as bits. */
 export function setOf(positions: Iterable<number>): number {
   return [...positions].reduce((set, position) => set | (1 << position), 0);
-}
-
-export function pause(clock: Clock, ms: number): Promise<void> {
-  return new Promise((done) => {
-    clock.after(ms, done);
-  });
 }

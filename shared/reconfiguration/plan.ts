@@ -4,7 +4,7 @@ import { idsOf, isSameChange, successorOf } from '../membership/configuration.ts
 import type { Configuration, ConfigurationMember } from '../membership/configuration.ts';
 import { changeText } from '../membership/differences.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
-import type { Contacts, Place } from './contacts.ts';
+import type { Contacts, Endpoint } from './contacts.ts';
 
 export interface Newcomer {
   readonly acceptor: number;
@@ -25,25 +25,25 @@ export interface Wish {
 export async function plan(
   present: Configuration,
   wish: Wish,
-  listed: readonly Place[],
+  listed: readonly Endpoint[],
   contacts: Pick<Contacts, 'exchange'>,
   history: readonly Configuration[] = [present],
 ): Promise<Configuration> {
   const { replace = [], add = [], remove = [], quorum = present.quorum } = wish;
   checkIds(present, idsOfAll(replace), idsOfAll(add), remove);
   const before = [...listed, ...history.flatMap(({ members }) => members)];
-  const places = [
-    ...replace.map((newcomer) => placeOf(newcomer, present.members, before)),
-    ...add.map((newcomer) => placeOf(newcomer, listed, before)),
+  const endpoints = [
+    ...replace.map((newcomer) => endpointOf(newcomer, present.members, before)),
+    ...add.map((newcomer) => endpointOf(newcomer, listed, before)),
   ];
-  const newcomers = await Promise.all(places.map((place) => memberAt(place, contacts)));
+  const newcomers = await Promise.all(endpoints.map((endpoint) => memberAt(endpoint, contacts)));
   const staying = present.members.filter(({ acceptor }) => ![...remove, ...idsOfAll(replace)].includes(acceptor));
   const successor = successorOf(present, { members: [...staying, ...newcomers], quorum, change: '', by: '', atMs: 0 });
   if (!isSameChange(successor, successorOf(present, present)))
     return successorOf(present, { ...successor, change: changeText([present], successor) });
   const why =
     replace.length > 0
-      ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data folder first. If you have done that, either the disk is replaced already (see synodctl status), or its old process still runs, and the members are connected to it: then stop that process`
+      ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data directory first. If you have done that, either the disk is replaced already (see synodctl status), or its old process still runs, and the members are connected to it: then stop that process`
       : `configuration ${present.number} has these acceptors and this quorum system`;
   throw new SynodError('ALREADY_EXISTS', `nothing would change: ${why}`);
 }
@@ -76,30 +76,34 @@ function checkIds(present: Configuration, replace: number[], add: number[], remo
 }
 
 /** An address overrides the settings of all roles only if those may still have another one for this id, from `before`. */
-function placeOf({ acceptor, address }: Newcomer, known: readonly Place[], before: readonly Place[]): Place {
+function endpointOf(
+  { acceptor, address }: Newcomer,
+  known: readonly Endpoint[],
+  before: readonly Endpoint[],
+): Endpoint {
   const isPinned = before.some((each) => each.acceptor === acceptor && each.address !== address);
   if (address !== undefined) return { acceptor, address, isPinned };
-  const place = known.find((each) => each.acceptor === acceptor);
-  if (place !== undefined) return { acceptor, address: place.address, isPinned: place.isPinned };
+  const endpoint = known.find((each) => each.acceptor === acceptor);
+  if (endpoint !== undefined) return { acceptor, address: endpoint.address, isPinned: endpoint.isPinned };
   throw new SynodError(
     'INVALID_ARGUMENT',
     `the address of acceptor ${acceptor} is not known: give it as HOST:PORT (--address of synodctl)`,
   );
 }
 
-async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Promise<ConfigurationMember> {
+async function memberAt(endpoint: Endpoint, contacts: Pick<Contacts, 'exchange'>): Promise<ConfigurationMember> {
   try {
-    return { ...place, disk: (await contacts.exchange(place)).disk };
+    return { ...endpoint, disk: (await contacts.exchange(endpoint)).disk };
   } catch (error) {
     if (error instanceof SynodError && error.code === 'UNIMPLEMENTED')
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `what answers at ${place.address} is no acceptor: check the address of acceptor ${place.acceptor}`,
+        `what answers at ${endpoint.address} is no acceptor: check the address of acceptor ${endpoint.acceptor}`,
       );
     const why = messageOf(error);
     const advice = hasReason(error, 'certificate-revoked')
       ? 'If its id is revoked, give the new acceptor another number; otherwise issue it a new certificate'
-      : 'Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl); if it runs there, try again';
-    throw new SynodError('FAILED_PRECONDITION', `acceptor ${place.acceptor} does not answer (${why}). ${advice}`);
+      : 'Start it first, with an empty data directory and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl); if it runs there, try again';
+    throw new SynodError('FAILED_PRECONDITION', `acceptor ${endpoint.acceptor} does not answer (${why}). ${advice}`);
   }
 }

@@ -277,7 +277,7 @@ describe('on disk', () => {
     writeFileSync(join(data, 'acceptor-2', 'roster'), 'damaged');
     const message = await startCluster({ data, ...SMALL }).then(String, String);
     expect(message).toMatch(/acceptor-2 cannot start: .*roster.*move that acceptor's folder away.*if more than half/s);
-    expect(message).not.toMatch(/synodctl acceptor|this data folder|others go on/);
+    expect(message).not.toMatch(/synodctl acceptor|this data directory|others go on/);
     rmSync(join(data, 'acceptor-2'), { recursive: true });
     const later = await start({ data, ...SMALL });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');

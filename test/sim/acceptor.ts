@@ -1,7 +1,7 @@
 /** The shipped acceptor, without sockets: restored from a simulated disk and connected by the simulated network. */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { openFolderOf } from '../../services/acceptor/grpc/restore.ts';
 import { openDiskIdentity, writeRoster } from '../../shared/journal/index.ts';
+import { openDataDirectory } from '../../services/acceptor/data-directory.ts';
 import type { OpenedJournal } from '../../shared/journal/index.ts';
 import { TICK_MS } from '../../services/acceptor/core.ts';
 import type { Core, CorePorts } from '../../services/acceptor/core.ts';
@@ -20,7 +20,7 @@ import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../.
 import { acceptorLimits, schedulerOn } from '../support/acceptor.ts';
 import { MemoryStream } from '../support/calls.ts';
 import { Configurations, type ConfigurationsPorts } from '../../services/acceptor/reconfiguration/configurations.ts';
-import type { Folder } from '../../services/acceptor/reconfiguration/parts.ts';
+import type { DataDirectory } from '../../services/acceptor/reconfiguration/epoch.ts';
 import type { Peer } from '../../shared/reconfiguration/peer.ts';
 import { PROBE } from '../../shared/paxos/messages.ts';
 import { AcceptorTrace } from '../../services/acceptor/trace.ts';
@@ -211,7 +211,7 @@ export class SimAcceptor extends SimNode {
   async #open(start: number): Promise<void> {
     const { world, disk } = this;
     const { segmentBytes, segments } = world.setup;
-    const folder = await openFolderOf(
+    const folder = await openDataDirectory(
       disk.memory,
       {
         ...this.#owner(),
@@ -259,7 +259,7 @@ export class SimAcceptor extends SimNode {
   }
 
   /** Shows the oracle what each journal brings back. */
-  #watched(folder: Folder, start: number): Folder {
+  #watched(folder: DataDirectory, start: number): DataDirectory {
     const { world, disk } = this;
     return {
       ...folder,
@@ -342,7 +342,7 @@ export class SimAcceptor extends SimNode {
       },
       recorded: () => undefined,
       busy: () => undefined,
-      onSpeak: () => {
+      onVoting: () => {
         if (this.lives(start)) this.#speak();
       },
       onRefused: (reason) => {

@@ -1,4 +1,5 @@
 /** The shipped steps of init, by an operator whose calls are lost with the rest of the network, and who loses all but the saved record. */
+import { initialise } from '../../services/acceptor/reconfiguration/founding.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { stepInit } from '../../shared/reconfiguration/init.ts';
 import type { Initialised, InitRecord } from '../../shared/reconfiguration/init.ts';
@@ -52,7 +53,7 @@ export class SimInit {
         acceptor.receive(() => {
           world.stir();
           try {
-            if (acceptor.own !== undefined) done(acceptor.own.initialise(roster));
+            if (acceptor.own !== undefined) done(initialise(acceptor.own, roster));
           } catch (error) {
             if (!(error instanceof SynodError)) throw error;
             failed(error);

@@ -341,7 +341,7 @@ spec:
             severity: warning
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses Accepts for lack of space or time
-            description: 'In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused {{ $value | printf "%.1f" }} Accepts per second: more data waits for its disk than journal.queue.bytes allows, the disk is full, a log has used its part of the journal, or a proposer has used its share of the time.'
+            description: 'In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused {{ $value | printf "%.1f" }} Accepts per second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its part of the journal.'
             runbook: docs/runbooks/acceptor-busy.md
     - name: synod-learner
       rules:

@@ -62,16 +62,16 @@ export function configurationService(own: Configurations, cluster: string, hasLe
     },
     exchange: async ({ header, number, history, reserve }, call) => {
       acceptor(header, call);
-      return writeExchanged(await own.exchange({ number, history: readHistory(history), reserve }));
+      return writeExchanged(await own.peer.exchange({ number, history: readHistory(history), reserve }));
     },
     ballot: (request, call) => onBallot(own, request, acceptor(request.header, call)),
     list: async ({ header, ...listing }, call) => {
       acceptor(header, call);
-      return writeListed(await own.list(listing));
+      return writeListed(await own.peer.list(listing));
     },
     handOver: async ({ header, number, logs }, call) => {
       acceptor(header, call);
-      return writeHandedOver(await own.handOver(number, readWanted(logs)));
+      return writeHandedOver(await own.peer.handOver(number, readWanted(logs)));
     },
   });
 }
@@ -101,14 +101,14 @@ async function onPlan(
   const heard = await own.contacts.ask([...present.members, ...successor.members]);
   // A newcomer speaks only once it is a member.
   const there = heard.filter(({ speaks, isMember }) => speaks || !isMember).map(({ disk }) => disk);
-  const silent = ({ members }: Configuration): number[] =>
+  const unreachable = ({ members }: Configuration): number[] =>
     idsOf({ members: members.filter(({ disk }) => !there.includes(disk)) });
   const full = heard.filter(({ lacksSpace }) => lacksSpace).map(({ disk }) => disk);
   return {
     present: writeConfiguration(present),
     successor: writeConfiguration(successor),
-    silentNow: silent(present),
-    silentThen: silent(successor),
+    silentNow: unreachable(present),
+    silentThen: unreachable(successor),
     fullThen: idsOf({ members: successor.members.filter(({ disk }) => full.includes(disk)) }),
     noLearner: !hasLearner(),
   };
@@ -135,5 +135,5 @@ async function onBallot(
   if (members?.some(({ acceptor }) => acceptor === caller) === false)
     throw new SynodError('PERMISSION_DENIED', `acceptor ${caller} is no member of configuration ${id}: ask a member`);
   const successor = request.successor === undefined ? undefined : readConfiguration(request.successor, 'successor');
-  return writeRegister(await own.ballot(id, ballot, successor));
+  return writeRegister(await own.peer.ballot(id, ballot, successor));
 }

@@ -52,7 +52,7 @@ export class ListedAcceptors {
       listed.doubted = 0;
       return true;
     }
-    // An empty disk becomes a spare at once (R17), and its start would not be stored anyway.
+    // An empty disk becomes a standby at once (R17), and its start would not be stored anyway.
     if (told.roster.kind === 'none') return false;
     // It may have left this configuration meanwhile, and then tells of its start in the newest one.
     if (trouble === undefined && listed.isAhead === true && said?.disk === told.disk) return false;

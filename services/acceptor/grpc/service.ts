@@ -4,6 +4,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import type { CallAnswer } from '../calls.ts';
 import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
+import { initialise } from '../reconfiguration/founding.ts';
 import type { Named } from '../../../shared/reconfiguration/peer.ts';
 import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
@@ -92,7 +93,7 @@ export function acceptorService(parts: ServiceParts): ServedService {
     },
     initialise: (request, call) => {
       anybody(request.header, call);
-      const { disk, acceptors, ...answer } = own.initialise(readDisks(request.roster, 'roster'));
+      const { disk, acceptors, ...answer } = initialise(own, readDisks(request.roster, 'roster'));
       return { ...answer, disk: bytesOf(disk, ID_BYTES, 'disk'), acceptors: [...acceptors] };
     },
     introduce: (request, call) => onIntroduce(parts, request, call),
@@ -109,10 +110,12 @@ export function acceptorService(parts: ServiceParts): ServedService {
     status: async (request, call) => {
       const header = readClientHeader(request.header);
       // An acceptor that confirms an introduction may be ahead of this one, or ask about a configuration that is closed.
-      const part = header.role === 'acceptor' ? own.partIn(namedBy(header)) : undefined;
-      checkHeader(header, part === undefined ? self : { ...self, hasChanged: true }, ANY_ROLE, call);
+      const epoch = header.role === 'acceptor' ? own.epochOf(namedBy(header)) : undefined;
+      checkHeader(header, epoch === undefined ? self : { ...self, hasChanged: true }, ANY_ROLE, call);
       const answer = await status();
-      return part === undefined ? answer : { ...answer, introduction: writeIntroduction(part.core.membership.present) };
+      return epoch === undefined
+        ? answer
+        : { ...answer, introduction: writeIntroduction(epoch.core.membership.present) };
     },
     logs: async (request, call) => {
       anybody(request.header, call);
@@ -184,19 +187,19 @@ async function onIntroduce(
   const named = namedBy(header);
   const { id } = checkHeader(header, named.number > 1 ? { ...self, hasChanged: true } : self, ['acceptor'], call);
   const introduction = readIntroduction(request.introduction);
-  const { places } = await own.awaitPart(named);
-  const place = places.find(({ acceptor }) => acceptor === id);
+  const { endpoints } = await own.peer.awaitEpoch(named);
+  const endpoint = endpoints.find(({ acceptor }) => acceptor === id);
   // Each acceptor speaks for itself alone, and others count for nothing.
-  if (introduction.acceptor !== id || place === undefined)
+  if (introduction.acceptor !== id || endpoint === undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `acceptor ${id} introduces acceptor ${introduction.acceptor}, and the acceptors are ${places.map(({ acceptor }) => acceptor).join(', ')}`,
+      `acceptor ${id} introduces acceptor ${introduction.acceptor}, and the acceptors are ${endpoints.map(({ acceptor }) => acceptor).join(', ')}`,
     );
   const isConfirmed =
     // A certificate with a number proves who speaks.
     call.caller?.id !== undefined ||
-    (id !== own.acceptor && (await listed.confirm(introduction, peers.member(id, own.addressOf(place)), named)));
-  return writeIntroduceResponse(await own.introduce(named, introduction, !isConfirmed));
+    (id !== own.acceptor && (await listed.confirm(introduction, peers.member(id, own.addressOf(endpoint)), named)));
+  return writeIntroduceResponse(await own.peer.introduce(named, introduction, !isConfirmed));
 }
 
 function namedBy({ configuration: id, configurationNumber: number = 1 }: Header): Named {

@@ -1,4 +1,4 @@
-/** An acceptor as a process runs it: its data folder, its core, its gRPC service, and when it is ready. */
+/** An acceptor as a process runs it: its data directory, its core, its gRPC service, and when it is ready. */
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { markRefused, requireUnrefused } from '../../../shared/journal/index.ts';
@@ -36,7 +36,7 @@ import { ListedProposers } from './listed-proposers.ts';
 import { acceptorActivity, acceptorMetrics, callMetrics } from '../metrics.ts';
 import type { AcceptorMetrics } from '../metrics.ts';
 import { Peers } from './peers.ts';
-import { openFolderOf } from './restore.ts';
+import { openDataDirectory } from '../data-directory.ts';
 import { acceptorService } from './service.ts';
 import { Sessions } from '../sessions.ts';
 import type { FollowerPorts } from '../followers.ts';
@@ -45,7 +45,7 @@ import type { Directory } from '../../../shared/host/discovery/directory.ts';
 import { overQuota, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
-import { objectionsTo } from './unreached.ts';
+import { objectionsTo } from './reach.ts';
 
 /** How often connections that nobody needs any more are looked for. Milliseconds. */
 const UNUSED_MS = 2_000;
@@ -73,14 +73,14 @@ export interface RunningAcceptor extends RunningRole {
   abandon(): Promise<void>;
 }
 
-/** An opened data folder, locked by this process. */
+/** An opened data directory, locked by this process. */
 export interface Data {
   readonly disk: Disk;
   readonly release: () => Promise<void>;
 }
 
 /**
- * Opens the folder and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: the lock or
+ * Opens the data directory and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: the lock or
  * a segment was removed or replaced, and this process must end.
  */
 export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
@@ -276,7 +276,7 @@ class AcceptorProcess implements RunningAcceptor {
     const timed = timedDisk(disk, this.#host.clock, isSegment, this.#metrics.synced);
     this.#disk = timed;
     await requireUnrefused(disk);
-    const folder = await openFolderOf(
+    const data = await openDataDirectory(
       timed,
       {
         cluster,
@@ -303,10 +303,10 @@ class AcceptorProcess implements RunningAcceptor {
         onUnrepaired: () => {
           log.warn(
             {},
-            'identity.json or its copy was damaged or missing, and there is no space to replace it. Free some before the acceptors are changed; the next start mends what is left',
+            'identity.json or its copy was damaged or missing, and there is no space to replace it. Free some before the acceptors are changed; the next start repairs what is left',
           );
         },
-        onSpoiledReserve: (configuration) => {
+        onDamagedReserve: (configuration) => {
           log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
         },
         onJournalFailed: (error) => {
@@ -316,7 +316,7 @@ class AcceptorProcess implements RunningAcceptor {
       },
     );
     const own = new Configurations(
-      folder,
+      data,
       {
         id,
         first: { id: configuration, quorum: quorumOf(config).setting, addresses: config.acceptors },
@@ -368,7 +368,7 @@ class AcceptorProcess implements RunningAcceptor {
       note: this.#metrics.note,
       recorded: this.#metrics.recorded,
       busy: this.#metrics.busy,
-      onSpeak: () => undefined, // the readiness checks notice it
+      onVoting: () => undefined, // the readiness checks notice it
       onChanged: (newest) => {
         this.#host.adopt(newest);
         this.sessions.endAll(newest);
@@ -398,8 +398,10 @@ class AcceptorProcess implements RunningAcceptor {
   /** The other acceptors of the newest configuration. */
   #others(): Member[] {
     const own = this.#own;
-    const places = (own?.later?.members ?? own?.listed ?? []).filter(({ acceptor }) => acceptor !== own?.acceptor);
-    return places.map((place) => this.#peers.member(place.acceptor, own?.addressOf(place) ?? place.address));
+    const endpoints = (own?.later?.members ?? own?.listed ?? []).filter(({ acceptor }) => acceptor !== own?.acceptor);
+    return endpoints.map((endpoint) =>
+      this.#peers.member(endpoint.acceptor, own?.addressOf(endpoint) ?? endpoint.address),
+    );
   }
 
   /** Proposers and learners that are connected to another acceptor must have found this start, too. */

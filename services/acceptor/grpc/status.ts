@@ -43,11 +43,11 @@ export function statusResponse(
   { acceptor, disk, core }: Configurations,
   { journalBytesMax, holders, queues, links, syncMs, silentBecause, refusal }: StatusParts,
 ): AcceptorServiceStatusResponse {
-  // A spare has no part in the configuration, and no starts are counted for it.
-  const spare = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
+  // A standby has no part in the configuration, and no starts are counted for it.
+  const standby = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
   return {
     process: host.process(),
-    introduction: writeIntroduction(core?.membership.present ?? spare),
+    introduction: writeIntroduction(core?.membership.present ?? standby),
     speaks: silentBecause === undefined,
     silentBecause: silentBecause ?? '',
     refusal: refusal?.kind,

@@ -21,7 +21,8 @@ import type { Register } from '../../../shared/membership/successor.ts';
 import type { Clock, Random } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
-import { gather, pause, setOf } from '../../../shared/reconfiguration/peer.ts';
+import { gather, setOf } from '../../../shared/reconfiguration/peer.ts';
+import { sleep } from '../../../shared/base/retry.ts';
 import { plan } from '../../../shared/reconfiguration/plan.ts';
 import type { Wish } from '../../../shared/reconfiguration/plan.ts';
 
@@ -55,7 +56,7 @@ const TRIES = 3;
 const RETRY_MS = 200;
 /** Acceptors act by themselves this long after one another, in the order of their ids, and no more often. Milliseconds. */
 const TURN_MS = 2_000;
-/** A spare that has not answered for this long is not there any more. Milliseconds. */
+/** A standby that has not answered for this long is not there any more. Milliseconds. */
 const FRESH_MS = 3_000;
 
 type Granted = Register & { readonly position: number };
@@ -135,15 +136,15 @@ export class Changes {
 
   /**
    * The members in whose place an acceptor with a new disk has waited for `replace.after`. A disk that was replaced does not count: its
-   * process may only be heard over an old connection, while its successor is sound.
+   * process may only be heard over an old connection, while its successor is healthy.
    */
   #lost({ number, members }: Configuration): ConfigurationMember[] {
     const { replaceAfterMs = Infinity } = this.#options;
     const now = this.#ports.clock.now();
     return members.filter((member) => {
       const { standing, since = now, at = now } = this.#contacts.heard(member) ?? {};
-      const isSpare = standing?.number === number && !standing.isMember && !isNamed(standing.disk, this.#own.history);
-      return isSpare && now - at < FRESH_MS && at - since >= replaceAfterMs;
+      const isStandby = standing?.number === number && !standing.isMember && !isNamed(standing.disk, this.#own.history);
+      return isStandby && now - at < FRESH_MS && at - since >= replaceAfterMs;
     });
   }
 
@@ -156,7 +157,7 @@ export class Changes {
     }
   }
 
-  /** Plans to replace all these members, or else one of them: a spare that is not reached must not keep the others waiting. */
+  /** Plans to replace all these members, or else one of them: a standby that is not reached must not keep the others waiting. */
   async #replacementOf(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
     const objection = await this.#objectionTo(successor);
@@ -267,7 +268,7 @@ export class Changes {
         const chosen = this.#chosenAfter(present.id);
         if (chosen !== undefined) return chosen;
         if (tries === TRIES) throw notChosen(error, isSent);
-        await pause(clock, random.next() * RETRY_MS);
+        await sleep(clock, random.next() * RETRY_MS);
       }
     }
   }

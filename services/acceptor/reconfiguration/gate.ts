@@ -11,7 +11,7 @@ const EVENT_BYTES = 512;
 /** Logs of which something is remembered here. */
 const LOGS_MAX = allLogsMax();
 
-export class InheritanceGate implements Gate {
+export class TransferGate implements Gate {
   readonly #core: Pick<Core, 'machine' | 'post'>;
   readonly #bytesMax: number;
   readonly #onWanted: () => void;

@@ -1,12 +1,12 @@
-/** What an acceptor stores about configurations, and the journals that follow from it (R17). One change of the folder at a time. */
+/** What an acceptor stores about configurations, and the journals that follow from it (R17). One change of the data directory at a time. */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { isShortage } from '../../../shared/base/disk.ts';
 import { Shortage } from '../../../shared/base/shortage.ts';
 import type { Log } from '../../../shared/base/log.ts';
-import type { Folder, Opened } from './parts.ts';
-import { pause } from '../../../shared/reconfiguration/peer.ts';
+import type { DataDirectory, Opened } from './epoch.ts';
+import { sleep } from '../../../shared/base/retry.ts';
 
 export interface JournalsPorts {
   readonly clock: Clock;
@@ -21,9 +21,9 @@ const AGAIN_MS = 250;
 export class Journals {
   /** What is durable. */
   state: ConfigurationState;
-  /** Why the folder cannot be changed now; undefined if it can. */
+  /** Why the data directory cannot be changed now; undefined if it can. */
   trouble: string | undefined;
-  readonly #folder: Folder;
+  readonly #data: DataDirectory;
   readonly #ports: JournalsPorts;
   readonly #shortage: Shortage;
   /** A journal that was made before its configuration was chosen. */
@@ -33,33 +33,33 @@ export class Journals {
   #running: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  constructor(folder: Folder, ports: JournalsPorts) {
-    this.state = folder.state;
-    this.#folder = folder;
+  constructor(data: DataDirectory, ports: JournalsPorts) {
+    this.state = data.state;
+    this.#data = data;
     this.#ports = ports;
     this.#shortage = new Shortage('disk space or descriptors for the configuration', ports.log, ports.clock);
   }
 
   /** Runs `work` after all that was given before. Only there may `save` be called. */
-  inTurn<T>(work: () => Promise<T>): Promise<T> {
+  enqueue<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#last.then(() => (this.#isClosed ? new Promise<never>(() => undefined) : work()));
     this.#last = result.catch(() => undefined);
     return result;
   }
 
   /** The same for a caller that waits at most `ms`: an acceptor's calls to itself have no deadline. The work may still be done later. */
-  inTime<T>(ms: number, work: () => Promise<T>): Promise<T> {
+  enqueueWithin<T>(ms: number, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const cancel = this.#ports.clock.after(ms, () => {
         reject(new SynodError('DEADLINE_EXCEEDED', this.trouble ?? 'its disk is too slow', 'unknown'));
       });
-      this.inTurn(work).finally(cancel).then(resolve, reject);
+      this.enqueue(work).finally(cancel).then(resolve, reject);
     });
   }
 
   /** Replaces the state. Without space it waits; any other failure ends the process. */
   async save(state: ConfigurationState): Promise<void> {
-    await this.#untilDone(() => this.#folder.save(state));
+    await this.#untilDone(() => this.#data.save(state));
     this.state = state;
   }
 
@@ -67,11 +67,12 @@ export class Journals {
   async sweep(): Promise<void> {
     // A reserved journal is not listed either. If it stayed open, `begin` would go on with its deleted files.
     await this.release((this.state.history.at(-1)?.number ?? 0) - 1);
-    await this.#untilDone(() => this.#folder.sweep(this.state));
+    await this.#untilDone(() => this.#data.sweep(this.state));
   }
 
+  /** Whether the acceptor has all logs of this configuration. In the first, there was nothing to copy. */
   isComplete(number: number): boolean {
-    return this.state.journals.some((journal) => journal.number === number && journal.isComplete);
+    return number === 1 || this.state.journals.some((journal) => journal.number === number && journal.isComplete);
   }
 
   /**
@@ -89,7 +90,7 @@ export class Journals {
   async #open(number: number): Promise<void> {
     const before = this.#reserved;
     if (before?.number !== number)
-      this.#reserved = { number, opened: closeReserved(before).then(() => this.#folder.open(number, true)) };
+      this.#reserved = { number, opened: closeReserved(before).then(() => this.#data.open(number, true)) };
     const reserved = this.#reserved;
     try {
       await reserved?.opened;
@@ -155,7 +156,7 @@ export class Journals {
         this.#shortage.begin({ cause: messageOf(error) });
         this.trouble = `the configuration cannot be stored: ${messageOf(error)}`;
       }
-      await pause(clock, AGAIN_MS);
+      await sleep(clock, AGAIN_MS);
     }
     // The process ends, and nothing that depends on this may happen.
     return new Promise(() => undefined);

@@ -14,7 +14,7 @@ import type { Source, Wanted } from '../../../shared/wire/codec/succession.ts';
 import { gather, setOf } from '../../../shared/reconfiguration/peer.ts';
 import type { Peer } from '../../../shared/reconfiguration/peer.ts';
 
-/** The position of a source that is complete in the heir's own configuration. */
+/** The position of a source that is complete in the new member's own configuration. */
 const COMPLETE = -1;
 
 const TOMBSTONE_BYTES = 16;

@@ -60,7 +60,7 @@ export function fromClosed(
 }
 
 /**
- * The same from one complete member of the heir's own configuration. Its later votes do as well as what it inherited: where a value was
+ * The same from one complete member of the new member's own configuration. Its later votes do as well as what it inherited: where a value was
  * chosen before, they are for that value, and elsewhere any value may be inherited.
  */
 export function fromComplete(page: Promised, from: number, bytesMax: number): Window {

@@ -44,7 +44,7 @@ describe('synodctl', () => {
     const unsure = await ctl('quorum set sizes:3,1', 'no\n');
     expect(unsure).toMatchObject({ code: 1, out: expect.stringMatching(/^after .* no loss/m) });
     const whole = await ctl('acceptor replace 3 --yes --data DATA');
-    expect(whole).toMatchObject({ code: 1, err: expect.stringContaining('with an empty data folder first') });
+    expect(whole).toMatchObject({ code: 1, err: expect.stringContaining('with an empty data directory first') });
     expect((await output(ctl('configuration history --json'))).trim().split('\n')).toHaveLength(1);
   });
 

@@ -15,6 +15,7 @@ import {
   follow,
   openSession,
   prepare,
+  proposer,
   start,
   to,
 } from './support.ts';
@@ -27,7 +28,11 @@ const votesOf = (messages: readonly ToLearnerOrTip[]) =>
 test('a learner hears live votes with values, another without them', async () => {
   const { acceptor } = await start();
   const full = follow(to(acceptor));
-  const bare = follow(to(acceptor), { values: false });
+  const bare = follow(to(acceptor), {
+    values: false,
+    header: proposer({ role: 'learner', id: 2 }),
+    learnerDisk: '02'.repeat(16),
+  });
   await until(() => full.welcomes.length + bare.welcomes.length === 2);
   const connection = to(acceptor);
   await callAccept(connection, accept(1, 0, ['x', 'y']));

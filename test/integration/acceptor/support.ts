@@ -1,4 +1,5 @@
 /** Acceptors in one process, over real gRPC on loopback, with disks in memory or real folders. */
+import { initialise } from '../../../services/acceptor/reconfiguration/founding.ts';
 import { acceptorSettings } from '../../../services/acceptor/config.ts';
 import type { AcceptorConfig } from '../../../services/acceptor/config.ts';
 import { startAcceptor } from '../../../services/acceptor/grpc/start.ts';
@@ -101,7 +102,7 @@ export async function start(
 /** Makes a cluster of these acceptors, unless they are one. Resolves when they speak, or wait for their learners. */
 export async function create(all: readonly Started[], cluster = CLUSTER): Promise<void> {
   const acceptors = all.map(({ acceptor }) => acceptor);
-  if (!acceptors.every(({ configurations }) => configurations.initialise().hasRoster))
+  if (!acceptors.every(({ configurations }) => initialise(configurations).hasRoster))
     await createCluster(cluster, new Map(acceptors.map((each) => [each.configurations.acceptor, each.address])));
   await until(() => acceptors.every(({ core }) => core.membership.silentBecause?.includes('its learners') ?? true));
 }

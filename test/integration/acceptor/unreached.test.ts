@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData, ServerUnaryCall } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
-import { objectionsTo } from '../../../services/acceptor/grpc/unreached.ts';
+import { objectionsTo } from '../../../services/acceptor/grpc/reach.ts';
 import type { Succession } from '../../../services/acceptor/reconfiguration/changes.ts';
 import { firstConfiguration } from '../../../shared/membership/configuration.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';

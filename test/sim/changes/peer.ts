@@ -43,22 +43,22 @@ export function peerOf(caller: Caller, to: SimAcceptor): Peer {
   };
   return {
     introduce: (named, introduction) =>
-      call(caller, to, CALL_MS.introduce, (own) => own.introduce(named, introduction), false),
+      call(caller, to, CALL_MS.introduce, (own) => own.peer.introduce(named, introduction), false),
     exchange: (request) =>
       changing(
         request.reserve ? CALL_MS.reserve : CALL_MS.exchange,
-        async (own) => readExchanged(writeExchanged(await own.exchange(request))),
+        async (own) => readExchanged(writeExchanged(await own.peer.exchange(request))),
         !request.reserve,
       ),
     ballot: (id, ballot, successor) => {
       if (successor !== undefined) world.reached('proposes', acceptor);
-      return changing(CALL_MS.ballot, (own) => own.ballot(id, ballot, successor));
+      return changing(CALL_MS.ballot, (own) => own.peer.ballot(id, ballot, successor));
     },
-    list: (request) => changing(CALL_MS.handOver, (own) => own.list(request)),
+    list: (request) => changing(CALL_MS.handOver, (own) => own.peer.list(request)),
     handOver: (number, logs) => {
       world.reached('copies', acceptor);
       return changing(CALL_MS.handOver, async (own) =>
-        readHandedOver(writeHandedOver(await own.handOver(number, logs))),
+        readHandedOver(writeHandedOver(await own.peer.handOver(number, logs))),
       );
     },
   };
@@ -108,7 +108,11 @@ function answer<T>(at: SimAcceptor, ask: Ask<T>, give: (result: T | SynodError) 
 export function watchAnswers(acceptor: SimAcceptor, own: Configurations): void {
   const { world, disk } = acceptor;
   const { chain } = world;
-  const [exchange, ballot, handOver] = [own.exchange.bind(own), own.ballot.bind(own), own.handOver.bind(own)];
+  const [exchange, ballot, handOver] = [
+    own.peer.exchange.bind(own.peer),
+    own.peer.ballot.bind(own.peer),
+    own.peer.handOver.bind(own.peer),
+  ];
   const seen = <T>(answered: Promise<T>, judge: (answer: T) => void): Promise<T> => {
     // Not thrown: the caller would try again.
     answered
@@ -121,18 +125,18 @@ export function watchAnswers(acceptor: SimAcceptor, own: Configurations): void {
       .catch(world.fail.bind(world));
     return answered;
   };
-  own.exchange = (request) =>
+  own.peer.exchange = (request) =>
     seen(exchange(request), () => {
       if (!request.reserve) return;
       chain.reserved(request.number, own.disk);
       world.reached('reserves', acceptor);
     });
-  own.ballot = (id, at, successor) =>
+  own.peer.ballot = (id, at, successor) =>
     seen(ballot(id, at, successor), (register) => {
       chain.granted(own, id, register, disk);
       if (successor !== undefined) world.reached('votes', acceptor);
     });
-  own.handOver = (number, logs) =>
+  own.peer.handOver = (number, logs) =>
     seen(handOver(number, logs), ({ source }) => {
       chain.handedOver(own, source.configuration, number, disk);
       world.reached('hands over', acceptor);

@@ -8,13 +8,13 @@ import type { PlantedFault } from '../planted.ts';
 export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   {
     name: 'change 1: a member that is not complete hands over what it has closed',
-    find: 'each <= stored && this.#isComplete(each)',
-    replace: 'each <= stored && (each < number || this.#isComplete(each))',
+    find: 'each <= stored && this.#journals.isComplete(each)',
+    replace: 'each <= stored && (each < number || this.#journals.isComplete(each))',
   },
   {
     name: 'change 2: an acceptor hands over, and goes on answering',
-    find: 'part !== undefined && number > 1 && stored >= number',
-    replace: 'part !== undefined && number > 1',
+    find: 'epoch !== undefined && number > 1 && stored >= number',
+    replace: 'epoch !== undefined && number > 1',
   },
   {
     name: 'change 3: a phase-1 quorum of closed acceptors is enough to inherit',
@@ -64,13 +64,13 @@ export const PLANTED_IN_CHANGES: readonly PlantedFault[] = [
   },
   {
     name: 'change 14: a start takes the acceptors from its settings',
-    find: 'const places = own?.members ?? this.listed;',
-    replace: "const places = own === undefined || this.#life === 'opening' ? this.listed : own.members;",
+    find: 'const endpoints = own?.members ?? this.listed;',
+    replace: "const endpoints = own === undefined || this.#life === 'opening' ? this.listed : own.members;",
   },
   {
     name: 'change: a member that is not complete votes on a successor',
-    find: 'if (!this.#canVote)',
-    replace: 'if (this.silentBecause !== undefined)',
+    find: 'if (!own.canVote)',
+    replace: 'if (own.refusal !== undefined)',
   },
   {
     name: 'change: phase 1 on the successor ignores the votes that it finds',

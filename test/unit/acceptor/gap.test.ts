@@ -10,7 +10,7 @@ import { ClosedLoads, readLoads } from '../../../services/acceptor/loads.ts';
 import type { Load } from '../../../services/acceptor/loads.ts';
 import { Journals } from '../../../services/acceptor/reconfiguration/journals.ts';
 import type { JournalsPorts } from '../../../services/acceptor/reconfiguration/journals.ts';
-import type { Folder } from '../../../services/acceptor/reconfiguration/parts.ts';
+import type { DataDirectory } from '../../../services/acceptor/reconfiguration/epoch.ts';
 import { HeldReports } from '../../../services/learner/trim/held.ts';
 import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
 import { BALLOT_ZERO, CLASSIC } from '../../../shared/paxos/ballot.ts';
@@ -147,7 +147,7 @@ describe('a member stores a configuration and its journal', () => {
       open: () => Promise.resolve({}),
       save: ({ journals }: ConfigurationState) => Promise.resolve(void saved.push(journals)),
     };
-    const journals = new Journals(folder as unknown as Folder, {} as JournalsPorts);
+    const journals = new Journals(folder as unknown as DataDirectory, {} as JournalsPorts);
     if (isReserved) await journals.reserve(2);
     await journals.save(journals.withReserved(NO_CHANGE, 2));
     await journals.begin(2, () => false);

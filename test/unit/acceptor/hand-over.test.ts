@@ -13,7 +13,7 @@ test('the chain of configurations is encoded once for all who asked together', (
 
 test('a request that names a log twice is refused', async () => {
   const { handlers } = configurationService(
-    { handOver: () => undefined } as unknown as Configurations,
+    { peer: { handOver: () => undefined } } as unknown as Configurations,
     'test',
     () => true,
   );

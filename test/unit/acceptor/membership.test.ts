@@ -34,7 +34,7 @@ function rig(ask: MembershipPorts['ask'] = () => new Promise(() => undefined)) {
         return Promise.resolve();
       },
       ask,
-      onSpeak: () => void said.push('speaks'),
+      onVoting: () => void said.push('speaks'),
       onRefused: () => void said.push('refused'),
       onFatal: (error) => void fatal.push(error),
     },

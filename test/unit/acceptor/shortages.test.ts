@@ -54,7 +54,7 @@ async function started(limits: Partial<SpaceLimits> = {}, queueBytes = Infinity)
       note: nothing,
       recorded: nothing,
       busy: nothing,
-      onSpeak: nothing,
+      onVoting: nothing,
       onRefused: ({ kind }) => said.push(kind),
       onFatal: (reason) => said.push(reason),
     },

@@ -203,7 +203,7 @@ tests:
               cluster: hurt
               id: '1'
             exp_annotations:
-              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than journal.queue.bytes allows, the disk is full, a log has used its part of the journal, or a proposer has used its share of the time.'
+              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its part of the journal.'
               runbook: 'docs/runbooks/acceptor-busy.md'
               summary: 'Acceptor 1 of cluster hurt refuses Accepts for lack of space or time'
   # SynodLogsNearlyUsedUp: the same number of logs is many for a small limit only.

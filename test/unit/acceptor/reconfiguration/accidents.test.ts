@@ -65,7 +65,7 @@ test.each([
 ])('an acceptor that cannot make its next journal ends, unless it lacks space (R4): %s', async (code, ends) => {
   const cluster = await Cluster.formed();
   cluster.running.get(3)!.disk.open = () => Promise.reject(diskError(code, 'open'));
-  const reserved = cluster.own(3).exchange({ number: 1, history: cluster.own(1).history, reserve: true });
+  const reserved = cluster.own(3).peer.exchange({ number: 1, history: cluster.own(1).history, reserve: true });
   expect(await cluster.wait(reserved.catch(messageOf))).toContain(code);
   expect(cluster.ends).toHaveLength(ends);
 });
@@ -95,7 +95,7 @@ test('an acceptor that cannot store a configuration tells the others why it has 
   const cluster = await Cluster.formed();
   cluster.running.get(3)!.disk.rename = () => Promise.reject(diskError('ENOSPC', 'rename'));
   await expect(cluster.change({ add: await cluster.newcomers(4) })).rejects.toThrow('not so after');
-  const asked = cluster.own(3).awaitPart(cluster.own(1).history.at(-1)!);
+  const asked = cluster.own(3).peer.awaitEpoch(cluster.own(1).history.at(-1)!);
   expect(await cluster.wait(asked.catch(messageOf))).toContain('yet: the configuration cannot be stored: ENOSPC');
 });
 
@@ -105,7 +105,7 @@ describe('a damaged journal of the second configuration', () => {
   test('is made anew if it was only reserved for a change that did not happen', async () => {
     const cluster = await Cluster.formed();
     await cluster.vote([1, 2], 'x');
-    await cluster.wait(cluster.own(3).exchange({ number: 1, history: cluster.own(1).history, reserve: true }));
+    await cluster.wait(cluster.own(3).peer.exchange({ number: 1, history: cluster.own(1).history, reserve: true }));
     const disk = cluster.stop(3);
     expect(await disk.list()).toContain(NAME);
     disk.put(NAME, new Uint8Array(7));
@@ -158,7 +158,7 @@ describe('a damaged journal of the second configuration', () => {
 test('an acceptor that reserved a journal, and hears of that configuration only with its own removal, keeps what it inherits', async () => {
   const cluster = await Cluster.formed();
   await cluster.vote([1, 2], 'x');
-  await cluster.wait(cluster.own(3).exchange({ number: 1, history: cluster.own(1).history, reserve: true }));
+  await cluster.wait(cluster.own(3).peer.exchange({ number: 1, history: cluster.own(1).history, reserve: true }));
   cluster.network = ({ from, to }, send) => (from === 3 || to === 3 ? refuse() : send());
   const away = cluster.running.get(3)!;
   cluster.running.delete(3);
@@ -178,11 +178,11 @@ test('a journal is deleted only when the write of its roster has ended, and no o
   const second = await cluster.change({ add: await cluster.newcomers(4) });
   const { own, disk } = cluster.running.get(3)!;
   const first = own.history[0]!;
-  const { membership } = own.partIn(first)!.core;
+  const { membership } = own.epochOf(first)!.core;
   const held: (() => void)[] = [];
   disk.gate = ({ kind, name }) =>
     kind === 'rename' && name === 'roster' ? new Promise((done) => held.push(done)) : undefined;
-  const { present } = cluster.own(1).partIn(first)!.core.membership;
+  const { present } = cluster.own(1).epochOf(first)!.core.membership;
   const introduce = (more: number): Promise<unknown> =>
     membership.introduce({ ...present, position: present.position + more }).catch(messageOf);
   const answers = [introduce(100), introduce(200)];
@@ -257,7 +257,7 @@ test('what an acceptor is told replaces no configuration that it knows', async (
   await cluster.run(2_000);
   const first = cluster.newest(1);
   const history = [{ ...first, members: [9, 10, 11].map((id) => memberOf(id)) }, successorOf(first, first)];
-  await cluster.own(1).exchange({ number: 2, history, reserve: false });
+  await cluster.own(1).peer.exchange({ number: 2, history, reserve: false });
   expect(cluster.own(1).history).toEqual([first, history[1]]);
 });
 

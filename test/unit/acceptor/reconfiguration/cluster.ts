@@ -1,6 +1,7 @@
 /** Shipped acceptors through their configurations: disks in memory, a clock that a test moves, calls that a test can hold back or change. */
 import { setImmediate } from 'node:timers/promises';
-import { openFolderOf } from '../../../../services/acceptor/grpc/restore.ts';
+import { initialise } from '../../../../services/acceptor/reconfiguration/founding.ts';
+import { openDataDirectory } from '../../../../services/acceptor/data-directory.ts';
 import { SynodError } from '../../../../shared/base/errors.ts';
 import type { CallAnswer } from '../../../../services/acceptor/calls.ts';
 import { TICK_MS } from '../../../../services/acceptor/core.ts';
@@ -94,7 +95,7 @@ export class Cluster {
   initPorts(acceptors = [1, 2, 3]): InitPorts {
     return {
       acceptors,
-      call: async (id, roster) => this.running.get(id)?.own.initialise(roster) ?? refuse(),
+      call: async (id, roster) => (this.running.has(id) ? initialise(this.own(id), roster) : refuse()),
       save: NOTHING,
     };
   }
@@ -119,7 +120,7 @@ export class Cluster {
     const { machine, bytesMax = 32 * SEGMENT_BYTES, replaceAfterMs } = this.#settings;
     const configuration = listed.join('').padStart(16, '0');
     const journal = { segmentBytes: SEGMENT_BYTES, bytesMax, reserveBytes: SEGMENT_BYTES };
-    const folder = await openFolderOf(
+    const folder = await openDataDirectory(
       disk,
       {
         cluster: 'c'.repeat(32),
@@ -300,7 +301,7 @@ export class Cluster {
       note: NOTHING,
       recorded: NOTHING,
       busy: NOTHING,
-      onSpeak: NOTHING,
+      onVoting: NOTHING,
       onChanged: NOTHING,
       onRefused: (reason) => this.ends.push(reason),
       onFatal: (reason, error) => this.ends.push(`${reason}: ${String(error)}`),
@@ -317,7 +318,7 @@ export class Cluster {
           });
           const send = (): Promise<unknown> => {
             const own = this.running.get(to)?.own;
-            return own === undefined ? refuse() : (Reflect.apply(own[method], own, args) as Promise<unknown>);
+            return own === undefined ? refuse() : (Reflect.apply(own.peer[method], own.peer, args) as Promise<unknown>);
           };
           this.network({ from, to, method, args }, send).finally(cancel).then(resolve, reject);
         })) as Peer[M];

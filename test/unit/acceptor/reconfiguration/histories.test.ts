@@ -66,8 +66,8 @@ describe('1: an incomplete member closes', () => {
     if (doIncompleteHandOver)
       for (const id of [1, 2])
         jest
-          .spyOn(cluster.own(id), 'handOver')
-          .mockImplementation((_, logs) => cluster.own(id).partIn(second)!.handOver.pages(logs));
+          .spyOn(cluster.own(id).peer, 'handOver')
+          .mockImplementation((_, logs) => cluster.own(id).epochOf(second)!.source.pages(logs));
     for (const id of [1, 2, 3]) cluster.own(id).learn([second, third]);
     await cluster.until(() => [1, 2, 3].every((id) => cluster.own(id).standing.speaks));
     return cluster.find([2, 3]);
@@ -96,7 +96,7 @@ describe('2: closed acceptors answer reads', () => {
     await cluster.vote([4, 5], 'v');
     await cluster.restart(3);
     await cluster.run(1_000);
-    return Promise.all([2, 3].map((id) => cluster.tip(cluster.own(id).partIn(first)!.core)));
+    return Promise.all([2, 3].map((id) => cluster.tip(cluster.own(id).epochOf(first)!.core)));
   }
 
   test('they do not, also after a restart', async () => {
@@ -272,7 +272,7 @@ describe('10: a no-op as successor', () => {
   test('cannot be: the successor is in no log, and a ballot that ends after phase 1 leaves its place free', async () => {
     const cluster = await Cluster.formed();
     const { id } = cluster.newest(1);
-    for (const each of [1, 2, 3]) await cluster.wait(cluster.own(each).ballot(id, classic(7, 2)));
+    for (const each of [1, 2, 3]) await cluster.wait(cluster.own(each).peer.ballot(id, classic(7, 2)));
     await cluster.run(7_000);
     expect([1, 2, 3].map((each) => cluster.own(each).proposed)).toEqual([undefined, undefined, undefined]);
     const second = await cluster.replace(3);
@@ -289,7 +289,7 @@ describe('11: a successor of a stale parent', () => {
     const [one, other] = [await cluster.plan({ add: add.slice(0, 1) }), await cluster.plan({ add: add.slice(1) })];
     const afterOne = successorOf(one, other);
     const vote = (id: string, successor = afterOne): Promise<unknown> =>
-      cluster.wait(cluster.own(2).ballot(id, classic(9), successor));
+      cluster.wait(cluster.own(2).peer.ballot(id, classic(9), successor));
     await expect(vote(first.id)).rejects.toThrow('is not in configuration');
     await expect(vote(one.id)).rejects.toThrow('is not in configuration');
     await cluster.complete(await cluster.wait(cluster.own(1).changes.change(one, 'a test')));
@@ -314,7 +314,7 @@ describe('12: a dead successor', () => {
 
   test('is not finished if its members die after a vote, and gives way to another change if it cannot be chosen', async () => {
     const [cluster, dead] = await planned();
-    await cluster.wait(cluster.own(1).ballot(dead.previous, classic(1), dead));
+    await cluster.wait(cluster.own(1).peer.ballot(dead.previous, classic(1), dead));
     await cluster.run(3_000);
     expect(await cluster.find([1, 2])).toBe('-');
     expect((await cluster.change({ add: await cluster.newcomers(6) })).change).toBe('add 6');
@@ -322,7 +322,7 @@ describe('12: a dead successor', () => {
 
   test('stands in the way of other changes if it may be chosen, and the error names the way out', async () => {
     const [cluster, dead] = await planned();
-    for (const id of [1, 2]) await cluster.wait(cluster.own(id).ballot(dead.previous, classic(1), dead));
+    for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(dead.previous, classic(1), dead));
     await expect(cluster.change({ add: await cluster.newcomers(6) })).rejects.toThrow(
       /configuration 2 \(.*\) may be chosen.*acceptor 4: no connection.*with their disks.*synodctl cluster restore/,
     );
@@ -334,7 +334,7 @@ describe('12: a dead successor', () => {
     async (change) => {
       const [cluster, plan] = await planned();
       const dead = successorOf(cluster.own(1).history[0]!, { ...plan, change });
-      for (const id of [1, 2]) await cluster.wait(cluster.own(id).ballot(dead.previous, classic(1), dead));
+      for (const id of [1, 2]) await cluster.wait(cluster.own(id).peer.ballot(dead.previous, classic(1), dead));
       await expect(cluster.change({ add: await cluster.newcomers(6) })).rejects.toThrow(
         'configuration 2 (add 4, add 5, remove 2, remove 3) may be chosen',
       );

@@ -1,5 +1,6 @@
 // Goal: init binds an id to the first disks once, wherever it is cut off (R5). Method: its steps against shipped acceptors.
 import { expect, test } from '@jest/globals';
+import { initialise } from '../../../../services/acceptor/reconfiguration/founding.ts';
 import { stepInit } from '../../../../shared/reconfiguration/init.ts';
 import type { InitRecord } from '../../../../shared/reconfiguration/init.ts';
 import { Cluster } from './cluster.ts';
@@ -15,7 +16,7 @@ async function empty(): Promise<Cluster> {
 }
 
 const speaking = (cluster: Cluster): boolean[] => IDS.map((id) => cluster.own(id).standing.speaks);
-const rosters = (cluster: Cluster): boolean[] => IDS.map((id) => cluster.own(id).initialise().hasRoster);
+const rosters = (cluster: Cluster): boolean[] => IDS.map((id) => initialise(cluster.own(id)).hasRoster);
 
 test('empty acceptors wait, and say for what', async () => {
   const cluster = await empty();
@@ -48,7 +49,7 @@ test('it waits for every acceptor, and names the one that is missing', async () 
 test('a roster that reached one acceptor reaches all, and a resumed init finishes', async () => {
   const cluster = await empty();
   const { record } = await stepInit(NEW, cluster.initPorts());
-  cluster.own(2).initialise(new Map(IDS.map((id) => [id, cluster.own(id).disk])));
+  initialise(cluster.own(2), new Map(IDS.map((id) => [id, cluster.own(id).disk])));
   await cluster.until(() => speaking(cluster).every(Boolean));
   await cluster.wipe(3);
   expect((await stepInit(record, cluster.initPorts())).record).toEqual({ ...record, isFinished: true });
@@ -66,8 +67,8 @@ test.each([[[3]], [IDS]])('a resumed init binds no other disks in the place of %
 test('an acceptor takes no roster that names another disk for it, or other acceptors', async () => {
   const cluster = await empty();
   const disks = IDS.map((id): [number, string] => [id, cluster.own(id).disk]);
-  cluster.own(1).initialise(new Map([...disks, [1, 'f'.repeat(32)]]));
-  cluster.own(2).initialise(new Map(disks.slice(0, 2)));
+  initialise(cluster.own(1), new Map([...disks, [1, 'f'.repeat(32)]]));
+  initialise(cluster.own(2), new Map(disks.slice(0, 2)));
   await cluster.run(1_000);
   expect(rosters(cluster)).toEqual([false, false, false]);
 });

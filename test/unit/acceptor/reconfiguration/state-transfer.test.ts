@@ -3,7 +3,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { tombstoneOf } from '../../../../shared/base/tombstone.ts';
 import { CALL } from '../../../../services/acceptor/calls.ts';
-import { InheritanceGate } from '../../../../services/acceptor/reconfiguration/gate.ts';
+import { TransferGate } from '../../../../services/acceptor/reconfiguration/gate.ts';
 import { Acceptor } from '../../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../../shared/paxos/acceptor/inheritance.ts';
@@ -159,8 +159,8 @@ describe('while a member copies', () => {
     const third = await cluster.plan({ add: await cluster.newcomers(4) });
     const process = cluster.running.get(2)!;
     const list = (number: number): Promise<{ names: readonly string[] }> =>
-      process.own.list({ number, tombstones: false, after: '' });
-    const part = process.own.partIn(second)!;
+      process.own.peer.list({ number, tombstones: false, after: '' });
+    const part = process.own.epochOf(second)!;
     cluster.network = (call, send) => (isInheriting(call) ? refuse() : send());
     // The first Accept of a log is in the inbox when the acceptor hears of the successor.
     const turns: (() => void)[] = (process.held = []);
@@ -237,7 +237,7 @@ describe('while a member copies', () => {
 
   test('a log is inherited for a request that has no room to wait', () => {
     const wanted: string[] = [];
-    const gate = new InheritanceGate({ machine: new Acceptor(0), post: () => undefined }, 2 ** 20, () =>
+    const gate = new TransferGate({ machine: new Acceptor(0), post: () => undefined }, 2 ** 20, () =>
       wanted.push(...gate.wanted),
     );
     const ask = (log: string): boolean =>
@@ -252,7 +252,7 @@ describe('while a member copies', () => {
     ['once they have all room, such calls are lost', 70, false],
   ])('%s', (_, accepts, isKept) => {
     const post = jest.fn();
-    const gate = new InheritanceGate({ machine: new Acceptor(0), post }, 2 ** 26, () => undefined);
+    const gate = new TransferGate({ machine: new Acceptor(0), post }, 2 ** 26, () => undefined);
     const message = accept(classic(1), 0, 'v'.repeat(1_000_000));
     for (let i = 0; i < accepts; i++) gate.passes({ kind: 'proposer', from: 'p', owner: owner(1), message });
     const fetch = { kind: 'fetch', log: 'other', from: 0, to: 0, values: false } as const;
@@ -265,13 +265,13 @@ describe('while a member copies', () => {
     const cluster = await Cluster.formed();
     const first = cluster.newest(1);
     const second = await withoutInheriting(cluster);
-    const { core, handOver } = cluster.own(1).partIn(first)!;
+    const { core, source } = cluster.own(1).epochOf(first)!;
     core.node.stop();
-    const ended = handOver.pages([{ log: LOG, from: 0 }]).catch((error: unknown) => error);
+    const ended = source.pages([{ log: LOG, from: 0 }]).catch((error: unknown) => error);
     cluster.network = (_, send) => send();
     await cluster.complete(second);
     expect(await cluster.wait(ended, 100)).toMatchObject({ code: 'UNAVAILABLE' });
-    await expect(cluster.wait(handOver.pages([{ log: LOG, from: 0 }]), 100)).rejects.toThrow('closed');
+    await expect(cluster.wait(source.pages([{ log: LOG, from: 0 }]), 100)).rejects.toThrow('closed');
   });
 
   test('restarts do not fill its journal with the same values', async () => {

@@ -1,21 +1,24 @@
 /**
- * Inherits all logs for a member of a later configuration than the first (R17). Logs for which requests wait go first. The others follow,
+ * Copies all logs for a member of a later configuration than the first (R17). Logs for which requests wait go first. The others follow,
  * with pauses. Every step may be repeated: after a crash, a log that is not whole goes on behind its last stored value.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { sleep } from '../../../shared/base/retry.ts';
 import { wholeRecord } from '../../../shared/paxos/acceptor/inheritance.ts';
 import type { Window } from '../../../shared/paxos/acceptor/inheritance.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
+import { Backoff } from '../../../shared/base/backoff.ts';
+import type { Clock, Random } from '../../../shared/base/clock.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Core } from '../core.ts';
-import { InheritanceGate } from './gate.ts';
-import { CALL_MS, pause } from '../../../shared/reconfiguration/peer.ts';
+import { TransferGate } from './gate.ts';
+import { CALL_MS } from '../../../shared/reconfiguration/peer.ts';
 import { tombstonesIn } from './sources.ts';
 import type { Broken, Sources } from './sources.ts';
 
-export interface HeirPorts {
+export interface TransferPorts {
   readonly clock: Clock;
+  readonly random: Random;
   readonly log: Log;
   /** Runs the callback once, after all that is at hand was read from the sockets. */
   readonly soon: (callback: () => void) => void;
@@ -38,7 +41,7 @@ const FIRST_LOGS = 8;
  * every log in use has an election before it. Milliseconds.
  */
 const HEAD_START_MS = { quiet: 500, max: 5_000 };
-/** After each round for logs that nobody waits for, the heir rests so many times as long as the round took. */
+/** After each round for logs that nobody waits for, the transfer rests so many times as long as the round took. */
 const REST_FACTOR = 2;
 /** The wait after a failure doubles from the first to the second. Milliseconds. */
 const RETRY_MS = { min: 10, max: 500 };
@@ -48,14 +51,14 @@ const TROUBLE_MS = 2_000;
 const RECORD_BYTES_MAX = 64 * 1024;
 const TOMBSTONES_A_RECORD = 200;
 
-export class Heir {
+export class StateTransfer {
   /** How many logs of the sources' list are whole, and the length of that list. */
   copied = 0;
   logs = 0;
   readonly #core: Core;
   readonly #sources: Sources;
-  readonly #ports: HeirPorts;
-  readonly #gate: InheritanceGate;
+  readonly #ports: TransferPorts;
+  readonly #gate: TransferGate;
   /** Logs that a round is copying. */
   readonly #busy = new Set<string>();
   /** Where the logs go on that this start has stored a part of. */
@@ -76,11 +79,11 @@ export class Heir {
   #isStopped = false;
 
   /** Puts its gate before the core. */
-  constructor(core: Core, sources: Sources, ports: HeirPorts) {
+  constructor(core: Core, sources: Sources, ports: TransferPorts) {
     this.#core = core;
     this.#sources = sources;
     this.#ports = ports;
-    this.#gate = core.gate = new InheritanceGate(core, ports.waitingBytesMax, () => {
+    this.#gate = core.gate = new TransferGate(core, ports.waitingBytesMax, () => {
       this.#hurry();
     });
   }
@@ -114,7 +117,7 @@ export class Heir {
 
   async #copyWanted(): Promise<void> {
     for (let logs = this.#free(this.#gate.wanted); logs.length > 0; logs = this.#free(this.#gate.wanted)) {
-      if ((await this.#patiently(() => this.#round(logs))) === undefined) break;
+      if ((await this.#untilDone(() => this.#round(logs))) === undefined) break;
       this.#urgentLogs += logs.length;
     }
     this.#urgentRounds--;
@@ -143,19 +146,19 @@ export class Heir {
     // An earlier start may have begun logs that today's sources do not name.
     const begun = [...this.#core.machine.state.logs.keys()];
     await this.#letWantedGoFirst();
-    const list = await this.#patiently(() => this.#sources.list());
+    const list = await this.#untilDone(() => this.#sources.list());
     if (list === undefined) return false;
     this.logs = list.logs.length;
     this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.state.logs.has(log)));
     this.#early.clear();
-    await this.#patiently(() => this.#store(list.learners.map((each) => ({ kind: 'learner', ...each }))));
+    await this.#untilDone(() => this.#store(list.learners.map((each) => ({ kind: 'learner', ...each }))));
     await this.#copy(begun);
     await this.#copy(list.logs, true);
     this.#coming.clear();
-    await this.#patiently(() => this.#bury(list.tombstones));
-    await this.#patiently(() => this.#copyBroken());
+    await this.#untilDone(() => this.#storeTombstones(list.tombstones));
+    await this.#untilDone(() => this.#copyBroken());
     // Logs that others made whole in the meantime are durable, too, once this is answered.
-    return (await this.#patiently(() => this.#store([]))) !== undefined;
+    return (await this.#untilDone(() => this.#store([]))) !== undefined;
   }
 
   async #letWantedGoFirst(): Promise<void> {
@@ -163,7 +166,7 @@ export class Heir {
     const end = clock.now() + HEAD_START_MS.max;
     for (let copied = -1; (copied < this.#urgentLogs || this.#urgentRounds > 0) && clock.now() < end;) {
       copied = this.#urgentLogs;
-      await pause(clock, HEAD_START_MS.quiet);
+      await sleep(clock, HEAD_START_MS.quiet);
     }
   }
 
@@ -175,8 +178,8 @@ export class Heir {
       const some = logs.slice(at, at + LOGS_AT_ONCE);
       for (let left = some.filter(isLeft); left.length > 0 && !this.#isStopped; left = left.filter(isLeft)) {
         const began = clock.now();
-        await this.#patiently(() => this.#round(left));
-        await pause(clock, Math.min(RETRY_MS.max, Math.max(1, REST_FACTOR * (clock.now() - began))));
+        await this.#untilDone(() => this.#round(left));
+        await sleep(clock, Math.min(RETRY_MS.max, Math.max(1, REST_FACTOR * (clock.now() - began))));
       }
       if (areListed) this.copied += some.length;
     }
@@ -196,11 +199,11 @@ export class Heir {
     }
   }
 
-  async #bury(pages: readonly Uint8Array[]): Promise<true> {
+  async #storeTombstones(pages: readonly Uint8Array[]): Promise<true> {
     const known = this.#core.machine.state.tombstones;
     for (const page of pages) {
       const tombstones = tombstonesIn(page).filter((tombstone) => !known.has(tombstone));
-      // Also with nothing to store: other work gets its turn.
+      // Also with nothing to store: other work gets to run.
       if (tombstones.length === 0) await this.#store([]);
       for (let at = 0; at < tombstones.length; at += TOMBSTONES_A_RECORD)
         await this.#store([{ kind: 'tombstones', tombstones: tombstones.slice(at, at + TOMBSTONES_A_RECORD) }]);
@@ -273,9 +276,10 @@ export class Heir {
     return answer.kind === 'inherited' && answer.isStored;
   }
 
-  /** Tries until it works. Undefined if this heir was stopped. */
-  async #patiently<T>(work: () => Promise<T>): Promise<T | undefined> {
-    for (let ms = RETRY_MS.min; !this.#isStopped; ms = Math.min(2 * ms, RETRY_MS.max))
+  /** Tries until it works. Undefined if the transfer was stopped. */
+  async #untilDone<T>(work: () => Promise<T>): Promise<T | undefined> {
+    const backoff = new Backoff(RETRY_MS.min, RETRY_MS.max, this.#ports.random);
+    while (!this.#isStopped)
       try {
         const result = await work();
         // A round that left its logs to another one says nothing about the trouble of that one.
@@ -283,7 +287,7 @@ export class Heir {
         return result;
       } catch (error) {
         this.#onTrouble(messageOf(error));
-        await pause(this.#ports.clock, ms);
+        await sleep(this.#ports.clock, backoff.next());
       }
     return undefined;
   }

@@ -1,6 +1,6 @@
 /**
- * An acceptor has a part in each configuration that names it: a journal, a machine and a roster of their own, which is how configurations
- * are kept apart (R17). It has two parts at most: in the newest configuration, and in the one before, which is closed.
+ * An acceptor has an epoch for each configuration that names it: a journal, a machine and a roster of their own, which is how
+ * configurations are kept apart (R17). It has two at most: that of the newest configuration, and the one before, which is closed.
  */
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { rosterOf } from '../../../shared/membership/configuration.ts';
@@ -9,10 +9,10 @@ import type { RosterState } from '../../../shared/membership/introduction.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
 import type { Journal } from '../../../shared/journal/port.ts';
 import type { Core, CorePorts } from '../core.ts';
-import type { Place } from '../../../shared/reconfiguration/contacts.ts';
+import type { Endpoint } from '../../../shared/reconfiguration/contacts.ts';
 import type { JournalSpace } from '../space.ts';
-import type { HandOver } from './hand-over.ts';
-import type { Heir } from './heir.ts';
+import type { TransferSource } from './transfer-source.ts';
+import type { StateTransfer } from './state-transfer.ts';
 
 /** What a journal contained. */
 export interface Opened {
@@ -22,8 +22,8 @@ export interface Opened {
   readonly roster: RosterState;
 }
 
-/** An acceptor's data folder. */
-export interface Folder {
+/** An acceptor's data directory. */
+export interface DataDirectory {
   /** The id of the disk. */
   readonly disk: string;
   /** As it was at the start. */
@@ -36,16 +36,16 @@ export interface Folder {
   saveRoster(number: number, state: RosterState): Promise<void>;
 }
 
-export interface Part {
+export interface Epoch {
   readonly number: number;
   /** The id of its configuration. */
   readonly id: string;
   /** All acceptors of that configuration. */
-  readonly places: readonly Place[];
+  readonly endpoints: readonly Endpoint[];
   readonly core: Core;
-  readonly handOver: HandOver;
+  readonly source: TransferSource;
   /** Undefined if it was complete when it started. */
-  heir: Heir | undefined;
+  transfer: StateTransfer | undefined;
   /** What it says reaches proposers and learners. */
   isHeard: boolean;
 }
@@ -80,13 +80,13 @@ export function streamsWhile(
   };
 }
 
-export function startPart({ core, heir, isHeard }: Part): void {
+export function startEpoch({ core, transfer, isHeard }: Epoch): void {
   core.start();
   if (!isHeard) core.membership.onClosed();
-  heir?.start();
+  transfer?.start();
 }
 
-export function closePart({ core, heir }: Part): Promise<void> {
-  heir?.stop();
+export function closeEpoch({ core, transfer }: Epoch): Promise<void> {
+  transfer?.stop();
   return core.close();
 }

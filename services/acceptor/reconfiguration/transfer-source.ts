@@ -12,11 +12,11 @@ const NAMES_MAX = 4_000;
 const ANSWER_BYTES = 2 * 1024 * 1024;
 const RANGE_BYTES = 64;
 
-export class HandOver {
+export class TransferSource {
   readonly #core: Core;
   readonly #source: Source;
   /**
-   * Sorted, by the configuration of the heirs. They do not get out of date: heirs in the journal's own configuration need what was there
+   * Sorted, by the configuration of the new members. They do not get out of date: new members in the journal's own configuration need what was there
    * when the acceptor became complete, and those in the next one ask only when it is closed.
    */
   readonly #lists = new Map<number, { readonly logs: readonly string[]; tombstones?: readonly string[] }>();

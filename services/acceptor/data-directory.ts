@@ -1,7 +1,7 @@
 /**
  * Reads an acceptor's state back from its disk: disk identity, configurations, journals, votes and promises, rosters.
  */
-import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
@@ -21,17 +21,17 @@ import {
   withFileNames,
   writeConfigurations,
   writeRoster,
-} from '../../../shared/journal/index.ts';
-import type { JournalOptions, OpenedJournal, DiskIdentity } from '../../../shared/journal/index.ts';
-import { JournalSpace, type SpaceLimits } from '../space.ts';
-import { replay } from '../node.ts';
-import type { Folder, Opened } from '../reconfiguration/parts.ts';
-import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
-import type { AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
-import { diskErrorCode } from '../../../shared/base/disk.ts';
-import type { Disk } from '../../../shared/base/disk.ts';
-import { decodeRecord, encodeRecord } from '../../../shared/wire/codec/record.ts';
+} from '../../shared/journal/index.ts';
+import type { JournalOptions, OpenedJournal, DiskIdentity } from '../../shared/journal/index.ts';
+import { JournalSpace, type SpaceLimits } from './space.ts';
+import { replay } from './node.ts';
+import type { DataDirectory, Opened } from './reconfiguration/epoch.ts';
+import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
+import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
+import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
+import { diskErrorCode } from '../../shared/base/disk.ts';
+import type { Disk } from '../../shared/base/disk.ts';
+import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 
 export interface RestoreOptions {
   readonly cluster: string;
@@ -49,10 +49,9 @@ export interface RestoreOptions {
 export interface RestorePorts {
   /** Generates the id of a new disk: 32 hex digits. */
   readonly newId: () => string;
-  /** Generates the key of a new disk, which nobody must be able to guess. */
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
-  readonly onSpoiledReserve?: (configuration: number) => void;
+  readonly onDamagedReserve?: (configuration: number) => void;
   /** A copy of the disk identity was damaged or missing, and there is no space to write both again. */
   readonly onUnrepaired?: () => void;
   /** The journal cannot be written, now or later (R4). */
@@ -63,7 +62,11 @@ export interface RestorePorts {
  * Reads the disk identity, and what the disk knows of configurations. Errors are those of `openDiskIdentity` and
  * `readConfigurations`; those of `open` are from `openJournal`, `replay` and `readRoster`.
  */
-export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: RestorePorts): Promise<Folder> {
+export async function openDataDirectory(
+  disk: Disk,
+  options: RestoreOptions,
+  ports: RestorePorts,
+): Promise<DataDirectory> {
   const { cluster, id } = options;
   const state = await readConfigurations(disk);
   const isChanged = state.history.length > 0;
@@ -84,7 +87,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
       const create = mayBeNew && (number > 1 || !diskIdentity.begun);
       const identity = { cluster, acceptor: id, disk: diskIdentity.disk };
       const open = (): Promise<Opened> =>
-        openPart(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
+        openEpoch(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
           if (number === 1) diskIdentity = await markBegun(disk, diskIdentity);
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
@@ -94,7 +97,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
         // It is left over from a change that did not happen.
-        ports.onSpoiledReserve?.(number);
+        ports.onDamagedReserve?.(number);
         await removePart(disk, number);
         return open();
       });
@@ -124,7 +127,7 @@ async function withRoom(disk: Disk, write: () => Promise<DiskIdentity>): Promise
       if (isLast)
         throw new SynodError(
           'RESOURCE_EXHAUSTED',
-          `the disk is full, and this start must write identity.json (${messageOf(error)}). Free some space outside the data folder, and start the acceptor again`,
+          `the disk is full, and this start must write identity.json (${messageOf(error)}). Free some space outside the data directory, and start the acceptor again`,
           'none',
           error,
         );
@@ -134,7 +137,7 @@ async function withRoom(disk: Disk, write: () => Promise<DiskIdentity>): Promise
 }
 
 /** `onBegun`: called when the journal exists. */
-async function openPart(
+async function openEpoch(
   disk: Disk,
   options: RestoreOptions & Pick<JournalOptions, 'identity' | 'create'> & { readonly number: number },
   ports: RestorePorts,

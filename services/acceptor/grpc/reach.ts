@@ -1,0 +1,77 @@
+/** Asks the proposers and the learners which acceptors they reach. */
+import { messageOf } from '../../../shared/base/errors.ts';
+import type { Succession } from '../reconfiguration/changes.ts';
+import { sleep } from '../../../shared/base/retry.ts';
+import { objectionsOf, type Witness } from '../reconfiguration/objections.ts';
+import type { Directory } from '../../../shared/host/discovery/directory.ts';
+import { Member } from '../../../shared/host/member.ts';
+import type { MemberPorts } from '../../../shared/host/member.ts';
+import { isHeard, ON_WIRE } from '../../../shared/ops/member.ts';
+import type { Said } from '../../../shared/ops/member.ts';
+import { writeMember } from '../../../shared/wire/codec/configuration.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+
+/** For the first answer of DNS, and then for that of a member, which waits half as long for the acceptor. Milliseconds. */
+const ANSWER_MS = 3_000;
+
+type Role = 'proposer' | 'learner';
+
+/** For people: why an automatic change should wait. Never rejects. */
+export async function objectionsTo(
+  change: Succession,
+  directories: Readonly<Record<Role, Directory | undefined>>,
+  host: MemberPorts,
+  timeoutMs = ANSWER_MS,
+): Promise<string[]> {
+  const ask = async (role: Role): Promise<string[]> => {
+    const [directory, { clock }] = [directories[role], host];
+    if (directory === undefined) return [];
+    for (const end = clock.now() + timeoutMs; !directory.isAsked && clock.now() < end;) await sleep(clock, 10);
+    const members = [...directory.members].map(([id, address]) => new Member(role, id, address, host));
+    try {
+      return await objectionsOf(
+        role,
+        members.map((member) => witnessOf(role, member, host, timeoutMs)),
+        change,
+      );
+    } finally {
+      for (const member of members) member.close();
+    }
+  };
+  return (await Promise.all([ask('proposer'), ask('learner')])).flat();
+}
+
+function witnessOf(role: Role, { id, connection }: Member, host: MemberPorts, timeoutMs: number): Witness {
+  // As a client, which need not name a configuration: the member may not have heard of the last change.
+  const header = writeHeader({
+    cluster: host.header.cluster,
+    configuration: '',
+    role: 'client',
+    id: 0,
+    incarnation: undefined,
+  });
+  const noAnswer = (error: unknown): undefined => {
+    host.log.debug({ [role]: id, error: messageOf(error) }, 'a member does not say which acceptors it reaches');
+    return undefined;
+  };
+  const hears = async (): Promise<number[]> => {
+    const said: Said =
+      role === 'proposer'
+        ? { role, status: await connection.unary(ProposerServiceService.status, { header }, { timeoutMs }), logs: [] }
+        : { role, status: await connection.unary(LearnerServiceService.status, { header }, { timeoutMs }), logs: [] };
+    return said.status.links
+      .filter((link) => link.role === ON_WIRE.acceptor && isHeard(said, link))
+      .map(({ id }) => id);
+  };
+  const { reach } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
+  return {
+    id,
+    hears: () => hears().catch(noAnswer),
+    troubleWith: (acceptor) =>
+      connection
+        .unary(reach, { header, acceptor: writeMember(acceptor) }, { timeoutMs })
+        .then(({ trouble }) => trouble, noAnswer),
+  };
+}

@@ -1,0 +1,32 @@
+/** The first configuration: the settings name its acceptors, and init binds them to their disks (R5). */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { firstConfiguration, type Configuration } from '../../../shared/membership/configuration.ts';
+import type { Disks, Roster } from '../../../shared/membership/introduction.ts';
+import { explain } from '../../../shared/membership/refusals.ts';
+import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import type { Initialised } from '../../../shared/reconfiguration/init.ts';
+import type { Configurations } from './configurations.ts';
+
+export interface FirstSettings {
+  readonly id: string;
+  /** In its canonical form. */
+  readonly quorum: string;
+  readonly addresses: ReadonlyMap<number, string>;
+}
+
+/** The first configuration once all its disks have stored the roster; before that, none. */
+export function foundedBy({ id, quorum, addresses }: FirstSettings, roster: Roster): Configuration[] {
+  const isFounded = roster.kind === 'complete' && addresses.size >= ACCEPTORS_MIN;
+  return isFounded ? [firstConfiguration(id, quorum, addresses, roster.disks)] : [];
+}
+
+/** Tells init where an acceptor stands. `roster`: the first disks, which an empty one among them takes. */
+export function initialise(own: Configurations, roster?: Disks): Initialised {
+  own.requireRunning();
+  const { acceptor, disk, refusal } = own;
+  const isFormed = own.history.length > 0;
+  if (!isFormed && refusal?.kind === 'lost-disk') throw new SynodError('FAILED_PRECONDITION', explain(own, refusal));
+  if (!isFormed && roster !== undefined) own.core?.membership.initialise(roster);
+  const acceptors = own.listed.map((each) => each.acceptor);
+  return { acceptor, disk, acceptors, hasRoster: own.firstRoster.kind !== 'none', isFormed };
+}

@@ -1,0 +1,119 @@
+/** What an acceptor answers to the other acceptors, and to itself (R17). */
+import type { Clock } from '../../../shared/base/clock.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { sleep } from '../../../shared/base/retry.ts';
+import type { Configuration } from '../../../shared/membership/configuration.ts';
+import type { Introduction, IntroductionAnswer } from '../../../shared/membership/introduction.ts';
+import { grant, type Register } from '../../../shared/membership/successor.ts';
+import type { Ballot } from '../../../shared/paxos/ballot.ts';
+import { CALL_MS, type Named, type Peer } from '../../../shared/reconfiguration/peer.ts';
+import type {
+  Exchange,
+  Exchanged,
+  HandedOver,
+  Listed,
+  Listing,
+  Wanted,
+} from '../../../shared/wire/codec/succession.ts';
+import { unavailable } from '../membership.ts';
+import type { Configurations } from './configurations.ts';
+import type { Epoch } from './epoch.ts';
+import type { Journals } from './journals.ts';
+import type { TransferSource } from './transfer-source.ts';
+
+/** How often a caller that is ahead looks whether this acceptor has caught up. Milliseconds. */
+const CATCH_UP_MS = 2;
+
+export class LocalPeer implements Peer {
+  readonly #own: Configurations;
+  readonly #journals: Journals;
+  readonly #clock: Clock;
+  readonly #name: string;
+
+  constructor(own: Configurations, journals: Journals, clock: Clock) {
+    this.#own = own;
+    this.#journals = journals;
+    this.#clock = clock;
+    this.#name = `acceptor ${own.acceptor}`;
+  }
+
+  /** Waits a little for a caller that is ahead, which would try again only much later. Rejects with NOT_FOUND if there is none. */
+  async awaitEpoch(named: Named): Promise<Epoch> {
+    const [own, clock] = [this.#own, this.#clock];
+    const { number } = named;
+    const isAhead = (): boolean => number > 1 && number >= own.number && !own.epochs.has(number);
+    for (const end = clock.now() + CALL_MS.introduce / 2; isAhead() && clock.now() < end;)
+      await sleep(clock, CATCH_UP_MS);
+    const epoch = own.epochOf(named);
+    if (epoch !== undefined) return epoch;
+    const why = isAhead() && this.#journals.trouble !== undefined ? ` yet: ${this.#journals.trouble}` : '';
+    throw new SynodError('NOT_FOUND', `${this.#name} has no part in configuration ${number} (${named.id})${why}`);
+  }
+
+  /** R5 holds in each configuration, also in a closed one. `isDoubted`: the caller may not be who it says, so nothing is taken from it. */
+  async introduce(named: Named, introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
+    const { core } = await this.awaitEpoch(named);
+    return core.membership.introduce(introduction, isDoubted);
+  }
+
+  async exchange({ number, history, reserve }: Exchange): Promise<Exchanged> {
+    const own = this.#own;
+    own.requireRunning();
+    own.learn(history);
+    const newest = own.history.at(-1);
+    if (reserve) await this.#reserveAfter(number, history.at(-1));
+    return { standing: own.standing, history: (newest?.number ?? 0) > number ? own.history : [] };
+  }
+
+  /** Makes the journal for the configuration after the caller's. */
+  async #reserveAfter(number: number, theirs: Configuration | undefined): Promise<void> {
+    const own = this.#own;
+    const newest = own.history.at(-1);
+    if (newest?.id !== theirs?.id)
+      throw new SynodError('FAILED_PRECONDITION', `${this.#name} knows another configuration than number ${number}`);
+    // It could not copy the state, and a configuration that is chosen cannot be taken back.
+    if (newest !== undefined && !own.isMember && !(await own.contacts.reachesQuorum(newest)))
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `${this.#name} cannot connect to a quorum of the present members: too many may be down or have lost their disks. If not, check their addresses, and the network between them`,
+      );
+    // The journal of the present configuration comes first.
+    await this.#journals.enqueueWithin(CALL_MS.reserve, () => Promise.resolve());
+    if (number === own.number) await this.#journals.reserve(number + 1);
+  }
+
+  ballot(id: string, ballot: Ballot, successor?: Configuration): Promise<Register & { disk: string }> {
+    const own = this.#own;
+    return this.#journals.enqueueWithin(CALL_MS.ballot, async () => {
+      const present = own.history.at(-1);
+      const { state } = this.#journals;
+      if (present?.id !== id || (successor?.previous ?? id) !== id)
+        throw new SynodError('FAILED_PRECONDITION', `${this.#name} is not in configuration ${id}`);
+      if ((successor?.number ?? present.number + 1) !== present.number + 1)
+        throw new SynodError('INVALID_ARGUMENT', 'the number of the successor is not the next one');
+      if (!own.canVote)
+        throw unavailable(own, own.refusal ?? { kind: 'starting', step: 'it is still copying the logs' });
+      const register = grant(state.register, ballot, successor);
+      if (register !== state.register) await this.#journals.save({ ...state, register });
+      return { ...register, disk: own.disk };
+    });
+  }
+
+  async list(request: Listing): Promise<Listed> {
+    return this.#sourceFor(request.number).list(request);
+  }
+
+  async handOver(number: number, logs: readonly Wanted[]): Promise<HandedOver> {
+    return this.#sourceFor(number).pages(logs);
+  }
+
+  /** An epoch that is complete, and that others have confirmed (R5): the caller's own, or the one before if it is durably closed. */
+  #sourceFor(number: number): TransferSource {
+    const stored = this.#journals.state.history.at(-1)?.number ?? 1;
+    const epoch = [number, number - 1]
+      .map((each) => (each <= stored && this.#journals.isComplete(each) ? this.#own.epochs.get(each) : undefined))
+      .find((each) => each !== undefined && each.core.membership.refusal === undefined);
+    if (epoch !== undefined && number > 1 && stored >= number) return epoch.source;
+    throw new SynodError('UNAVAILABLE', `it has nothing to hand over for configuration ${number}`);
+  }
+}
