@@ -4,7 +4,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { flagOf } from '../../shared/process/config/load.ts';
-import { inodeOf } from '../../shared/process/files.ts';
+import { inodeOf, makeFolder } from '../../shared/process/files.ts';
 import { AcceptorFollower, acceptorsIn, checkPortBase, isLeaving, NONE_ON_DISK } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { claimFolder, isGone, refuseRunning } from './folder.ts';
@@ -294,6 +294,8 @@ class Supervisor implements Cluster {
     await checkPorts([member], tls);
     if (tls) await certify(data, this.id, [member], this.#say);
     if (this.#launcher.isStopping) throw new SynodError('CANCELLED', 'the cluster is stopping');
+    // Without its data directory, it would be taken for one that is leaving.
+    if (member.data !== undefined) makeFolder(member.data);
     const added = this.#processOf(member);
     this.#launcher.add(added);
     added.start();
