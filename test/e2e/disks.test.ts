@@ -102,7 +102,8 @@ test('status says that an empty acceptor cannot be replaced while there is no qu
   const status = async (first: RegExp): Promise<string> =>
     eventually(`status says ${first.source}`, async () => {
       const { out } = await synodctl(harness.cluster.portBase, ['status']);
-      return first.test(out) && out.replace(/\s+/g, ' ');
+      const [summary = ''] = out.split('\n\n');
+      return first.test(summary.replace(/\s+/g, ' ')) && out.replace(/\s+/g, ' ');
     });
   await harness.end('acceptor', 1, 'SIGTERM');
   renameSync(folderOf(1), `${folderOf(1)}.right`);

@@ -47,7 +47,7 @@ test('a command that never fits holds up only its own log, which can be ended', 
   const status = await synodctl(harness.cluster.portBase, ['status', '--log', 'synod.machine.huge']);
   expect(status.out).toMatch(/put\s+back/);
   await eventually('status names the log', async () =>
-    /STALLED\s+here:\s+synod.machine.huge/.test((await synodctl(harness.cluster.portBase, ['status'])).out),
+    /STALLED\s+in\s+log\s+synod.machine.huge/.test((await synodctl(harness.cluster.portBase, ['status'])).out),
   );
   await ctl('log', 'end', 'synod.machine.huge');
   expect((await executing).code).not.toBe(0);
