@@ -22,9 +22,12 @@ export function* problemsOf(member: Member, voters: Voters): Generator<Problem> 
     return;
   }
   if (said.role === 'acceptor') {
-    const why = whyNotReady(said);
-    if (standby === 'lost') return yield { code: 'disk-lost', why };
-    if (isRefusal(said.status.refusal, 'empty-disk', 'all-disks-empty')) return yield { code: 'disk-empty', why };
+    const isEmpty = isRefusal(said.status.refusal, 'empty-disk', 'all-disks-empty');
+    // Nothing else matters until it has its disk.
+    if (standby === 'lost' || isEmpty) {
+      yield { code: standby === 'lost' ? 'disk-lost' : 'disk-empty', why: whyNotReady(said) };
+      return;
+    }
     yield* ofAcceptor(said);
   } else {
     yield* said.role === 'learner' ? ofLearner(said) : ofProposer(said);

@@ -23,7 +23,8 @@ export const KEEP_FOLDERS =
   "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on";
 
 export function render({ reason, member }: Pick<Finding<Reason>, 'reason' | 'member'>, language: Language): Words {
-  const entry = WORDS[reason.code] as (reason: Reason, who: Text) => Wording;
+  // The compiler cannot see that the entry of a code takes the reason of that code.
+  const entry = (WORDS as Record<Reason['code'], unknown>)[reason.code] as (reason: Reason, who: Text) => Wording;
   const [label, title, advice = ''] = entry(reason, member === undefined ? text('') : nameOf(member))[language];
   const quote = 'why' in reason ? reason.why : 'error' in reason ? reason.error : '';
   return { label, title: showLine(title), advice: showLine(advice), quote: showLine(quote) };
