@@ -2,7 +2,7 @@
  * Work that may take long is a generator: it yields about every millisecond, so that others can go first. In a command
  * nobody else changes the store meanwhile.
  */
-export type Steps<T> = Generator<void, T>;
+export type Steps<T> = Generator<void, T, undefined>;
 
 /** Keys that are looked at between two pauses. */
 export const PAGE = 500;

@@ -31,7 +31,6 @@ import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/w
 import { METHODS } from '../../services/learner/etcd/grpc/json-methods.ts';
 import { enqueue, waitUntilFirst } from '../../services/learner/etcd/lock.ts';
 import { SynodError } from '../../shared/base/errors.ts';
-import type { ReadableRows } from '../../shared/machine/state-machine.ts';
 import { Access } from '../../shared/kv/rights.ts';
 import { KIND } from '../../shared/kv/rows.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';

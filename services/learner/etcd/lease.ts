@@ -6,7 +6,7 @@ import type { Listener, Stream } from '../../../shared/wire/calls.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
-import type { ServedStore } from './served-store.ts';
+import type { Renewing, ServedStore } from './served-store.ts';
 
 export function leaseService(store: ServedStore): ServedService {
   const { node, settings } = store;
@@ -53,7 +53,7 @@ export function leaseService(store: ServedStore): ServedService {
 }
 
 function keepAlive(store: ServedStore, stream: Stream<LeaseKeepAliveResponse>): Listener<LeaseKeepAliveRequest> {
-  const { renewing = (renew) => renew() } = store.ports;
+  const renewing: Renewing = store.ports.renewing ?? ((renew) => renew());
   const renew = async ({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> => {
     // A learner that has just started may be behind what it showed before.
     await store.node.ready();

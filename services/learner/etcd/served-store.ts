@@ -225,7 +225,8 @@ export class ServedStore {
     };
     if (CHECKED_LOCALLY.has(request.$case))
       try {
-        return await check();
+        await check();
+        return;
       } catch (error) {
         // This learner may be behind. A refusal changes nothing, so a linearizable read can decide it (R13).
         if (!(error instanceof Refusal)) throw error;

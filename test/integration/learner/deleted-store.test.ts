@@ -9,7 +9,6 @@ import { MissingLogs } from '../../../services/learner/copy/missing.ts';
 import { StoppedLogs } from '../../../services/learner/stopped.ts';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { getPage } from '../../support/page.ts';
 import { TestCluster } from '../../support/proposer.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';

@@ -25,7 +25,6 @@ import type {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   RangeRequest,
-  RangeResponse,
   ResponseHeader,
   TxnRequest,
   TxnResponse,
@@ -79,7 +78,11 @@ export class SimStore {
 
   constructor(ports: SimStorePorts) {
     const { id, learner, clock, setup, others } = ports;
-    const soon = (callback: () => void): void => void clock.after(0, () => (ports.stir(), callback()));
+    const soon = (callback: () => void): void =>
+      void clock.after(0, () => {
+        ports.stir();
+        callback();
+      });
     const memory = memoryOf(2 ** 26, silentLog, clock);
     // Work takes no simulated time, so a slice ends after a few looks at the clock.
     let looks = 0;
@@ -130,7 +133,7 @@ export class SimStore {
     return { revision: answer.header.revision, response };
   }
 
-  read(request: RangeRequest): Promise<Read<RangeResponse>> {
+  read(request: RangeRequest): Promise<Read> {
     return this.#read('range', request);
   }
 
@@ -175,10 +178,10 @@ export class SimStore {
   }
 
   #renew(number: number, request: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> {
-    return new Promise((resolve, reject: (error: unknown) => void) => {
+    return new Promise((resolve, reject) => {
       const stream = new MemoryStream<LeaseKeepAliveResponse, LeaseKeepAliveRequest>({ onReceived: resolve });
       this.#numbers.set(stream, number);
-      stream.onCancelled(() => reject(stream.error));
+      stream.onCancelled(() => reject(stream.error as Error));
       stream.open(this.#handlers['leaseKeepAlive'] as BidiHandler<LeaseKeepAliveRequest, LeaseKeepAliveResponse>);
       stream.write(request);
       stream.close();

@@ -2,15 +2,12 @@
  * Goal: a learner has acceptors drop what was ended, however it heard of the log and of its end. Method: a store in memory, and
  * acceptors by hand.
  */
-import { describe, expect, jest, test } from '@jest/globals';
-import { SynodError } from '../../../shared/base/errors.ts';
+import { expect, jest, test } from '@jest/globals';
 import { encodeJson } from '../../../shared/machine/json.ts';
-import type { LearnerNode } from '../../../services/learner/node.ts';
-import { storeLog } from '../../../shared/kv/log.ts';
 import { EndedLogs } from '../../../services/learner/trim/ended.ts';
 import type { Acceptors } from '../../../services/learner/acceptors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Batch } from '../../../shared/base/batch.ts';

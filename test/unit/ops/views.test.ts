@@ -24,8 +24,6 @@ import type { Steps } from '../../../shared/kv/steps.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
 import { PutRequest, RangeRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { Proposals, ProposeStreamHello } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import { ProposeStreamRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { LocalStore } from '../../etcd/local-store.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
@@ -60,10 +58,6 @@ async function stillKept(): Promise<number> {
   await turn();
   collectGarbage();
   return given.filter((each) => each.deref() !== undefined).length;
-}
-
-function raise(error: unknown): never {
-  throw error;
 }
 
 /** Its caller takes nothing. */

@@ -6,7 +6,7 @@ export const nodeCryptography: Cryptography = {
   randomBytes,
   newHash: () => createHash('sha256'),
   sign: (key, data) => createHmac('sha256', key).update(data).digest(),
-  scrypt: promisify(scrypt) as Cryptography['scrypt'],
+  scrypt: promisify(scrypt),
   isEqual: timingSafeEqual,
 };
 

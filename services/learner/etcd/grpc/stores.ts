@@ -56,7 +56,8 @@ export class Stores {
       ...ports,
       snapshots: new Semaphore(SNAPSHOTS_MAX),
       secrets: new Secrets(nodeCryptography),
-      watchMemory: state.share('watches', state.max / 2),
+      // All that the learner has left of it.
+      watchMemory: state.share('watches', state.max),
       unixMs: Date.now,
       renewing: ports.virtualTime?.renewing,
     };
