@@ -24,6 +24,8 @@ export interface AcceptorsPorts {
   readonly store: Replica;
   readonly clock: Clock;
   readonly log: Log;
+  /** Runs the callback once, after the messages that were passed on are handled. */
+  readonly soon: (callback: () => void) => void;
   /** Sends on the stream to an acceptor; false when there is no room. Called only while that acceptor is heard. */
   readonly send: (acceptor: number, message: FromLearner) => boolean;
   readonly onMessage: (acceptor: number, message: ToLearner) => void;
@@ -69,6 +71,9 @@ export class Acceptors {
   all: readonly HeardAcceptor[] = [];
   #preferred = 0;
   #source = 0;
+  /** The acceptors that have named their logs since this start, as a set of positions. */
+  #named = 0;
+  #hasKnown = false;
 
   constructor(ports: AcceptorsPorts) {
     this.#ports = ports;
@@ -78,6 +83,7 @@ export class Acceptors {
   /** Begins with the acceptors of a configuration, none of which is heard yet. */
   begin(ids: readonly number[], preferred: number): void {
     this.#source = this.#preferred = preferred;
+    this.#named = 0;
     this.all = ids.map((id, position) => ({
       position,
       id,
@@ -135,6 +141,15 @@ export class Acceptors {
     if (deaf.length === 0 || quorum.isPhase2(deaf.reduce((set, each) => set & ~(1 << each.position), this.answering)))
       return true;
     return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${id} does not hear it`).join('; ')}`;
+  }
+
+  /**
+   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
+   * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.
+   */
+  knowsAllLogs(quorum: QuorumSystem): boolean {
+    // What it has heard in one configuration, it knows in the next.
+    return (this.#hasKnown ||= quorum.isPhase1(this.#named));
   }
 
   /** An acceptor has sent a pulse back, or 0 because none comes. */
@@ -206,8 +221,11 @@ export class Acceptors {
   }
 
   #onTip(from: HeardAcceptor, tip: Tip): void {
-    if (tip.id !== PROBE_ID) this.#ports.onTip(from.position, tip);
-    else if (tip.isIncomplete !== true) from.learners = tip.learners ?? [];
+    if (tip.id !== PROBE_ID) return this.#ports.onTip(from.position, tip);
+    if (tip.isIncomplete === true) return;
+    from.learners = tip.learners ?? [];
+    const bit = 1 << from.position;
+    if ((this.#named & bit) === 0) this.#ports.soon(() => (this.#named |= this.all.includes(from) ? bit : 0));
   }
 
   /**
@@ -264,6 +282,8 @@ export class Acceptors {
     }
     this.#chooseSource();
     onUp(from.position);
+    // An acceptor names its logs after its next sync. The answer to a probe comes behind those.
+    if ((this.#named & (1 << from.position)) === 0) this.send(from.position, PROBE);
   }
 
   #ignore(from: HeardAcceptor, reason: string): void {

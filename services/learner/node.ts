@@ -85,8 +85,6 @@ export interface LearnerNodePorts {
   readonly learners: () => readonly number[];
   /** All other learners, also those that are not connected. Default: `learners`. */
   readonly others?: () => readonly number[];
-  /** Whether a quorum of acceptors has named its logs since this start. Default: once it is connected. */
-  readonly knowsAllLogs?: () => boolean;
   readonly copy: (learner: number, question: CopyQuestion) => Copy;
   /** Asks a proposer to complete the slots [from, to) of a log. */
   readonly fillGap: (log: string, from: number, to: number) => void;
@@ -345,7 +343,7 @@ export class LearnerNode {
    */
   #discardUnnamed(): void {
     if (this.#wholeTicks === WHOLE_TICKS) return;
-    const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected) && this.#ports.knowsAllLogs?.() !== false;
+    const isHeard = this.quorum.isPhase1(this.acceptors.connected) && this.acceptors.knowsAllLogs(this.quorum);
     const isWhole = isHeard && this.stopped.length === 0 && this.missing.all().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
@@ -413,13 +411,14 @@ export class LearnerNode {
   }
 
   #makeAcceptors(preferred: number): Acceptors {
-    const { clock, log, toAcceptor, onFatal } = this.#ports;
+    const { clock, log, soon, toAcceptor, onFatal } = this.#ports;
     return new Acceptors({
       ids: this.#options.acceptors,
       preferred,
       store: this.store,
       clock,
       log,
+      soon,
       send: toAcceptor,
       onFatal,
       onMessage: (acceptor, message) => {

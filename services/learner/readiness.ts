@@ -1,5 +1,6 @@
 /** When a learner is ready: each check returns true, or what is wrong, for people. */
 import type { Clock } from '../../shared/base/clock.ts';
+import { SynodError } from '../../shared/base/errors.ts';
 import { isProbeLog } from '../../shared/base/limits.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import type { LearnerNode } from './node.ts';
@@ -9,14 +10,14 @@ import { reused } from './reused.ts';
 const LAG_SLOTS_MAX = 100_000;
 
 export interface ReadinessPorts {
+  /** This learner's number. */
+  readonly id: number;
   readonly clock: Clock;
   readonly timing: Timing;
   /** The other learners that are connected. */
   readonly connected: () => readonly number[];
   /** Why an acceptor cannot be reached, by its position. */
   readonly trouble: (acceptor: number) => string | undefined;
-  /** Whether a quorum of acceptors has named its logs since this start. */
-  readonly knowsAllLogs: () => boolean;
   /** Why nothing is saved; undefined while the disk has space. */
   readonly whyFull: () => string | undefined;
 }
@@ -59,6 +60,16 @@ export class Readiness {
     return `this learner hears too few acceptors: ${hears}`;
   }
 
+  /** Throws UNAVAILABLE unless this start has heard a quorum. A subscriber keeps to the cluster id that it is told, and this one may be mistyped. */
+  requireConfirmed(): void {
+    const hears = this.hears();
+    if (hears === true || this.#node.acceptors.knowsAllLogs(this.#node.quorum)) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${this.#ports.id} has heard no quorum of acceptors since its start, so it takes no subscribers yet: ${hears}`,
+    ).because('cluster-unconfirmed');
+  }
+
   checks(): Record<'acceptors' | 'lag' | 'copies' | 'modules' | 'disk', () => true | string> {
     const node = this.#node;
     const missingSlots = this.#reused(() => this.#missingSlots());
@@ -74,7 +85,9 @@ export class Readiness {
       },
       // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
       copies: () =>
-        this.#ports.knowsAllLogs() ? copies() : 'no phase-1 quorum of acceptors has named its logs since this start',
+        node.acceptors.knowsAllLogs(node.quorum)
+          ? copies()
+          : 'no phase-1 quorum of acceptors has named its logs since this start',
       modules: this.#reused(() => this.#checkModules()),
       disk: () => this.#checkDisk(),
     };

@@ -1,9 +1,7 @@
 /** The streams to all acceptors. Their messages go to the node, which decides what counts. */
-import { SynodError } from '../../../shared/base/errors.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 import type { Acceptors } from '../acceptors.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
-import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { FOR_VALUES } from '../../../shared/rpc/options.ts';
 import { Member } from '../../../shared/host/member.ts';
 import type { MemberPorts, MemberStream } from '../../../shared/host/member.ts';
@@ -42,9 +40,6 @@ export class AcceptorStreams {
   links: readonly AcceptorStream[];
   /** The acceptors that have closed the configuration, as a set of positions, and the end of the wait for the others. */
   #closing: { acceptors: number; readonly cancel: () => void } | undefined;
-  /** The acceptors that have named their logs since this start, as a set of positions. */
-  #named = 0;
-  #hasKnown = false;
 
   /** `header`: names the configuration. */
   constructor(addresses: ReadonlyMap<number, string>, header: Header, host: MemberPorts, ports: AcceptorStreamsPorts) {
@@ -60,7 +55,6 @@ export class AcceptorStreams {
   /** Ends all streams, and begins those to the acceptors of a later configuration. */
   reconnect(addresses: ReadonlyMap<number, string>, header: Header): void {
     this.close();
-    this.#named = 0;
     this.links = [...addresses].map(([id, address], position) => this.#link(id, address, position, header));
     this.start();
   }
@@ -81,35 +75,6 @@ export class AcceptorStreams {
   /** Why an acceptor cannot be reached; undefined if it can. */
   trouble(acceptor: number): string | undefined {
     return this.links[acceptor]?.member.trouble;
-  }
-
-  /** Throws UNAVAILABLE unless this start has heard a quorum. A subscriber keeps to the cluster id that it is told, and this one may be mistyped. */
-  requireConfirmed(quorum: QuorumSystem): void {
-    const hears = this.#ports.acceptors().hears(quorum, (acceptor) => this.trouble(acceptor));
-    if (hears === true || this.knowsAllLogs(quorum)) return;
-    throw new SynodError(
-      'UNAVAILABLE',
-      `learner ${this.#host.header.id} has heard no quorum of acceptors since its start, so it takes no subscribers yet: ${hears}`,
-    ).because('cluster-unconfirmed');
-  }
-
-  /**
-   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
-   * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.
-   */
-  knowsAllLogs(quorum: QuorumSystem): boolean {
-    // What it has heard in one configuration, it knows in the next.
-    return (this.#hasKnown ||= quorum.isPhase1(this.#named));
-  }
-
-  /** An acceptor sends its welcome at once, and names its logs after its next sync. The answer to a probe comes behind those. */
-  #noteNaming(position: number, { welcome, messages }: FollowFrame): void {
-    if ((this.#named & (1 << position)) !== 0) return;
-    if (welcome !== undefined) this.send(position, PROBE);
-    // The node handles what it has heard at the end of this turn.
-    const { links } = this;
-    if (messages.some((each) => each.kind === 'tip' && each.id === PROBE.id && each.isIncomplete !== true))
-      setImmediate(() => (this.#named |= links === this.links ? 1 << position : 0));
   }
 
   /** Without the last votes of the other acceptors, slots that are chosen would have to be voted for again. */
@@ -150,7 +115,6 @@ export class AcceptorStreams {
         acceptors().heard(position, frame);
         // R5: votes of an acceptor that contradicts itself do not count.
         if (acceptors().all[position]?.state !== 'heard') return;
-        this.#noteNaming(position, frame);
         for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);
       },
       afterFrame: ({ configuration }) => {

@@ -3,7 +3,6 @@
  */
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Comparisons } from '../compare/comparison.ts';
-import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../node.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
@@ -16,7 +15,7 @@ import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../../shared
 import { checkHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { oldestVersion } from './versions.ts';
+import { Versions } from '../compare/versions.ts';
 import type { KeptVersions } from './versions.ts';
 import type { Call, Listener, Stream } from '../../../shared/wire/calls.ts';
 
@@ -40,11 +39,11 @@ const HEARD_MS = 2_000;
 export class Peers {
   /** The other learners that are known now. */
   readonly links: PeerLink[] = [];
+  readonly versions: Versions;
   readonly #directory: Directory;
   readonly #host: MemberPorts;
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, StateMachine>;
-  readonly #kept: KeptVersions;
   #isClosed = false;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
@@ -59,7 +58,7 @@ export class Peers {
     this.#host = host;
     this.#node = node;
     this.#machines = machines;
-    this.#kept = kept;
+    this.versions = new Versions({ node, machines, kept, directory, others: this.links });
     for (const [id, address] of directory.members) if (id !== host.header.id) this.links.push(this.#link(id, address));
     this.count();
   }
@@ -141,57 +140,6 @@ export class Peers {
     const link = this.links.find(({ id }) => id === learner);
     if (link === undefined) throw new SynodError('UNAVAILABLE', `learner ${learner} is not known any more`);
     return link.member.connection;
-  }
-
-  /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
-  versionOf(machine: string): number {
-    const own = this.#machines.get(machine)?.version ?? 1;
-    const oldest = oldestVersion(machine);
-    // Others may run that were not found yet.
-    if (this.links.length === 0 && !this.#directory.isSettled) return oldest;
-    const before = (id: number): number => this.#kept.of(id, machine);
-    const at = ({ id, machines }: PeerLink): number =>
-      machines.size === 0 ? before(id) : Math.max(oldest, machines.get(machine) ?? 0);
-    // DNS does not list a learner that waits for a machine to run on.
-    const awaited = this.#directory.isSettled ? [] : this.#unlisted();
-    return Math.min(own, ...this.links.map(at), ...awaited.map(before));
-  }
-
-  /** Learners that were heard once, and are not known now. */
-  #unlisted(): number[] {
-    return [...this.#kept.learners].filter((id) => !this.links.some((link) => link.id === id));
-  }
-
-  /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
-  keepVersions(): void {
-    if (this.#directory.isSettled) this.#kept.forget(this.#unlisted());
-    const heard = this.links.filter(({ machines }) => machines.size > 0);
-    for (const machine of this.#machines.keys()) {
-      const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;
-      for (const { id, machines } of heard) {
-        const reached = Math.max(this.#kept.of(id, machine), ofAll);
-        this.#kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
-      }
-    }
-  }
-
-  /**
-   * Throws UNAVAILABLE if a command for this state machine must wait for a learner that lacks it, and that would not be ready afterwards.
-   * A machine in use goes on, so that one learner without its module stops nothing; but not at a learner that lacks a module itself, or
-   * none might stay ready.
-   */
-  requireEverywhere(machine: string): void {
-    const lacks = ({ id, machines }: PeerLink): boolean =>
-      machines.size === 0 ? this.#kept.lacked(id, machine) : !machines.has(machine);
-    const awaited = this.#directory.isSettled ? [] : this.#unlisted();
-    const without = this.links.find(lacks)?.id ?? awaited.find((id) => this.#kept.lacked(id, machine));
-    if (without === undefined) return;
-    const isInUse = (this.#node.store.progress(machineLog(machine))?.next ?? 0) > 0;
-    if (isInUse && this.#node.missing.withoutModule(this.links.map(({ id }) => id)) === undefined) return;
-    throw new SynodError(
-      'UNAVAILABLE',
-      `learner ${without} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
-    );
   }
 
   connected(): number[] {

@@ -147,14 +147,14 @@ class LearnerProcess implements RunningLearner {
       data.versions,
     );
     this.#readiness = new Readiness(this.#node, {
+      id,
       clock: host.clock,
       timing: host.timing,
       connected: () => this.#peers.connected(),
       trouble: (acceptor) => this.#acceptors.trouble(acceptor),
-      knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
       whyFull: () => data.full,
     });
-    this.#machines = new Machines(machines, this.#node, this.#peers, host, () => this.#readiness.deafness());
+    this.#machines = new Machines(machines, this.#node, this.#peers.versions, host, () => this.#readiness.deafness());
     this.#subscriptions = new Subscriptions(this.#node, host);
     this.#status = new StatusPages({
       host,
@@ -173,7 +173,7 @@ class LearnerProcess implements RunningLearner {
       node: this.#node,
       storeBytes: () => data.bytes,
       others: () => this.#peers.connected(),
-      versionOf: (machine) => this.#peers.versionOf(machine),
+      versionOf: (machine) => this.#peers.versions.versionOf(machine),
       deafness: () => this.#readiness.deafness(),
       virtualTime: ports.virtualTime,
     });
@@ -245,7 +245,7 @@ class LearnerProcess implements RunningLearner {
         this.#stores.stop();
         this.#node.silence();
         this.#acceptors.close();
-        this.#peers.keepVersions();
+        this.#peers.versions.keep();
         keepDivergences(this.#node, this.#data.disputed);
         this.#peers.close();
         this.#proposers.close();
@@ -258,7 +258,7 @@ class LearnerProcess implements RunningLearner {
 
   #keepHouse(): void {
     this.#peers.count();
-    this.#peers.keepVersions();
+    this.#peers.versions.keep();
     keepDivergences(this.#node, this.#data.disputed);
     this.#readiness.look();
     this.#proposers.look();
@@ -307,7 +307,7 @@ class LearnerProcess implements RunningLearner {
         peers: this.#peers,
         header,
         disk: this.store.identity.disk,
-        knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
+        knowsAllLogs: () => this.#node.acceptors.knowsAllLogs(this.#node.quorum),
         lacking: () => this.#node.missing.all().filter((log) => !isProbeLog(log)),
         recorded: () => this.#node.acceptors.all.flatMap(({ learners }) => learners ?? []),
       }),
@@ -317,7 +317,7 @@ class LearnerProcess implements RunningLearner {
       status: this.#status,
       metrics: this.#counts,
       requireConfirmed: () => {
-        this.#acceptors.requireConfirmed(this.#node.quorum);
+        this.#readiness.requireConfirmed();
       },
     });
   }
@@ -412,7 +412,6 @@ class LearnerProcess implements RunningLearner {
         },
         learners: () => this.#peers.reachable(),
         others: () => this.#peers.links.map(({ id }) => id),
-        knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         copy: (learner, question) => ({
           ...openCopy(this.#peers.connectionTo(learner), this.#host.header, question),
           isUnconfirmed: !this.#peers.isUp(learner),

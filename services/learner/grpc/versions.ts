@@ -6,27 +6,15 @@
 import { ID_MAX } from '../../../shared/process/config/values.ts';
 import { KeptList } from '../../../shared/process/kept-list.ts';
 import type { Log } from '../../../shared/base/log.ts';
-import { STORE_MACHINE } from '../../../shared/kv/machine.ts';
+import { oldestVersion } from '../compare/versions.ts';
+import type { VersionRecords } from '../compare/versions.ts';
 
 const FILE = 'versions.json';
-
-/** What every learner knows that can run beside this one. These stay when a machine gets a new version, so that learners can be upgraded one by one. */
-const OLDEST: ReadonlyMap<string, number> = new Map([
-  ['counters', 2],
-  ['retention', 8],
-  ['stores', 3],
-  [STORE_MACHINE, 9],
-]);
-
-/** The version of a state machine at a learner that was never heard. */
-export function oldestVersion(machine: string): number {
-  return OLDEST.get(machine) ?? 1;
-}
 
 /** Version 0: the learner lacked the machine. */
 type Row = readonly [learner: number, machine: string, version: number];
 
-export class KeptVersions {
+export class KeptVersions implements VersionRecords {
   readonly #list: KeptList<Row>;
   /** The same rows, by learner and machine. */
   readonly #versions = new Map<number, Map<string, number>>();

@@ -79,11 +79,11 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
 
 test('a learner that moved, and does not run yet, is no older than it was', () => {
   const { peers, move } = learner([2, 3]);
-  expect(peers.versionOf('seats')).toBe(1);
+  expect(peers.versions.versionOf('seats')).toBe(1);
   for (const link of peers.links) link.machines = new Map([['seats', 2]]);
-  expect(peers.versionOf('seats')).toBe(2);
+  expect(peers.versions.versionOf('seats')).toBe(2);
   move(3);
-  expect(peers.versionOf('seats')).toBe(2);
+  expect(peers.versions.versionOf('seats')).toBe(2);
 });
 
 test.each([
@@ -91,30 +91,30 @@ test.each([
   ['that DNS may still name', [], false],
 ])('an unknown learner %s has the oldest versions that can run beside this one', (_, others, isSettled) => {
   const { peers } = learner(others, isSettled);
-  expect([STORE_MACHINE, 'seats'].map((machine) => peers.versionOf(machine))).toEqual([9, 1]);
+  expect([STORE_MACHINE, 'seats'].map((machine) => peers.versions.versionOf(machine))).toEqual([9, 1]);
 });
 
 test('a version of the store that was kept before the whole cluster was upgraded does not count', () => {
   writeFileSync(join(folder, 'versions.json'), JSON.stringify([[2, STORE_MACHINE, 8]]));
   const { peers } = learner([2]);
-  expect(peers.versionOf(STORE_MACHINE)).toBe(9);
+  expect(peers.versions.versionOf(STORE_MACHINE)).toBe(9);
   peers.links[0]!.machines = new Map([[STORE_MACHINE, 10]]);
-  expect(peers.versionOf(STORE_MACHINE)).toBe(10);
+  expect(peers.versions.versionOf(STORE_MACHINE)).toBe(10);
 });
 
 test('a learner that names version 0 counts as version 1, since no machine could apply a command of version 0', () => {
   const { peers } = learner([2]);
   peers.links[0]!.machines = new Map([['seats', 0]]);
-  expect(peers.versionOf('seats')).toBe(1);
+  expect(peers.versions.versionOf('seats')).toBe(1);
 });
 
 /** One run of learner 1, in which each other learner says its version, or is down (0). Returns the version of all. */
 async function run(said: Record<number, number>): Promise<number> {
   const { peers, kept } = learner(Object.keys(said).map(Number));
   for (const link of peers.links) if (said[link.id] !== 0) link.machines = new Map([['seats', said[link.id]!]]);
-  peers.keepVersions();
+  peers.versions.keep();
   await kept.close();
-  return peers.versionOf('seats');
+  return peers.versions.versionOf('seats');
 }
 
 test('a version that all learners had holds after a restart, also while one of them is down', async () => {
@@ -138,7 +138,7 @@ test('after a restart, a learner that DNS does not list holds the version back u
   const versionWithout3 = (): number => {
     const { peers } = learner([2], false);
     for (const link of peers.links) link.machines = new Map([['seats', 2]]);
-    return peers.versionOf('seats');
+    return peers.versions.versionOf('seats');
   };
   await run({ 2: 2, 3: 1 });
   expect(versionWithout3()).toBe(1);
@@ -157,7 +157,7 @@ test('any number of learners are forgotten with one write, and rows of no learne
   const { peers, kept } = learner([2]);
   expect(kept.learners.size).toBe(65_535);
   const set = jest.spyOn(KeptList.prototype, 'set');
-  peers.keepVersions();
+  peers.versions.keep();
   expect(set.mock.calls).toEqual([[[[2, 'seats', 1]]]]);
   set.mockRestore();
   await kept.close();
@@ -171,15 +171,15 @@ test('the disk of a learner that moved is remembered, so that another one ends t
 });
 
 test('a learner that has found no other one does not take itself for the only one before there was time', () => {
-  expect(learner([], false).peers.versionOf('seats')).toBe(1);
-  expect(learner([], true).peers.versionOf('seats')).toBe(2);
+  expect(learner([], false).peers.versions.versionOf('seats')).toBe(1);
+  expect(learner([], true).peers.versions.versionOf('seats')).toBe(2);
 });
 
 test('a learner that lacks a module takes no command that would leave another one behind as well', () => {
   const command = (withoutModule?: string) => () => {
     const { peers } = learner([2], true, withoutModule);
     peers.links[0]!.machines = new Map([['tickets', 1]]);
-    peers.requireEverywhere('seats');
+    peers.versions.requireEverywhere('seats');
   };
   expect(command('it has no "tickets"')).toThrow(/learner 2 has no state machine "seats"/);
   expect(command()).not.toThrow();
@@ -189,17 +189,17 @@ test('after a restart, a learner that lacked a module is waited for while it is 
   const hear = async (machine: string): Promise<void> => {
     const { peers, kept } = learner([2]);
     peers.links[0]!.machines = new Map([[machine, 1]]);
-    peers.keepVersions();
+    peers.versions.keep();
     await kept.close();
   };
   const command = (others: number[], isSettled: boolean) => () => {
-    learner(others, isSettled, 'it has no "tickets"').peers.requireEverywhere('seats');
+    learner(others, isSettled, 'it has no "tickets"').peers.versions.requireEverywhere('seats');
   };
   await hear('tickets');
   expect(command([2], true)).toThrow(/learner 2 has no state machine "seats"/);
   expect(command([], false)).toThrow(/learner 2 has no state machine "seats"/);
   expect(command([], true)).not.toThrow();
-  expect(learner([2]).peers.versionOf('seats')).toBe(1);
+  expect(learner([2]).peers.versions.versionOf('seats')).toBe(1);
   await hear('seats');
   expect(command([], false)).not.toThrow();
 });

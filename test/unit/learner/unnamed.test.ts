@@ -8,6 +8,7 @@ import { LearnerNode } from '../../../services/learner/node.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { KINDS, logInKey } from '../../../shared/replica/rows.ts';
 import { withoutProposers } from '../../support/learner-ports.ts';
+import { PROBE } from '../../../shared/paxos/messages.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -49,7 +50,6 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
       toAcceptor: () => true,
       toLearner: nothing,
       learners: () => [],
-      knowsAllLogs: () => isNamed,
       copy: () => {
         throw new Error('there is no other learner');
       },
@@ -68,7 +68,10 @@ test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, num
     node.acceptors.heard(at, {
       welcome: { acceptor: at + 1, disk: 'ab'.repeat(16), start: 1, draw: 1, position: 0 },
       position: 0,
-      messages: [{ kind: 'head', log: 'x', highest: 19, watermark: 20, floor: 20 }],
+      messages: [
+        { kind: 'head', log: 'x', highest: 19, watermark: 20, floor: 20 },
+        ...(isNamed ? [{ kind: 'tip', log: PROBE.log, id: PROBE.id, tip: -1 } as const] : []),
+      ],
     });
   for (let seconds = 0; seconds < 120; seconds++) {
     await new Promise((resolve) => setImmediate(resolve));

@@ -1,0 +1,104 @@
+/** Which versions of state machines all learners have, so that no command is proposed that one of them could not apply (R11). */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { STORE_MACHINE } from '../../../shared/kv/machine.ts';
+import { machineLog } from '../../../shared/machine/machines.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import type { LearnerNode } from '../node.ts';
+
+/** What every learner knows that can run beside this one. These stay when a machine gets a new version, so that learners can be upgraded one by one. */
+const OLDEST: ReadonlyMap<string, number> = new Map([
+  ['counters', 2],
+  ['retention', 8],
+  ['stores', 3],
+  [STORE_MACHINE, 9],
+]);
+
+/** The version of a state machine at a learner that was never heard. */
+export function oldestVersion(machine: string): number {
+  return OLDEST.get(machine) ?? 1;
+}
+
+/** What is kept of other learners through a restart. Version 0: the learner lacked the machine. */
+export interface VersionRecords {
+  readonly learners: ReadonlySet<number>;
+  of(learner: number, machine: string): number;
+  lacked(learner: number, machine: string): boolean;
+  keep(learner: number, machine: string, version: number): void;
+  forget(learners: readonly number[]): void;
+}
+
+interface Other {
+  readonly id: number;
+  /** The versions of its state machines; empty until it is heard. */
+  readonly machines: ReadonlyMap<string, number>;
+}
+
+interface VersionsPorts {
+  readonly node: Pick<LearnerNode, 'store' | 'missing'>;
+  /** Those of this learner. */
+  readonly machines: ReadonlyMap<string, StateMachine>;
+  readonly kept: VersionRecords;
+  /** `isSettled`: all learners that run have had time to be found. */
+  readonly directory: { readonly isSettled: boolean };
+  /** The other learners that are known now. */
+  readonly others: readonly Other[];
+}
+
+export class Versions {
+  readonly #ports: VersionsPorts;
+
+  constructor(ports: VersionsPorts) {
+    this.#ports = ports;
+  }
+
+  /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
+  versionOf(machine: string): number {
+    const own = this.#ports.machines.get(machine)?.version ?? 1;
+    const oldest = oldestVersion(machine);
+    // Others may run that were not found yet.
+    if (this.#ports.others.length === 0 && !this.#ports.directory.isSettled) return oldest;
+    const before = (id: number): number => this.#ports.kept.of(id, machine);
+    const at = ({ id, machines }: Other): number =>
+      machines.size === 0 ? before(id) : Math.max(oldest, machines.get(machine) ?? 0);
+    // DNS does not list a learner that waits for a machine to run on.
+    const awaited = this.#ports.directory.isSettled ? [] : this.#unlisted();
+    return Math.min(own, ...this.#ports.others.map(at), ...awaited.map(before));
+  }
+
+  /** Learners that were heard once, and are not known now. */
+  #unlisted(): number[] {
+    return [...this.#ports.kept.learners].filter((id) => !this.#ports.others.some((link) => link.id === id));
+  }
+
+  /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
+  keep(): void {
+    if (this.#ports.directory.isSettled) this.#ports.kept.forget(this.#unlisted());
+    const heard = this.#ports.others.filter(({ machines }) => machines.size > 0);
+    for (const machine of this.#ports.machines.keys()) {
+      const ofAll = this.#ports.directory.isSettled ? this.versionOf(machine) : 1;
+      for (const { id, machines } of heard) {
+        const reached = Math.max(this.#ports.kept.of(id, machine), ofAll);
+        this.#ports.kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
+      }
+    }
+  }
+
+  /**
+   * Throws UNAVAILABLE if a command for this state machine must wait for a learner that lacks it, and that would not be ready afterwards.
+   * A machine in use goes on, so that one learner without its module stops nothing; but not at a learner that lacks a module itself, or
+   * none might stay ready.
+   */
+  requireEverywhere(machine: string): void {
+    const lacks = ({ id, machines }: Other): boolean =>
+      machines.size === 0 ? this.#ports.kept.lacked(id, machine) : !machines.has(machine);
+    const awaited = this.#ports.directory.isSettled ? [] : this.#unlisted();
+    const without = this.#ports.others.find(lacks)?.id ?? awaited.find((id) => this.#ports.kept.lacked(id, machine));
+    if (without === undefined) return;
+    const isInUse = (this.#ports.node.store.progress(machineLog(machine))?.next ?? 0) > 0;
+    if (isInUse && this.#ports.node.missing.withoutModule() === undefined) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${without} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
+    );
+  }
+}
