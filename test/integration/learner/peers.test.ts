@@ -137,7 +137,7 @@ describe('digests', () => {
     expect(await restoreSays('--dry-run', '--without', 'x')).not.toContain('DISPUTED');
     await cluster.stopLearner(2);
     await cluster.startLearner(1);
-    expect(JSON.parse(await restoreSays('--dry-run', '--json'))).toMatchObject({ diverged: { x: 100 } });
+    expect(JSON.parse(await restoreSays('--dry-run', '--json'))).toMatchObject({ disputed: { x: 100 } });
     // The control: the other learner begins again on an empty disk.
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 100);
     await cluster.startLearner(1);
