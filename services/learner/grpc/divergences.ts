@@ -27,7 +27,7 @@ export function restoreDivergences(
   comparison.restore(divergences);
 }
 
-/** A log stays on the list until it is agreed up to the diverged slot, or ended. It has digests while it is stopped. */
+/** A log stays on the list until it is agreed up to the slot at which it diverged, or ended. It has digests while it is stopped. */
 export function keepDivergences({ agreement, stopped, ended }: LearnerNode, kept: KeptList<Disputed>): void {
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)

@@ -32,7 +32,7 @@ export const machines = { careless: new Careless() };
 
 /** Calls every method of the module, then runs `afterwards`. It prints a line for each error. */
 function run(afterwards: string): { status: number | null; stdout: string } {
-  const built = (path: string): string => JSON.stringify(new URL(`../../dist/${path}`, import.meta.url));
+  const built = (path: string): string => JSON.stringify(new URL(`../../../dist/${path}`, import.meta.url));
   const file = join(folder, 'module.mjs');
   writeFileSync(file, MODULE);
   const script = `
