@@ -1,10 +1,11 @@
 /** Gets the session table of a log from learners (R12), in bounded memory (R14). */
-import { createHash } from 'node:crypto';
+import { bytesEqual } from '../../shared/base/batch.ts';
 import type { Budget, Permit } from '../../shared/base/budget.ts';
 import type { Clock } from '../../shared/base/clock.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/base/log.ts';
 import type { Scheduler } from '../../shared/base/scheduler.ts';
+import { sha256 } from '../../shared/base/sha256.ts';
 import type { Timing } from '../../shared/base/timing.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { SessionLimits } from '../../shared/machine/sessions.ts';
@@ -105,7 +106,10 @@ export class SessionTables {
     try {
       const table = await fetch({ log, slot, timeoutMs, abort, newReader });
       this.#failed.delete(log);
-      if (table === 'ended') return post({ kind: 'log-ended', log });
+      if (table === 'ended') {
+        post({ kind: 'log-ended', log });
+        return;
+      }
       // A table near the limits takes seconds to read.
       const sessions = await scheduler.run('member', log, Sessions.importInSteps(table.bytes, limits));
       if (sessions.next !== table.next)
@@ -137,7 +141,6 @@ export class SessionTables {
 export class TableReader {
   readonly #memory: Budget;
   readonly #learner: string;
-  readonly #hash = createHash('sha256');
   #table: Table | undefined;
   #filled = 0;
   #permit: Permit | undefined;
@@ -160,9 +163,8 @@ export class TableReader {
       throw this.#fault(`goes on after the ${bytes.length} bytes that it was to have`);
     bytes.set(chunk, this.#filled);
     this.#filled += chunk.length;
-    this.#hash.update(chunk);
     if (sum.length === 0) return;
-    if (this.#filled < bytes.length || !this.#hash.digest().equals(sum)) throw this.#fault('was damaged in transit');
+    if (this.#filled < bytes.length || !bytesEqual(sha256(bytes), sum)) throw this.#fault('was damaged in transit');
     this.#isWhole = true;
   }
 

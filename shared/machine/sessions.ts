@@ -235,7 +235,10 @@ export class Sessions {
   }
 
   /** The same with pauses. */
-  static *importInSteps(bytes: Uint8Array, limits: SessionLimits = LIMITS_OF_A_LOG): Generator<void, Sessions> {
+  static *importInSteps(
+    bytes: Uint8Array,
+    limits: SessionLimits = LIMITS_OF_A_LOG,
+  ): Generator<void, Sessions, undefined> {
     const from = new ByteReader(bytes, 'a session table');
     let pausedAt = 0;
     function* pause(): Generator<void, void> {
@@ -284,7 +287,7 @@ export class Sessions {
     expired: number,
     rows: Iterable<Uint8Array>,
     limits: SessionLimits = LIMITS_OF_A_LOG,
-  ): Generator<void, Sessions> {
+  ): Generator<void, Sessions, undefined> {
     const sessions: Session[] = [];
     let bytes = 0;
     for (const row of rows) {

@@ -36,7 +36,9 @@ export class SimProposers implements Proposers {
     const { log } = hello;
     const client = clientIdOf(hello.key);
     let { session } = hello;
-    const toProposer = (deliver: () => void): void => void (this.#lives() && learner.send(proposer, deliver, true));
+    const toProposer = (deliver: () => void): void => {
+      if (this.#lives()) learner.send(proposer, deliver, true);
+    };
     const tell = (event: StreamEvent): void => {
       const deliver = (): void => {
         world.stir();

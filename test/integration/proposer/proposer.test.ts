@@ -2,7 +2,7 @@
  * Goal: what clients ask of proposers comes true once, whoever leads, and every refusal says what is known of the outcome.
  * Method: real gRPC in one process with real acceptors and a real learner; every wait is for a condition.
  */
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { logsMaxOf } from '../../../services/acceptor/config.ts';
 import type { SynodError } from '../../../shared/base/errors.ts';
 import { Outcome } from '../../../shared/wire/gen/synod/v1/common.ts';
