@@ -37,14 +37,16 @@ export class Pulse {
 
   /** Call it at each tick. `ask`: send it a ping. `stalled`: it takes nothing of what waits for it. */
   look(now: number, stallMs: number): 'ask' | 'gone' | 'stalled' | undefined {
+    // What was not there at the last look may have come a moment ago.
+    const isNew = !this.#hadWaiting;
     const hasMoved = this.#hasMoved();
-    if (hasMoved || this.#socket.writableLength === 0) this.#takenAt = now;
+    if (isNew || hasMoved || this.#socket.writableLength === 0) this.#takenAt = now;
     return now - this.#takenAt > stallMs ? 'stalled' : this.#hears(now, hasMoved);
   }
 
   /**
    * A caller that has ended its side may still wait for answers, or its process may be gone. Only writes tell: a closed socket answers the
-   * first with a reset, and the next one fails. Otherwise a dead caller would keep its place in the line for a lock.
+   * first with a reset, and the next one fails. Otherwise a dead caller would stay in the line for a lock.
    */
   probe(output: Output): void {
     const ping = (): void => {

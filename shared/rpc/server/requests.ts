@@ -250,10 +250,10 @@ export class Requests {
     this.#ports.deliverLater(call);
   }
 
-  /** Well before the deadline, so that the client learns that its request had no effect. */
+  /** The deadline says how patient the client is. Half of it leaves time for the work, or to hear that there was no effect. */
   #waitsUntil(call: Call): number {
     if (call.admission !== 'waiting' || call.route.kind === 'stream') return Infinity;
-    return call.began + Math.min(this.#hub.admission.timing.callMs, call.headers.timeoutMs / 2);
+    return call.began + Math.min(this.#hub.admission.timing.stallMs, call.headers.timeoutMs / 2);
   }
 
   /** Refuses a request that has waited for a permit long enough. Otherwise returns when that will be. */

@@ -93,7 +93,7 @@ describe('a request', () => {
       one.connection.expire(performance.now() + ms);
       return statusesOf(one);
     };
-    expect([after(0), after(1_000), after(5_000)]).toEqual([[], ['8'], ['8', '8']]);
+    expect([after(0), after(1_000), after(19_000), after(20_000)]).toEqual([[], ['8'], ['8'], ['8', '8']]);
     other.release();
     await turn();
     expect([calls, requests.used, hub.admission.waitingBytes]).toEqual([[], 0, 0]);
@@ -191,6 +191,21 @@ describe('answers that are not taken', () => {
     look(1_000);
     await turn();
     expect([statusesOf(stalled), statusesOf(slow), calls.length]).toEqual([['14'], [], 1]);
+  });
+
+  test('end a connection only if its socket has taken nothing between two looks', () => {
+    const { calls, answers, client } = rig();
+    const one = client();
+    one.send(ask(1, 'subscribe'));
+    one.tick(0);
+    one.socket.isTaking = false;
+    answers.force(SHARE);
+    calls[0]!.call.write(NOTHING);
+    one.connection.flush();
+    one.tick(1_000);
+    expect(one.socket.destroyed).toBe(false);
+    one.tick(2_000);
+    expect(one.socket.destroyed).toBe(true);
   });
 
   test('control: a stream may wait for ever while there is memory', () => {
