@@ -28,7 +28,8 @@ export class Health {
       Watch: ({ service }: Request, watch: Stream<Response>) => {
         if (service !== '') {
           watch.send({ status: 'SERVICE_UNKNOWN' });
-          return watch.end();
+          watch.end();
+          return;
         }
         this.#watches.add(watch);
         watch.onCancelled(() => this.#watches.delete(watch));

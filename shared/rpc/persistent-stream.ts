@@ -217,7 +217,7 @@ class Sink<Req> implements FrameSink<Req> {
     this.#encode = encode;
   }
 
-  get #hasRoom(): boolean {
+  #hasRoom(): boolean {
     return this.#unsentFrames < WINDOW.frames && this.unsentBytes < WINDOW.bytes;
   }
 
@@ -226,12 +226,12 @@ class Sink<Req> implements FrameSink<Req> {
     this.unsentBytes += bytes.length;
     this.#unsentFrames++;
     this.#stream.write(bytes, () => {
-      const wasFull = !this.#hasRoom;
+      const wasFull = !this.#hasRoom();
       this.unsentBytes -= bytes.length;
       this.#unsentFrames--;
-      if (wasFull && this.#hasRoom) this.onDrain?.();
+      if (wasFull && this.#hasRoom()) this.onDrain?.();
     });
-    return this.#hasRoom;
+    return this.#hasRoom();
   }
 
   end(): void {

@@ -24,9 +24,11 @@ export interface StreamWriterOptions<Message, Frame> {
   readonly onOverflow: (queuedBytes: number) => void;
   /** Nothing waits any more, and the stream has room. */
   readonly onDrained?: () => void;
-  /** Calls back when the work at hand is done. Default `queueMicrotask`. */
+  /** Calls back when the work at hand is done. Default: in a microtask. */
   readonly defer?: (flush: () => void) => void;
 }
+
+const inMicrotask = (flush: () => void): void => void Promise.resolve().then(flush);
 
 export class StreamWriter<Message, Frame> {
   readonly #stream: FrameSink<Frame>;
@@ -53,7 +55,7 @@ export class StreamWriter<Message, Frame> {
   /** Queues a message. False when it was not taken: the queue is full, or the writer has ended. */
   write(message: Message): boolean {
     if (this.#state !== 'open') return false;
-    const { bytesOf, queueBytesMax, onOverflow, defer = queueMicrotask } = this.#options;
+    const { bytesOf, queueBytesMax, onOverflow, defer = inMicrotask } = this.#options;
     const bytes = bytesOf(message);
     if (this.#next !== 'message' && this.queuedBytes + bytes > queueBytesMax) {
       const isFirst = !this.#hasOverflowed;
