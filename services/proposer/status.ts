@@ -2,7 +2,7 @@
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { BALLOT_ZERO, formatBallot } from '../../shared/paxos/ballot.ts';
 import type { Proposer, ProposerLogStatus } from '../../shared/paxos/proposer/proposer.ts';
-import type { SortedNames } from '../../shared/process/shared-work.ts';
+import type { SortedNames } from '../../shared/base/sorted-names.ts';
 import { writeBallot } from '../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';

@@ -10,7 +10,7 @@ import type { Owner } from '../../../shared/paxos/ballot.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { Handlers, ServedService } from '../../../shared/rpc/methods.ts';
-import { SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import {
   readAccept,
   readPrepare,

@@ -6,7 +6,7 @@ import type { Core } from '../core.ts';
 import type { Configurations } from '../reconfiguration/configurations.ts';
 import type { Refusal } from '../../../shared/membership/refusals.ts';
 import type { Host } from '../../../shared/host/host.ts';
-import { SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
 import { LOG_STATES } from '../../../shared/wire/codec/acceptor.ts';

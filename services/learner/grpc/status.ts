@@ -3,7 +3,7 @@ import type { LearnerNode } from '../node.ts';
 import type { Host } from '../../../shared/host/host.ts';
 import { LIMITS, RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { MACHINE_LOG_PREFIX } from '../../../shared/machine/machines.ts';
-import { SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import { bytesOf, ID_BYTES } from '../../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../../shared/wire/codec/header.ts';
 import { writeRemembered } from '../../../shared/wire/codec/introduction.ts';

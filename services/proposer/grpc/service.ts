@@ -4,7 +4,7 @@ import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
 import type { Host } from '../../../shared/host/host.ts';
 import { reachNewcomer } from '../../../shared/host/newcomer.ts';
-import { SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader, writeHeader } from '../../../shared/wire/codec/header.ts';
 import type { Expected } from '../../../shared/wire/codec/header.ts';
 import { readHistoryRequest } from '../../../shared/wire/codec/history.ts';

@@ -3,7 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { acceptorMetrics } from '../../../services/acceptor/metrics.ts';
 import { logsResponse } from '../../../services/acceptor/grpc/status.ts';
 import { reasonOf } from '../../../services/acceptor/core.ts';
-import { SortedNames } from '../../../shared/process/shared-work.ts';
+import { SortedNames } from '../../../shared/base/sorted-names.ts';
 import { BALLOT_ZERO, FAST, successor } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Note } from '../../../shared/paxos/notes.ts';
