@@ -67,8 +67,13 @@ export class MemberStream<Frame extends Pulsed, Message> implements Listener<Buf
     this.#stream = stream;
     this.#ports = ports;
     this.#protocol = protocol;
-    const { windowBytes: queueBytesMax, defer = queueMicrotask } = ports;
-    this.#writer = new StreamWriter(stream, { ...protocol, queueBytesMax, defer, onOverflow: () => undefined });
+    const { windowBytes: queueBytesMax, defer } = ports;
+    this.#writer = new StreamWriter(stream, {
+      ...protocol,
+      queueBytesMax,
+      ...(defer && { defer }),
+      onOverflow: () => undefined,
+    });
     stream.onCancelled(() => this.#close());
   }
 

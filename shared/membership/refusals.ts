@@ -133,7 +133,7 @@ function wordsFor(own: Own, refusal: Refusal): Words {
     case 'lost-disk':
       return {
         ofDisk: true,
-        cause: `${refusal.evidence}`,
+        cause: refusal.evidence,
         advice: `Check that the right volume is mounted. ${replace}`,
       };
     case 'replaced-disk':
@@ -160,7 +160,7 @@ function wordsFor(own: Own, refusal: Refusal): Words {
     case 'not-on-roster':
       return {
         ofDisk: true,
-        cause: `${rosterEvidence(id, refusal)}`,
+        cause: rosterEvidence(id, refusal),
         advice: `Check that the right volume is mounted.${refusal.isPending ? ` If that disk is lost: ${BEGIN_ANEW}` : ''}`,
       };
     case 'lost-roster':

@@ -6,7 +6,7 @@
  */
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { BALLOT_ZERO, CLASSIC, compareBallots, INHERITED, sameBallot } from '../ballot.ts';
+import { BALLOT_ZERO, CLASSIC, compareBallots, INHERITED } from '../ballot.ts';
 import type { Ballot } from '../ballot.ts';
 import type { AcceptorRecord, Prepare, Promised } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';

@@ -48,7 +48,10 @@ export class Trimming {
    */
   onEnded(from: string, disk: string, name: string): LogRecord | undefined {
     const [state, out] = [this.#state, this.#out];
-    if (state.isEnded(name)) return void out.replyLearner(from, { kind: 'ended', log: name });
+    if (state.isEnded(name)) {
+      out.replyLearner(from, { kind: 'ended', log: name });
+      return undefined;
+    }
     // Learners say it again until they have an answer.
     if (!out.fitsTrimming || state.forgotten.has(disk)) return undefined;
     const disks = this.#ending.get(name) ?? new Map<string, string>();

@@ -5,7 +5,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { Batch } from '../../../shared/base/batch.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
 import { ClosedLoads, readLoads } from '../../../services/acceptor/loads.ts';
 import type { Load } from '../../../services/acceptor/loads.ts';
 import { Journals } from '../../../services/acceptor/reconfiguration/journals.ts';
@@ -16,7 +15,6 @@ import { VoteIndex } from '../../../shared/paxos/acceptor/vote-index.ts';
 import { BALLOT_ZERO, CLASSIC } from '../../../shared/paxos/ballot.ts';
 import { NO_CHANGE } from '../../../shared/membership/successor.ts';
 import type { ConfigurationState } from '../../../shared/membership/successor.ts';
-import type { Clock } from '../../../shared/base/clock.ts';
 import { encodeRecord, logOfVote } from '../../../shared/wire/codec/record.ts';
 import { open, settled } from '../journal/support.ts';
 
