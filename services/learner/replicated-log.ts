@@ -118,7 +118,9 @@ export class ReplicatedLogs {
   of(log: string): ReplicatedLog {
     return {
       execute: (command, deadline) => this.#execute(log, command, deadline),
-      barrier: async (timeoutMs) => void (await this.#ports.learner.barrier(log, timeoutMs)),
+      barrier: async (timeoutMs) => {
+        await this.#ports.learner.barrier(log, timeoutMs);
+      },
     };
   }
 

@@ -8,7 +8,7 @@ const LANES = ['member', 'client', 'background'] as const;
 export type Lane = (typeof LANES)[number];
 
 /** Long work: it yields wherever others may go first, at least about once a millisecond. */
-export type Steps<T> = Generator<unknown, T, undefined>;
+export type Steps<T> = Generator<unknown, T>;
 
 export interface SchedulerPorts {
   /** Milliseconds that pass while work is done. */

@@ -35,7 +35,14 @@ export function schedulerOn(soon: (callback: () => void) => void, msPerLook = 10
 }
 
 /** Each tick has time for one piece of work. */
-export function resourcesOn(clock: Clock = new ManualClock()): Resources {
+export function resourcesOn(clock: Clock = new ManualClock()): Resources & { wallMs: () => number } {
   const memory = memoryOf(256 * 1024 * 1024, silentLog, clock);
-  return { clock, log: silentLog, memory, scheduler: schedulerOn(setImmediate), timing: DEFAULT_TIMING };
+  return {
+    clock,
+    log: silentLog,
+    memory,
+    scheduler: schedulerOn(setImmediate),
+    timing: DEFAULT_TIMING,
+    wallMs: Date.now,
+  };
 }

@@ -15,7 +15,7 @@ import type { Configuration } from '../../../shared/membership/configuration.ts'
 import { NO_ROSTER } from '../../../shared/membership/refusals.ts';
 import { bitCount, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import { newIncarnation, realClock, realRandom } from '../../../shared/process/clock.ts';
+import { newIncarnation, realRandom } from '../../../shared/process/clock.ts';
 import { isFixed } from '../../../shared/process/config/values.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { directoryOf } from '../../../shared/host/discovery/directory-of.ts';
@@ -27,7 +27,7 @@ import type { Member } from '../../../shared/host/member.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
 import type { Hash } from '../../../shared/replica/digest.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
-import { headerIn, writeHeader } from '../../../shared/wire/codec/header.ts';
+import { headerIn } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { AcceptorStreams } from './acceptors.ts';
 import type { LearnerConfig } from '../config.ts';
@@ -154,7 +154,11 @@ class LearnerProcess implements RunningLearner {
       trouble: (acceptor) => this.#acceptors.trouble(acceptor),
       whyFull: () => data.full,
     });
-    this.#machines = new Machines(machines, this.#node, this.#peers.versions, host, () => this.#readiness.deafness());
+    const { clock, log, memory, scheduler, timing } = host;
+    const resources = { clock, log, memory, scheduler, timing, wallMs: Date.now };
+    this.#machines = new Machines(machines, this.#node, this.#peers.versions, resources, () =>
+      this.#readiness.deafness(),
+    );
     this.#subscriptions = new Subscriptions(this.#node, host);
     this.#status = new StatusPages({
       host,

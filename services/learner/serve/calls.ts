@@ -1,6 +1,7 @@
 /** What the handlers of a learner have in common. The server has admitted their requests, and counts their answers (R14). */
 import type { Memory } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
+import { messageOf } from '../../../shared/base/errors.ts';
 import type { Log } from '../../../shared/base/log.ts';
 import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import type { Timing } from '../../../shared/base/timing.ts';
@@ -22,12 +23,12 @@ export function waitMsOf(call: Call, { timing }: Pick<Resources, 'timing'>): num
 
 /** Does short work for a client. Those who waited for the same answer of a quorum would otherwise all go on in one tick. */
 export function scheduled<T>({ scheduler }: Pick<Resources, 'scheduler'>, call: Call, work: () => T): Promise<T> {
-  return new Promise((resolve, reject: (error: unknown) => void) => {
+  return new Promise((resolve, reject) => {
     scheduler.do('client', call.source, () => {
       try {
         resolve(work());
       } catch (error) {
-        reject(error);
+        reject(error instanceof Error ? error : new Error(messageOf(error)));
       }
     });
   });

@@ -42,10 +42,15 @@ interface Others {
 /** The list of a built-in state machine, by its log. It can have a thousand rows, so reading it is scheduled. */
 type ListOf = (log: string) => Promise<unknown>;
 
+interface MachineResources extends Resources {
+  /** Milliseconds since 1970. */
+  readonly wallMs: () => number;
+}
+
 export class Machines {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #node: LearnerNode;
-  readonly #resources: Resources;
+  readonly #resources: MachineResources;
   readonly #others: Others;
   /** Why this learner learns nothing, if so. */
   readonly #deafness: () => string | undefined;
@@ -56,7 +61,7 @@ export class Machines {
     machines: ReadonlyMap<string, StateMachine>,
     node: LearnerNode,
     others: Others,
-    resources: Resources,
+    resources: MachineResources,
     deafness: () => string | undefined = () => undefined,
   ) {
     this.#deafness = deafness;
@@ -95,7 +100,8 @@ export class Machines {
     const checkMs = waitMsOf(call, this.#resources);
     const listOf: ListOf = (name) =>
       scheduled(this.#resources, call, () => decodeJson(this.#node.store.ask(name, encodeJson({}))));
-    const command = machine === stores ? await settle(this.#node, listOf, checked, checkMs) : checked;
+    const command =
+      machine === stores ? await settle(this.#node, listOf, checked, checkMs, this.#resources.wallMs) : checked;
     const ended =
       machine === retention
         ? await checkRetention(this.#node, listOf, command, endsEmpty(request.command), checkMs)
@@ -181,6 +187,7 @@ export async function settle(
   listOf: ListOf,
   command: Uint8Array,
   timeoutMs: number,
+  wallMs: () => number,
 ): Promise<Uint8Array> {
   const wanted = decodeJson(command) as StoresCommand;
   if ('set' in wanted) return command;
@@ -194,7 +201,7 @@ export async function settle(
   if (store === undefined) return command;
   const log = storeLog(store.number);
   if (!(await canRead(node, log, timeoutMs / 4)))
-    return encodeJson({ ...wanted, revision: revisionBeyond(store.from, Date.now()) });
+    return encodeJson({ ...wanted, revision: revisionBeyond(store.from, wallMs()) });
   const { revision } = node.store.view(log, readHead);
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
 }

@@ -10,6 +10,6 @@ test('also if states were installed just before, which put it ahead of the clock
   const list = { stores: [{ name: 'orders', number: 2, port: 10, from: 1 }], last: 2 };
   const reached = firstRevisionAfter(firstRevisionAfter(1, Date.now()), Date.now());
   const command = encodeJson({ delete: 'orders' });
-  const settled = await settle(node as unknown as LearnerNode, () => Promise.resolve(list), command, 1_000);
+  const settled = await settle(node as unknown as LearnerNode, () => Promise.resolve(list), command, 1_000, Date.now);
   expect((decodeJson(settled) as { revision: number }).revision).toBeGreaterThan(reached);
 });
