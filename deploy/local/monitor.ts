@@ -169,7 +169,7 @@ async function findTargets(base: number): Promise<Targets> {
 function readyLines(url: string, options: MonitorOptions, { all, listening }: Targets, folder: string): string {
   const graph = encodeURIComponent('sum by (outcome) (rate(synod_proposer_proposals_total{protocol!="probe"}[1m]))');
   const rows = [
-    [`${url}/alerts`, 'what is wrong; each alert names a page of docs/runbooks'],
+    [`${url}/alerts`, 'what is wrong; docs/run/alerts.md says what to do'],
     [`${url}/targets`, 'who is scraped'],
     [`${url}/graph?g0.tab=0&g0.expr=${graph}`, 'proposals by outcome'],
   ] as const;
@@ -181,7 +181,7 @@ function readyLines(url: string, options: MonitorOptions, { all, listening }: Ta
     '',
     ...rows.map(([address, what]) => `  ${what}:\n    ${address}`),
     '',
-    'The dashboards (deploy/monitoring/grafana/dashboards) need a Grafana, which is not in Debian: docs/monitoring.md says how.',
+    'The dashboards (deploy/monitoring/grafana/dashboards) need a Grafana, which is not in Debian: deploy/monitoring/README.md says how.',
     'Ctrl-C stops it.',
   ].join('\n');
 }

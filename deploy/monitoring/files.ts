@@ -1,5 +1,5 @@
 /**
- * Every file of deploy/monitoring and docs that is made from a source: which it is, and its text. `npm run dashboards` writes
+ * Every file of deploy/monitoring that is made from a source: which it is, and its text. `npm run dashboards` writes
  * them, and a test compares them.
  */
 import type { Dashboard } from '@grafana/grafana-foundation-sdk/dashboard';
@@ -9,18 +9,17 @@ import { cluster } from './grafana/cluster.ts';
 import { fast } from './grafana/fast.ts';
 import { learner } from './grafana/learner.ts';
 import { proposer } from './grafana/proposer.ts';
-import { alertTable, metricTable, readRules } from './pages.ts';
 import { prometheusConfig } from './prometheus/config.ts';
+import { readRules } from './rules.ts';
 import { layout } from '../../services/local/layout.ts';
 
 /** The dashboards by their file, the one to open first at the top. */
 export const DASHBOARDS = { cluster, proposer, acceptor, learner, fast } as const;
 
 const FOLDER = 'deploy/monitoring';
-const PAGE = 'docs/monitoring.md';
 
 /** Files that are wholly made, by their path below the root. `read` gives the text of a file of the repository. */
-export async function madeFiles(read: (path: string) => string): Promise<Record<string, string>> {
+export function madeFiles(read: (path: string) => string): Record<string, string> {
   const made: Record<string, string> = {};
   for (const [name, dashboard] of Object.entries(DASHBOARDS))
     made[`${FOLDER}/grafana/dashboards/synod-${name}.json`] = dashboardText(dashboard);
@@ -30,7 +29,6 @@ export async function madeFiles(read: (path: string) => string): Promise<Record<
     ruleFiles: 'rules/*.yaml',
   });
   made[`${FOLDER}/prometheus/prometheus-rule.yaml`] = prometheusRule(read);
-  made[PAGE] = withParts(read(PAGE), { metrics: await metricTable(), alerts: alertTable(read) });
   return made;
 }
 
@@ -49,13 +47,4 @@ function prometheusRule(read: (path: string) => string): string {
     spec: { groups: readRules(read) },
   };
   return `# Made from rules/*.yaml by npm run dashboards.\n${stringify(rule, { lineWidth: 0 })}`;
-}
-
-/** A page with the text between `<!-- NAME: made … -->` and `<!-- /NAME -->` made anew. Throws where a mark is missing. */
-export function withParts(page: string, parts: Readonly<Record<string, string>>): string {
-  return Object.entries(parts).reduce((text, [name, part]) => {
-    const marks = new RegExp(`(<!-- ${name}: [^>]*-->\n)[\\s\\S]*?(<!-- /${name} -->)`);
-    if (!marks.test(text)) throw new Error(`${PAGE} has no marks <!-- ${name}: made by … --> and <!-- /${name} -->`);
-    return text.replace(marks, (_, begin: string, end: string) => `${begin}\n${part}\n${end}`);
-  }, page);
 }

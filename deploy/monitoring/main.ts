@@ -1,10 +1,10 @@
-/** `npm run dashboards`: writes dashboards, rules and tables anew from their sources. */
+/** `npm run dashboards`: writes dashboards and rules anew from their sources. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../shared/base/errors.ts';
 import { madeFiles } from './files.ts';
 
-const HELP = `npm run dashboards [-- --check]: the dashboards, rules and tables that are made from sources
+const HELP = `npm run dashboards [-- --check]: the dashboards and rules that are made from sources
 
   --check   writes nothing; exit code 1 when a file is not what its source makes, and its name
   --json    the files that changed, or would, as one JSON object
@@ -12,12 +12,12 @@ const HELP = `npm run dashboards [-- --check]: the dashboards, rules and tables 
 
 For example, after a change in deploy/monitoring/grafana/cluster.ts:
 
-  npm run dashboards && git diff deploy/monitoring docs/monitoring.md
+  npm run dashboards && git diff deploy/monitoring
 
 Exit codes: 0 done; 1 a file is stale (--check) or could not be made; 2 wrong usage.
 `;
 
-async function main(argv: readonly string[]): Promise<number> {
+function main(argv: readonly string[]): number {
   const flags = new Set(argv);
   if (flags.has('--help')) {
     process.stdout.write(HELP);
@@ -31,7 +31,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const root = process.cwd();
   const check = flags.has('--check');
   const read = (path: string): string => readFileSync(join(root, path), 'utf8');
-  const made = await madeFiles(read);
+  const made = madeFiles(read);
   const stale = Object.entries(made).filter(([path, text]) => !existsSync(join(root, path)) || read(path) !== text);
   for (const [path, text] of check ? [] : stale) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -45,7 +45,7 @@ async function main(argv: readonly string[]): Promise<number> {
 }
 
 try {
-  process.exitCode = await main(process.argv.slice(2));
+  process.exitCode = main(process.argv.slice(2));
 } catch (error) {
   process.stderr.write(`npm run dashboards: ${messageOf(error)}\n`);
   process.exitCode = 1;

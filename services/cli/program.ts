@@ -55,7 +55,7 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     change.begun = true;
     io.changing?.();
   };
-  const program = build({ ...io, changing }, (result) => (code = result));
+  const program = programOf({ ...io, changing }, (result) => (code = result));
   try {
     await program.parseAsync([...argv], { from: 'user' });
     return code;
@@ -78,7 +78,7 @@ function readLogNames(command: Command): void {
   if (first !== undefined && command.registeredArguments[0]?.name() === 'log') command.args[0] = readName(first);
 }
 
-function build(io: Io, done: (code: number) => void): Command {
+export function programOf(io: Io, done: (code: number) => void): Command {
   const program = new Command('synodctl')
     .description('Synod from the command line: propose values, read logs, look at a cluster and operate it.')
     .version(VERSION, '--version', 'print the version')

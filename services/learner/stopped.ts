@@ -179,7 +179,7 @@ export class StoppedLogs {
 
   /** The messages about a log break a rule. */
   breaks(log: string, slot: number, why: string): void {
-    const reason = `${why}. A slot has two different values, which cannot happen while all members follow the protocol. See docs/runbooks/log-stopped.md`;
+    const reason = `${why}. A slot has two different values, which cannot happen while all members follow the protocol. See docs/run/alerts.md#synodlogstopped`;
     if (this.halt({ log, slot, reason })) this.#broken.set(log, { log, slot, reason });
   }
 

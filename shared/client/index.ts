@@ -1,4 +1,4 @@
-/** `synod/client`. All that is exported here is promised to users, and described in docs/reference.md. */
+/** `synod/client`. All that is exported here is promised to users, and described in docs/reference/package.md. */
 export type { Reason } from '../base/reasons.ts';
 export { connect, SynodClient } from './client.ts';
 export { ClientError, CompactedError } from './errors.ts';

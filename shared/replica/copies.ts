@@ -205,7 +205,7 @@ export class CopyIn {
     if (own?.length === value.length && !bytesEqual(own, value))
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `the copy of log "${this.#header.log}" has other digests than the log here, so it is not taken (R11). See docs/runbooks/digest-mismatch.md`,
+        `the copy of log "${this.#header.log}" has other digests than the log here, so it is not taken (R11). See docs/run/alerts.md#synoddigestmismatch`,
       );
   }
 

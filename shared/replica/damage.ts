@@ -20,7 +20,7 @@ export class Damage extends Error {
   /** `what`: for example `has no batch for slot 7`. */
   constructor(log: string, what: string, slot?: number, below = Infinity) {
     super(
-      `log "${log}" of the learner's store ${what}. The learner copies the log anew, as soon as another learner has it whole. If none has, see docs/runbooks/log-stopped.md`,
+      `log "${log}" of the learner's store ${what}. The learner copies the log anew, as soon as another learner has it whole. If none has, see docs/run/alerts.md#synodlogstopped`,
     );
     this.slot = slot;
     this.below = below;

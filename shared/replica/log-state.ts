@@ -195,7 +195,7 @@ function readEntry(log: string, slot: number, bytes: Uint8Array): Entry | string
     if (entry.kind !== 'unknown') return entry;
     return `${where} holds an entry of kind ${entry.number}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
   } catch (error) {
-    return `${where} holds ${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/runbooks/log-stopped.md`;
+    return `${where} holds ${bytes.length} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/run/alerts.md#synodlogstopped`;
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The callers of each method. The guard of every server refuses others by this list, docs/security.md shows it, and the compiler misses a
+ * The callers of each method. The guard of every server refuses others by this list, docs/reference/rights.md shows it, and the compiler misses a
  * method that is not in it.
  */
 import { SynodError } from '../base/errors.ts';

@@ -5,13 +5,13 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import type { Dashboard, Panel } from '@grafana/grafana-foundation-sdk/dashboard';
-import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { catalogue } from '../../deploy/monitoring/catalogue.ts';
 import type { Metric } from '../../deploy/monitoring/catalogue.ts';
-import { DASHBOARDS, madeFiles, withParts } from '../../deploy/monitoring/files.ts';
-import { readRules } from '../../deploy/monitoring/pages.ts';
+import { DASHBOARDS, madeFiles } from '../../deploy/monitoring/files.ts';
+import { readRules } from '../../deploy/monitoring/rules.ts';
 import { dashboardQueries, metricsOf, ruleQueries } from './queries.ts';
 import type { Asked } from './queries.ts';
 import { UNSHOWN } from './unshown.ts';
@@ -156,35 +156,31 @@ describe('dashboards', () => {
 });
 
 describe('alerts', () => {
-  const names = alerts.map(({ alert }) => alert ?? '');
+  const page = read('docs/run/alerts.md');
+  const nameOf = (alert = '', condition = ''): string => `${alert} ${condition}`;
+  const names = alerts.map(({ alert, labels }) => nameOf(alert, labels?.['condition']));
 
-  test('each says how bad it is, for whom, with numbers, and where its page is', () => {
+  test('each rule can be told from the others, and says how bad it is, for whom, and where its runbook is', () => {
     expect(names.length).toBeGreaterThan(20);
     expect(new Set(names).size).toBe(names.length);
-    for (const { alert, labels, annotations } of alerts) {
+    for (const { alert = '', labels, annotations } of alerts) {
       expect([alert, labels?.['severity']]).toEqual([alert, expect.stringMatching(/^(critical|warning)$/)]);
       for (const part of ['summary', 'description'])
         expect([alert, annotations?.[part]]).toEqual([alert, expect.stringContaining('{{ $labels.cluster }}')]);
-      expect([alert, existsSync(join(ROOT, annotations?.['runbook'] ?? ''))]).toEqual([alert, true]);
+      expect(annotations?.['runbook']).toBe(`docs/run/alerts.md#${alert.toLowerCase()}`);
     }
   });
 
-  test('each page belongs to an alert, is named after it, and says the four things that somebody woken up needs', () => {
-    const wanted = alerts.map(({ annotations }) => annotations?.['runbook']?.replace('docs/runbooks/', ''));
-    expect(readdirSync(join(ROOT, 'docs/runbooks')).sort()).toEqual([...wanted].sort());
-    for (const { alert, annotations } of alerts) {
-      const page = read(annotations?.['runbook'] ?? '');
-      const heads = [...page.matchAll(/^#+ (.*)$/gm)].map(([, head]) => head);
-      expect(heads).toEqual([alert, 'What it means', 'How to look', 'What to do', 'What not to do']);
-      expect([alert, page.includes('```\n')]).toEqual([alert, true]);
-    }
+  test('each alert has one runbook, which names all its conditions', () => {
+    const sections = page.split(/^## (?=Synod)/m).slice(1);
+    const runbooks = new Map(sections.map((section) => [section.split('\n')[0], section]));
+    expect([...runbooks.keys()]).toEqual([...new Set(alerts.map(({ alert }) => alert))]);
+    for (const { alert, labels: { condition } = {} } of alerts)
+      if (condition !== undefined) expect(runbooks.get(alert)).toContain(`\`${condition}\``);
   });
 
-  test('pages and docs name metrics that there are', () => {
-    const files = [
-      ...readdirSync(join(ROOT, 'docs/runbooks')).map((name) => `docs/runbooks/${name}`),
-      'docs/operations.md',
-    ];
+  test('the pages for operators name metrics that there are', () => {
+    const files = readdirSync(join(ROOT, 'docs/run')).map((name) => `docs/run/${name}`);
     const bases = metrics.map(({ name }) => name);
     const wrong = (text: string): string[] =>
       (text.match(/\bsynod_(?:proposer|acceptor|learner)_\w+/g) ?? []).filter((n) => ![...known, ...bases].includes(n));
@@ -194,18 +190,24 @@ describe('alerts', () => {
     ]);
   });
 
-  test('each has a test in which it fires, and moments in which it does not', () => {
+  test('each rule has a test in which it fires, and moments in which it does not', () => {
     interface Case {
-      readonly alert_rule_test: readonly { alertname: string; exp_alerts: readonly unknown[] }[];
+      readonly alert_rule_test: readonly {
+        alertname: string;
+        exp_alerts: readonly { exp_labels: { condition?: string } }[];
+      }[];
     }
     const folder = 'deploy/monitoring/prometheus/tests';
-    const cases = readdirSync(join(ROOT, folder))
-      .flatMap((file) => (parse(read(`${folder}/${file}`)) as { tests: Case[] }).tests)
-      .flatMap((each) => each.alert_rule_test);
-    const tested = (is: (count: number) => boolean): string[] =>
-      cases.filter(({ exp_alerts }) => is(exp_alerts.length)).map(({ alertname }) => alertname);
-    expect(tested((count) => count === 1).sort()).toEqual([...names].sort());
-    expect(new Set(tested((count) => count === 0))).toEqual(new Set(names));
+    const cases = readdirSync(join(ROOT, folder)).flatMap(
+      (file) => (parse(read(`${folder}/${file}`)) as { tests: Case[] }).tests,
+    );
+    const tested = cases.flatMap(({ alert_rule_test: moments }) => {
+      const firing = moments.map(({ alertname, exp_alerts }) =>
+        exp_alerts.map(({ exp_labels }) => nameOf(alertname, exp_labels.condition)),
+      );
+      return firing.flat().filter((name) => firing.some((atMoment) => !atMoment.includes(name)));
+    });
+    expect(tested.sort()).toEqual([...names].sort());
   });
 
   test('one that is not written as a comparison with a number is refused (negative control)', () => {
@@ -214,13 +216,9 @@ describe('alerts', () => {
 });
 
 describe('made files', () => {
-  test('are what their sources make: else run npm run dashboards and commit the result', async () => {
-    for (const [path, text] of Object.entries(await madeFiles(read)))
+  test('are what their sources make: else run npm run dashboards and commit the result', () => {
+    for (const [path, text] of Object.entries(madeFiles(read)))
       expect([path, read(path) === text]).toEqual([path, true]);
-  });
-
-  test('a page without its marks is refused (negative control)', () => {
-    expect(() => withParts('# Monitoring\n', { metrics: 'x' })).toThrow(/no marks/);
   });
 
   test('the dashboards fit into one ConfigMap that kubectl apply can keep, and all of them are in it', () => {

@@ -1,9 +1,9 @@
 /** All that dashboards and rules ask of Prometheus, as single queries: for the tests that look whether each is sound. */
 import type { Dashboard, Panel } from '@grafana/grafana-foundation-sdk/dashboard';
-import type { RuleGroup } from '../../deploy/monitoring/pages.ts';
+import type { RuleGroup } from '../../deploy/monitoring/rules.ts';
 
 export interface Asked {
-  /** Who asks: `cluster / Proposals by outcome`, `alert SynodNoLeader`. */
+  /** Who asks: `cluster / Proposals by outcome`, `alert SynodNoQuorum`. */
   readonly by: string;
   readonly expr: string;
 }

@@ -5,8 +5,8 @@
 export const UNSHOWN: Readonly<Record<string, string>> = {
   synod_proposer_stopped_logs:
     'the alert SynodLogStopped reports it, and the log of the proposer names the logs and the reasons',
-  synod_acceptor_refused_logs: 'the alert SynodLogRefused reports it, and synodctl status names the logs',
-  synod_learner_kv_full: 'the alert SynodKvFull reports it, and synodctl status names the stores',
+  synod_acceptor_refused_logs: 'the alert SynodJournalFull reports it, and synodctl status names the logs',
+  synod_learner_kv_full: 'the alert SynodStoreFull reports it, and synodctl status names the stores',
   synod_learner_disk_nearly_full: 'the alert SynodLearnerDiskNearlyFull reports it',
   synod_acceptor_journal_segments: 'says the same as synod_acceptor_journal_bytes, in files of journal.segment.bytes',
   ...Object.fromEntries(

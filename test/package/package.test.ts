@@ -243,7 +243,7 @@ describe('with the cluster of synod start', () => {
   });
 
   test('every example of the reference runs, and the program ends by itself', () => {
-    const examples = programsOf('docs/reference.md').map((code, at) => saved(`example-${at}.mjs`, code));
+    const examples = programsOf('docs/reference/package.md').map((code, at) => saved(`example-${at}.mjs`, code));
     expect(examples.length).toBeGreaterThan(20);
     const program = `
       import { connect } from 'synod/client';
@@ -281,8 +281,4 @@ test('package.json denies the install script of every dependency that has one', 
     hasInstallScript ? path.split('node_modules/').slice(-1) : [],
   );
   expect(read('package.json')).toHaveProperty('allowScripts', Object.fromEntries(names.map((name) => [name, false])));
-});
-
-test('the reference is what the docstrings say, and has an example of every method', () => {
-  expect(run(process.execPath, ['deploy/local/reference.mjs', '--check'], ROOT)).toEqual({ code: 0, out: '' });
 });

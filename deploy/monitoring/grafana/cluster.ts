@@ -37,7 +37,7 @@ const HEALTH: Row = {
     }),
     stat({
       title: 'Alerts',
-      help: 'Synod’s alerts that are firing. Each has a page in docs/runbooks.',
+      help: 'Synod’s alerts that are firing. Each has a runbook in docs/run/alerts.md.',
       queries: [
         [
           `sum(ALERTS{${CLUSTER},alertname=~"Synod.+",alertstate="firing",severity="critical"}) or vector(0)`,
@@ -86,7 +86,7 @@ const HEALTH: Row = {
     }),
     table({
       title: 'Firing and pending alerts',
-      help: 'Empty if all is well. The page of an alert in docs/runbooks explains what it means and what to do.',
+      help: 'Empty if all is well. docs/run/alerts.md says what each alert and condition means, and what to do.',
       queries: [[`ALERTS{${CLUSTER},alertname=~"Synod.+"}`, '']],
       hidden: ['Time', 'Value', '__name__', 'job'],
       height: 9,

@@ -37,27 +37,29 @@ spec:
           expr: |-
             max by (cluster, id) (synod_acceptor_journal_bytes)
             / max by (cluster, id) (synod_acceptor_journal_bytes_max)
-    - name: synod-cluster
+    - name: synod-alerts
       rules:
         - alert: SynodNoQuorum
           expr: sum by (cluster) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) == 0
           for: 30s
           labels:
             severity: critical
+            condition: probes
           annotations:
             summary: No probe is chosen in cluster {{ $labels.cluster }}
             description: No proposer of cluster {{ $labels.cluster }} got a probe chosen in the last 90 seconds, although each tries every 10 s. Proposals fail, unless a leader goes on with a smaller phase-2 quorum. Linearizable reads fail if learners reach no phase-1 quorum. Values that were already chosen are safe.
-            runbook: docs/runbooks/no-quorum.md
-        - alert: SynodQuorumNotConnected
+            runbook: docs/run/alerts.md#synodnoquorum
+        - alert: SynodNoQuorum
           expr: max by (cluster, phase) (synod_proposer_quorum_connected) == 0
           for: 20s
           labels:
             severity: critical
+            condition: connections
           annotations:
             summary: Too few acceptors are connected in cluster {{ $labels.cluster }}
             description: 'No proposer of cluster {{ $labels.cluster }} is connected to enough acceptors for the {{ $labels.phase }} phase. {{ with printf `sum(max by (acceptor) (synod_proposer_acceptor_connected{cluster="%s"}))` $labels.cluster | query }}Acceptors connected to some proposer: {{ . | first | value | humanize }}.{{ end }}'
-            runbook: docs/runbooks/quorum-not-connected.md
-        - alert: SynodNoProposer
+            runbook: docs/run/alerts.md#synodnoquorum
+        - alert: SynodProposalsFailing
           expr: |-
             count by (cluster) (up{job="synod"}) > 0
             unless on (cluster)
@@ -65,11 +67,72 @@ spec:
           for: 1m
           labels:
             severity: critical
+            condition: no-proposer
           annotations:
             summary: Cluster {{ $labels.cluster }} has no proposer
             description: Prometheus reads members of cluster {{ $labels.cluster }} ({{ $value | humanize }}), but no proposer has answered for a minute. Proposals fail, and alerts based on the metrics of proposers cannot fire.
-            runbook: docs/runbooks/no-proposer.md
-        - alert: SynodProposerWithoutQuorum
+            runbook: docs/run/alerts.md#synodproposalsfailing
+        - alert: SynodProposalsFailing
+          expr: max by (cluster) (synod_proposer_learners_reachable) == 0
+          for: 1m
+          labels:
+            severity: critical
+            condition: no-learner
+          annotations:
+            summary: No proposer reaches a learner in cluster {{ $labels.cluster }}
+            description: For a minute, no proposer of cluster {{ $labels.cluster }} has reached any learner. New leaders cannot start. If the learners are down, journals are not trimmed either.
+            runbook: docs/run/alerts.md#synodproposalsfailing
+        - alert: SynodProposalsFailing
+          expr: max by (cluster) (synod_proposer_leaderless_logs) > 0
+          for: 30s
+          labels:
+            severity: critical
+            condition: no-leader
+          annotations:
+            summary: Logs of cluster {{ $labels.cluster }} wait for a leader
+            description: For 30 s, proposals have been waiting in logs ({{ $value | humanize }}) of cluster {{ $labels.cluster }} that have no leader. Normally, a leader is found within a second.
+            runbook: docs/run/alerts.md#synodproposalsfailing
+        - alert: SynodProposalsFailing
+          expr: cluster:synod_proposer_timeouts:ratio5m > 0.01
+          for: 2m
+          labels:
+            severity: critical
+            condition: timeouts
+          annotations:
+            summary: Proposals time out in cluster {{ $labels.cluster }}
+            description: "{{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.cluster }} reached their deadline in the last 5 minutes, with outcome none or unknown."
+            runbook: docs/run/alerts.md#synodproposalsfailing
+        - alert: SynodProposalsFailing
+          expr: cluster:synod_proposer_refusals:ratio5m > 0.01
+          for: 2m
+          labels:
+            severity: warning
+            condition: refusals
+          annotations:
+            summary: Proposals are refused in cluster {{ $labels.cluster }}
+            description: "{{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.cluster }} were refused in the last 5 minutes, because of too much load, full journals or invalid requests."
+            runbook: docs/run/alerts.md#synodproposalsfailing
+        - alert: SynodMemberDown
+          expr: up{job="synod"} == 0
+          for: 1m
+          labels:
+            severity: warning
+            condition: scrape
+          annotations:
+            summary: Prometheus cannot read {{ $labels.instance }} of cluster {{ $labels.cluster }}
+            description: For a minute, Prometheus could not read /metrics of {{ $labels.instance }} in cluster {{ $labels.cluster }}. The process is down, blocked, or cut off from Prometheus.
+            runbook: docs/run/alerts.md#synodmemberdown
+        - alert: SynodMemberDown
+          expr: max by (cluster, acceptor) (synod_proposer_acceptor_connected) == 0
+          for: 1m
+          labels:
+            severity: warning
+            condition: acceptor
+          annotations:
+            summary: No proposer reaches acceptor {{ $labels.acceptor }} of cluster {{ $labels.cluster }}
+            description: For a minute, no proposer of cluster {{ $labels.cluster }} has been connected to acceptor {{ $labels.acceptor }}, or the acceptor refuses to take part. The others continue while they have a quorum.
+            runbook: docs/run/alerts.md#synodmemberdown
+        - alert: SynodMemberDown
           expr: |-
             sum by (cluster, id) (increase(synod_proposer_proposals_total{protocol="probe",outcome="chosen"}[90s])) == 0
             and on (cluster)
@@ -77,110 +140,31 @@ spec:
           for: 1m
           labels:
             severity: warning
+            condition: proposer
           annotations:
-            summary: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} is cut off
+            summary: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} is partitioned
             description: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} got no probe chosen in the last 90 seconds, while others did. Clients that reach only this proposer get no answers.
-            runbook: docs/runbooks/proposer-without-quorum.md
-        - alert: SynodNoLeader
-          expr: max by (cluster) (synod_proposer_leaderless_logs) > 0
-          for: 30s
-          labels:
-            severity: critical
-          annotations:
-            summary: Logs of cluster {{ $labels.cluster }} wait for a leader
-            description: For 30 s, proposals have been waiting in logs ({{ $value | humanize }}) of cluster {{ $labels.cluster }} that have no leader. Normally, a leader is found within a second.
-            runbook: docs/runbooks/no-leader.md
-        - alert: SynodLeaderFlapping
-          expr: (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(max_over_time(sum by (cluster) (synod_proposer_led_logs)[10m:15s]), 1) > 4
-          labels:
-            severity: warning
-          annotations:
-            summary: Leaders change too often in cluster {{ $labels.cluster }}
-            description: In the last 10 minutes, each log with a leader in cluster {{ $labels.cluster }} got a new one {{ $value | printf "%.1f" }} times on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.
-            runbook: docs/runbooks/leader-flapping.md
-        - alert: SynodProposalsTimingOut
-          expr: cluster:synod_proposer_timeouts:ratio5m > 0.01
-          for: 2m
-          labels:
-            severity: critical
-          annotations:
-            summary: Proposals time out in cluster {{ $labels.cluster }}
-            description: "{{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.cluster }} reached their deadline in the last 5 minutes, with outcome none or unknown."
-            runbook: docs/runbooks/proposals-timing-out.md
-        - alert: SynodProposalsRefused
-          expr: cluster:synod_proposer_refusals:ratio5m > 0.01
-          for: 2m
-          labels:
-            severity: warning
-          annotations:
-            summary: Proposals are refused in cluster {{ $labels.cluster }}
-            description: "{{ $value | humanizePercentage }} of the proposals of cluster {{ $labels.cluster }} were refused in the last 5 minutes, because of too much load, full journals or invalid requests."
-            runbook: docs/runbooks/proposals-refused.md
-        - alert: SynodProposerNearlyFull
-          expr: max by (cluster, id) (synod_proposer_pending) / max by (cluster, id) (synod_proposer_pending_max) > 0.8
-          for: 1m
-          labels:
-            severity: warning
-          annotations:
-            summary: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} is close to its limit of proposals
-            description: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} holds {{ $value | humanizePercentage }} of proposals.in-flight.max. Above the limit, it refuses proposals.
-            runbook: docs/runbooks/proposer-nearly-full.md
-        - alert: SynodCollisionsHigh
-          expr: cluster:synod_proposer_collisions:ratio5m > 0.2
-          for: 10m
-          labels:
-            severity: warning
-          annotations:
-            summary: FAST proposals collide in cluster {{ $labels.cluster }}
-            description: In cluster {{ $labels.cluster }}, there were {{ $value | printf "%.2f" }} collisions per FAST proposal in the last 5 minutes. A collision costs more than going through a leader.
-            runbook: docs/runbooks/collisions-high.md
-        - alert: SynodVoteConflict
-          expr: sum by (cluster, id) (increase(synod_acceptor_rejects_total{reason="conflict"}[10m])) > 0
-          labels:
-            severity: critical
-          annotations:
-            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} received two values at one classic ballot
-            description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two (R2).
-            runbook: docs/runbooks/vote-conflict.md
-        - alert: SynodLearnersUnreachable
-          expr: max by (cluster) (synod_proposer_learners_reachable) == 0
-          for: 1m
-          labels:
-            severity: critical
-          annotations:
-            summary: No proposer reaches a learner in cluster {{ $labels.cluster }}
-            description: For a minute, no proposer of cluster {{ $labels.cluster }} has reached any learner. New leaders cannot start. If the learners are down, journals are not trimmed either.
-            runbook: docs/runbooks/learners-unreachable.md
-        - alert: SynodTooFewLearners
+            runbook: docs/run/alerts.md#synodmemberdown
+        - alert: SynodMemberDown
           expr: min by (cluster) (synod_acceptor_holders_missing) > 0
           for: 5m
           labels:
             severity: warning
+            condition: learners
           annotations:
             summary: Too few learners follow the acceptors of cluster {{ $labels.cluster }}
-            description: "For five minutes, every acceptor of cluster {{ $labels.cluster }} has had fewer learners than trim.holders (missing: {{ $value | humanize }}). Journals are not trimmed, and a log that has used its part of them takes no new values."
-            runbook: docs/runbooks/too-few-learners.md
-    - name: synod-members
-      rules:
-        - alert: SynodTargetDown
-          expr: up{job="synod"} == 0
-          for: 1m
+            description: "For five minutes, every acceptor of cluster {{ $labels.cluster }} has had fewer learners than trim.holders (missing: {{ $value | humanize }}). Journals are not trimmed, and a log that has used its quota of them takes no new values."
+            runbook: docs/run/alerts.md#synodmemberdown
+        - alert: SynodMemberDown
+          expr: max by (cluster, role, id) (changes(process_start_time_seconds{job="synod"}[15m])) > 3
           labels:
             severity: warning
+            condition: restarts
           annotations:
-            summary: Prometheus cannot read {{ $labels.instance }} of cluster {{ $labels.cluster }}
-            description: For a minute, Prometheus could not read /metrics of {{ $labels.instance }} in cluster {{ $labels.cluster }}. The process is down, blocked, or cut off from Prometheus.
-            runbook: docs/runbooks/target-down.md
-        - alert: SynodAcceptorDown
-          expr: max by (cluster, acceptor) (synod_proposer_acceptor_connected) == 0
-          for: 1m
-          labels:
-            severity: warning
-          annotations:
-            summary: No proposer reaches acceptor {{ $labels.acceptor }} of cluster {{ $labels.cluster }}
-            description: For a minute, no proposer of cluster {{ $labels.cluster }} has been connected to acceptor {{ $labels.acceptor }}, or the acceptor refuses to take part. The others continue while they have a quorum.
-            runbook: docs/runbooks/acceptor-down.md
-        - alert: SynodAcceptorSilent
+            summary: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} keeps restarting"
+            description: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} started {{ $value | printf "%.0f" }} times in the last 15 minutes.'
+            runbook: docs/run/alerts.md#synodmemberdown
+        - alert: SynodAcceptorNotVoting
           expr: |-
             max by (cluster, id) (synod_acceptor_speaks) == 0
             unless
@@ -188,20 +172,35 @@ spec:
           for: 1m
           labels:
             severity: critical
+            condition: disk-in-doubt
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses to take part
             description: For a minute, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has neither promised nor voted, because it is not sure that its disk is complete (R5). Its log output and its readiness check say why.
-            runbook: docs/runbooks/acceptor-silent.md
-        - alert: SynodSpareWaiting
+            runbook: docs/run/alerts.md#synodacceptornotvoting
+        - alert: SynodAcceptorNotVoting
           expr: max by (cluster, id) (synod_acceptor_spare) > 0
           for: 10m
           labels:
             severity: warning
+            condition: standby
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} waits to become a member
             description: For ten minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has been running without being a member. Its disk is new, or it was removed. Its readiness check says which.
-            runbook: docs/runbooks/spare-waiting.md
-        - alert: SynodChangeNotFinished
+            runbook: docs/run/alerts.md#synodacceptornotvoting
+        - alert: SynodNotReady
+          expr: |-
+            max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_ready"}) == 0
+            unless
+            max by (cluster, role, id) (synod_acceptor_complete) == 0
+          for: 2m
+          labels:
+            severity: warning
+            condition: readiness
+          annotations:
+            summary: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} is not ready"
+            description: For two minutes, /readyz of {{ $labels.role }} {{ $labels.id }} in cluster {{ $labels.cluster }} has not returned 200. It names the failed check.
+            runbook: docs/run/alerts.md#synodnotready
+        - alert: SynodNotReady
           expr: |-
             max by (cluster, id) (synod_acceptor_complete) == 0
             and
@@ -211,82 +210,32 @@ spec:
           for: 10m
           labels:
             severity: warning
+            condition: state-transfer
           annotations:
             summary: A change of acceptors does not finish in cluster {{ $labels.cluster }}
             description: For ten minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has been copying logs. Until it has all, it depends on the disks of other acceptors, also of those that were removed.
-            runbook: docs/runbooks/change-not-finished.md
-        - alert: SynodNotReady
-          expr: |-
-            max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_ready"}) == 0
-            unless
-            max by (cluster, role, id) (synod_acceptor_complete) == 0
-          for: 2m
-          labels:
-            severity: warning
-          annotations:
-            summary: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} is not ready"
-            description: For two minutes, /readyz of {{ $labels.role }} {{ $labels.id }} in cluster {{ $labels.cluster }} has not returned 200. It names the failed check.
-            runbook: docs/runbooks/not-ready.md
-        - alert: SynodRestarting
-          expr: max by (cluster, role, id) (changes(process_start_time_seconds{job="synod"}[15m])) > 3
-          labels:
-            severity: warning
-          annotations:
-            summary: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} keeps restarting"
-            description: '{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} started {{ $value | printf "%.0f" }} times in the last 15 minutes.'
-            runbook: docs/runbooks/restarting.md
-        - alert: SynodEventLoopLate
-          expr: max by (cluster, role, id) (max_over_time({__name__=~"synod_(acceptor|proposer|learner)_event_loop_lag_seconds"}[1m])) > 0.5
-          for: 3m
-          labels:
-            severity: warning
-          annotations:
-            summary: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} is blocked repeatedly"
-            description: In each of the last minutes, {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} was blocked for up to {{ $value | humanizeDuration }}. Above half a second, proposers take one another for dead.
-            runbook: docs/runbooks/event-loop-late.md
-        - alert: SynodFaultsOnPurpose
-          expr: max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0
-          for: 5m
-          labels:
-            severity: warning
-          annotations:
-            summary: Faults are injected into {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}
-            description: For five minutes, faults (synodctl fault) have been active at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}, now {{ $value | humanize }}. If others depend on the cluster, disable fault injection.
-            runbook: docs/runbooks/faults-on-purpose.md
-        - alert: SynodCertificateExpiresSoon
-          expr: |-
-            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
-            and
-            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 1209600
-          labels:
-            severity: warning
-          annotations:
-            summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within 14 days
-            description: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until {{ $value | humanizeTimestamp }}. It should have been renewed by now."
-            runbook: docs/runbooks/certificate-expires-soon.md
-        - alert: SynodCertificateExpiresToday
-          expr: |-
-            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
-            and
-            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 86400
-          labels:
-            severity: critical
-          annotations:
-            summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within a day, or has expired
-            description: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until {{ $value | humanizeTimestamp }}. After that, it gets no new connections to other members, clients or Prometheus."
-            runbook: docs/runbooks/certificate-expires-today.md
-    - name: synod-acceptor
-      rules:
-        - alert: SynodFsyncSlow
+            runbook: docs/run/alerts.md#synodnotready
+        - alert: SynodMemberSlow
           expr: cluster_id:synod_acceptor_fsync_seconds:p99_5m > 0.1
           for: 10m
           labels:
             severity: warning
+            condition: fsync
           annotations:
             summary: The disk of acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} is slow
             description: In the last 5 minutes, one percent of the syncs of acceptor {{ $labels.id }} in cluster {{ $labels.cluster }} took {{ $value | humanizeDuration }} or longer. An acceptor sends a vote only after its sync.
-            runbook: docs/runbooks/fsync-slow.md
-        - alert: SynodAcceptorSlow
+            runbook: docs/run/alerts.md#synodmemberslow
+        - alert: SynodMemberSlow
+          expr: cluster_id:synod_learner_apply_seconds:p99_5m > 0.25
+          for: 10m
+          labels:
+            severity: warning
+            condition: transactions
+          annotations:
+            summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.cluster }} is slow
+            description: In the last 5 minutes, one percent of the transactions of learner {{ $labels.id }} in cluster {{ $labels.cluster }} took {{ $value | humanizeDuration }} or longer.
+            runbook: docs/run/alerts.md#synodmemberslow
+        - alert: SynodMemberSlow
           expr: |-
             cluster_acceptor:synod_proposer_accept_seconds:p95_5m / on (cluster) group_left () quantile by (cluster) (0.5, cluster_acceptor:synod_proposer_accept_seconds:p95_5m) > 4
             and
@@ -294,102 +243,100 @@ spec:
           for: 10m
           labels:
             severity: warning
+            condition: votes
           annotations:
             summary: Acceptor {{ $labels.acceptor }} of cluster {{ $labels.cluster }} is slower than the others
             description: The votes of acceptor {{ $labels.acceptor }} in cluster {{ $labels.cluster }} take {{ $value | printf "%.1f" }} times as long as those of the median acceptor (95th percentile over 5 minutes). Nobody waits for it while the others have a quorum.
-            runbook: docs/runbooks/acceptor-slow.md
-        - alert: SynodJournalNearlyFull
+            runbook: docs/run/alerts.md#synodmemberslow
+        - alert: SynodMemberSlow
+          expr: max by (cluster, role, id) (max_over_time({__name__=~"synod_(acceptor|proposer|learner)_event_loop_lag_seconds"}[1m])) > 0.5
+          for: 3m
+          labels:
+            severity: warning
+            condition: event-loop
+          annotations:
+            summary: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} is blocked repeatedly"
+            description: In each of the last minutes, {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} was blocked for up to {{ $value | humanizeDuration }}. Above half a second, proposers take one another for dead.
+            runbook: docs/run/alerts.md#synodmemberslow
+        - alert: SynodMemberSlow
+          expr: (sum by (cluster) (increase(synod_proposer_leader_changes_total{change="taken"}[10m])) - sum by (cluster) (increase(synod_proposer_leader_changes_total{change="resigned"}[10m]))) / clamp_min(max_over_time(sum by (cluster) (synod_proposer_led_logs)[10m:15s]), 1) > 4
+          labels:
+            severity: warning
+            condition: elections
+          annotations:
+            summary: Leaders change too often in cluster {{ $labels.cluster }}
+            description: In the last 10 minutes, each log with a leader in cluster {{ $labels.cluster }} got a new one {{ $value | printf "%.1f" }} times on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.
+            runbook: docs/run/alerts.md#synodmemberslow
+        - alert: SynodOverloaded
+          expr: max by (cluster, id) (synod_proposer_pending) / max by (cluster, id) (synod_proposer_pending_max) > 0.8
+          for: 1m
+          labels:
+            severity: warning
+            condition: proposals
+          annotations:
+            summary: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} is close to its limit of proposals
+            description: Proposer {{ $labels.id }} of cluster {{ $labels.cluster }} holds {{ $value | humanizePercentage }} of proposals.in-flight.max. Above the limit, it refuses proposals.
+            runbook: docs/run/alerts.md#synodoverloaded
+        - alert: SynodOverloaded
+          expr: sum by (cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1
+          for: 5m
+          labels:
+            severity: warning
+            condition: accepts
+          annotations:
+            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses Accepts for lack of space or time
+            description: 'In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused {{ $value | printf "%.1f" }} Accepts per second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its quota of the journal.'
+            runbook: docs/run/alerts.md#synodoverloaded
+        - alert: SynodLearnerBehind
+          expr: min_over_time(synod_learner_lag_slots[2m]) > 10000
+          for: 2m
+          labels:
+            severity: warning
+            condition: lag
+          annotations:
+            summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is lagging
+            description: For minutes, learner {{ $labels.id }} of cluster {{ $labels.cluster }} has been at least {{ $value | humanize }} slots behind the votes. Reads there are delayed, and acceptors retain what it does not hold.
+            runbook: docs/run/alerts.md#synodlearnerbehind
+        - alert: SynodLearnerBehind
+          expr: synod_learner_stuck_logs > 0
+          for: 1m
+          labels:
+            severity: warning
+            condition: stuck
+          annotations:
+            summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is stuck
+            description: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is missing slots in {{ $value | humanize }} of its logs, and has applied none of them for two minutes.
+            runbook: docs/run/alerts.md#synodlearnerbehind
+        - alert: SynodJournalFull
           expr: cluster_id:synod_acceptor_journal_used:ratio > 0.8
           for: 5m
           labels:
             severity: warning
+            condition: nearly-full
           annotations:
             summary: The journal of acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} is nearly full
             description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of journal.bytes.max. It drops values that enough learner disks hold. Above the limit, it refuses new slots.
-            runbook: docs/runbooks/journal-nearly-full.md
+            runbook: docs/run/alerts.md#synodjournalfull
         - alert: SynodJournalFull
           expr: max by (cluster, id) (synod_acceptor_journal_has_room) == 0
           for: 30s
           labels:
             severity: critical
+            condition: full
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots
             description: The journal of acceptor {{ $labels.id }} in cluster {{ $labels.cluster }} has reached journal.bytes.max, or its disk is full. If this affects too many acceptors, proposals are refused with RESOURCE_EXHAUSTED.
-            runbook: docs/runbooks/journal-full.md
-        - alert: SynodLogRefused
+            runbook: docs/run/alerts.md#synodjournalfull
+        - alert: SynodJournalFull
           expr: max by (cluster, id) (synod_acceptor_refused_logs) > 0
           for: 2m
           labels:
             severity: critical
+            condition: log-quota
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
-            description: "At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their part of the journal: {{ $value | humanize }}. If this affects too many acceptors, their proposals are refused, and writes to their stores time out."
-            runbook: docs/runbooks/log-refused.md
-        - alert: SynodLogsNearlyUsedUp
-          expr: max by (cluster, id) (synod_acceptor_logs / synod_acceptor_logs_max) >= 0.8
-          for: 5m
-          labels:
-            severity: warning
-          annotations:
-            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has nearly reached logs.max
-            description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.
-            runbook: docs/runbooks/logs-nearly-used-up.md
-        - alert: SynodAcceptorBusy
-          expr: sum by (cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1
-          for: 5m
-          labels:
-            severity: warning
-          annotations:
-            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses Accepts for lack of space or time
-            description: 'In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused {{ $value | printf "%.1f" }} Accepts per second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its part of the journal.'
-            runbook: docs/runbooks/acceptor-busy.md
-    - name: synod-learner
-      rules:
-        - alert: SynodLearnerLagging
-          expr: min_over_time(synod_learner_lag_slots[2m]) > 10000
-          for: 2m
-          labels:
-            severity: warning
-          annotations:
-            summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is lagging
-            description: For minutes, learner {{ $labels.id }} of cluster {{ $labels.cluster }} has been at least {{ $value | humanize }} slots behind the votes. Reads there are delayed, and acceptors retain what it does not hold.
-            runbook: docs/runbooks/learner-lagging.md
-        - alert: SynodLearnerStuck
-          expr: synod_learner_stuck_logs > 0
-          for: 1m
-          labels:
-            severity: warning
-          annotations:
-            summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is stuck
-            description: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is missing slots in {{ $value | humanize }} of its logs, and has applied none of them for two minutes.
-            runbook: docs/runbooks/learner-stuck.md
-        - alert: SynodLearnerSlow
-          expr: cluster_id:synod_learner_apply_seconds:p99_5m > 0.25
-          for: 10m
-          labels:
-            severity: warning
-          annotations:
-            summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.cluster }} is slow
-            description: In the last 5 minutes, one percent of the transactions of learner {{ $labels.id }} in cluster {{ $labels.cluster }} took {{ $value | humanizeDuration }} or longer.
-            runbook: docs/runbooks/learner-slow.md
-        - alert: SynodKvNearlyFull
-          expr: max by (cluster, id) (synod_learner_kv_bytes) / max by (cluster, id) (synod_learner_kv_bytes_max) > 0.8
-          for: 5m
-          labels:
-            severity: warning
-          annotations:
-            summary: The store for clients of etcd in cluster {{ $labels.cluster }} is nearly full
-            description: The keys and values at learner {{ $labels.id }} of cluster {{ $labels.cluster }} use {{ $value | humanizePercentage }} of store.quota. Above the limit, the store takes no more until the alarm NOSPACE is switched off.
-            runbook: docs/runbooks/kv-nearly-full.md
-        - alert: SynodKvFull
-          expr: max by (cluster) (synod_learner_kv_full) > 0
-          for: 30s
-          labels:
-            severity: critical
-          annotations:
-            summary: A store of cluster {{ $labels.cluster }} takes no new data
-            description: "Stores of cluster {{ $labels.cluster }} that have the alarm NOSPACE: {{ $value | humanize }}. They refuse every put until somebody switches it off."
-            runbook: docs/runbooks/kv-full.md
+            description: "At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their quota of the journal: {{ $value | humanize }}. If this affects too many acceptors, their proposals are refused, and writes to their stores time out."
+            runbook: docs/run/alerts.md#synodjournalfull
         - alert: SynodLearnerDiskNearlyFull
           expr: max by (cluster, id) (synod_learner_disk_nearly_full) > 0
           for: 1m
@@ -398,16 +345,54 @@ spec:
           annotations:
             summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.cluster }} is nearly full
             description: At learner {{ $labels.id }} of cluster {{ $labels.cluster }}, large logs wait for space, and a write to a store raises the alarm NOSPACE.
-            runbook: docs/runbooks/learner-disk-nearly-full.md
-        - alert: SynodLearnerTooSlowToFollow
-          expr: sum by (cluster, id) (min_over_time(synod_acceptor_followers_behind[5m])) > 0
+            runbook: docs/run/alerts.md#synodlearnerdisknearlyfull
+        - alert: SynodStoreFull
+          expr: max by (cluster, id) (synod_learner_kv_bytes) / max by (cluster, id) (synod_learner_kv_bytes_max) > 0.8
+          for: 5m
+          labels:
+            severity: warning
+            condition: nearly-full
+          annotations:
+            summary: The store for clients of etcd in cluster {{ $labels.cluster }} is nearly full
+            description: The keys and values at learner {{ $labels.id }} of cluster {{ $labels.cluster }} use {{ $value | humanizePercentage }} of store.quota. Above the limit, the store takes no more until the alarm NOSPACE is switched off.
+            runbook: docs/run/alerts.md#synodstorefull
+        - alert: SynodStoreFull
+          expr: max by (cluster) (synod_learner_kv_full) > 0
+          for: 30s
+          labels:
+            severity: critical
+            condition: full
+          annotations:
+            summary: A store of cluster {{ $labels.cluster }} takes no new data
+            description: "Stores of cluster {{ $labels.cluster }} that have the alarm NOSPACE: {{ $value | humanize }}. They refuse every put until somebody switches it off."
+            runbook: docs/run/alerts.md#synodstorefull
+        - alert: SynodTooManyLogs
+          expr: max by (cluster, id) (synod_acceptor_logs / synod_acceptor_logs_max) >= 0.8
           for: 5m
           labels:
             severity: warning
           annotations:
-            summary: Learners cannot keep up with the votes of acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}
-            description: "For ten minutes, learners have been reading from the journal of acceptor {{ $labels.id }} in cluster {{ $labels.cluster }} instead of receiving its votes live: {{ $value | humanize }}."
-            runbook: docs/runbooks/learner-too-slow-to-follow.md
+            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has nearly reached logs.max
+            description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.
+            runbook: docs/run/alerts.md#synodtoomanylogs
+        - alert: SynodLogStopped
+          expr: max by (cluster, role, id) (synod_learner_stopped_logs or synod_proposer_stopped_logs) > 0
+          labels:
+            severity: critical
+            condition: stopped
+          annotations:
+            summary: Logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}
+            description: "{{ $value | humanize }} logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}. Other logs are not affected. synodctl status shows the causes and remedies."
+            runbook: docs/run/alerts.md#synodlogstopped
+        - alert: SynodLogStopped
+          expr: sum by (cluster, id) (increase(synod_acceptor_rejects_total{reason="conflict"}[10m])) > 0
+          labels:
+            severity: critical
+            condition: vote-conflict
+          annotations:
+            summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} received two values at one classic ballot
+            description: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused Accepts ({{ $value | printf "%.0f" }} in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two (R2).
+            runbook: docs/run/alerts.md#synodlogstopped
         - alert: SynodDigestMismatch
           expr: max by (cluster, id) (synod_learner_digest_mismatches) > 0
           labels:
@@ -415,12 +400,37 @@ spec:
           annotations:
             summary: The state of learner {{ $labels.id }} of cluster {{ $labels.cluster }} differs from another learner's
             description: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} found digests that differ from another learner's at the same slot ({{ $value | humanize }} since its start; R11).
-            runbook: docs/runbooks/digest-mismatch.md
-        - alert: SynodLogStopped
-          expr: max by (cluster, role, id) (synod_learner_stopped_logs or synod_proposer_stopped_logs) > 0
+            runbook: docs/run/alerts.md#synoddigestmismatch
+        - alert: SynodCertificateExpires
+          expr: |-
+            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
+            and
+            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 1209600
+          labels:
+            severity: warning
+            condition: soon
+          annotations:
+            summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within 14 days
+            description: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until {{ $value | humanizeTimestamp }}. It should have been renewed by now."
+            runbook: docs/run/alerts.md#synodcertificateexpires
+        - alert: SynodCertificateExpires
+          expr: |-
+            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) > 0
+            and
+            max by (cluster, role, id) (last_over_time({__name__=~"synod_(acceptor|proposer|learner)_certificate_expiry_timestamp_seconds"}[1d])) - time() < 86400
           labels:
             severity: critical
+            condition: today
           annotations:
-            summary: Logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}
-            description: "{{ $value | humanize }} logs are stopped at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}. Other logs are not affected. synodctl status shows the causes and remedies."
-            runbook: docs/runbooks/log-stopped.md
+            summary: The certificate of {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} expires within a day, or has expired
+            description: "{{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }} uses a certificate that is valid until {{ $value | humanizeTimestamp }}. After that, it gets no new connections to other members, clients or Prometheus."
+            runbook: docs/run/alerts.md#synodcertificateexpires
+        - alert: SynodFaultsOnPurpose
+          expr: max by (cluster, role, id) ({__name__=~"synod_(acceptor|proposer|learner)_faults_active"}) > 0
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: Faults are injected into {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}
+            description: For five minutes, faults (synodctl fault) have been active at {{ $labels.role }} {{ $labels.id }} of cluster {{ $labels.cluster }}, now {{ $value | humanize }}. If others depend on the cluster, disable fault injection.
+            runbook: docs/run/alerts.md#synodfaultsonpurpose

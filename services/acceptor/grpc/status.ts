@@ -173,7 +173,10 @@ export function keptFor(core: Journaled, holders: number): Pick<JournalStatus, '
   const { name, floor, highest } = most.log;
   const kept = `log ${JSON.stringify(name)}: ${slotsText(floor, highest)} above its trim floor`;
   if (most.isStopped)
-    return { keptBecause: `stopped ${kept} (make it go on, or give it up: docs/runbooks/log-stopped.md)`, refusedLogs };
+    return {
+      keptBecause: `stopped ${kept} (make it go on, or give it up: docs/run/alerts.md#synodlogstopped)`,
+      refusedLogs,
+    };
   const used = refused.has(name) ? '; it has used its part of the journal and takes no new values' : '';
   return { keptBecause: kept + used, refusedLogs };
 }

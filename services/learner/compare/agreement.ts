@@ -289,7 +289,7 @@ export class Agreement {
     if (right !== undefined && right !== own)
       return {
         kind: 'outvoted',
-        text: `R11: ${where}, and a majority has another: ${said}. This learner copies the log from the majority, once after each start. If the log stays stopped, see docs/runbooks/digest-mismatch.md`,
+        text: `R11: ${where}, and a majority has another: ${said}. This learner copies the log from the majority, once after each start. If the log stays stopped, see docs/run/alerts.md#synoddigestmismatch`,
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };
@@ -297,13 +297,13 @@ export class Agreement {
     if (all > this.#learners)
       return {
         kind: 'diverged',
-        text: `${text}. No majority of the ${all} learners is known to have one state, and DNS lists only ${this.#learners} of them: start the others with their data folders. If they are gone for good, see docs/runbooks/digest-mismatch.md`,
+        text: `${text}. No majority of the ${all} learners is known to have one state, and DNS lists only ${this.#learners} of them: start the others with their data folders. If they are gone for good, see docs/run/alerts.md#synoddigestmismatch`,
       };
     const silent = all - 1 - theirs.size;
     if (silent > 0)
       return {
         kind: 'diverged',
-        text: `${text}. No majority of the ${all} learners is known to have one state; ${silent} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/runbooks/digest-mismatch.md`,
+        text: `${text}. No majority of the ${all} learners is known to have one state; ${silent} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/run/alerts.md#synoddigestmismatch`,
       };
     return {
       kind: 'diverged',

@@ -332,7 +332,7 @@ function isLacking(error: unknown): boolean {
 function behindError({ log, to }: CatchUpHeader, copy: Copy): SynodError {
   return new SynodError(
     'UNAVAILABLE',
-    `${copy.from} has log "${log}" without damage, but only below slot ${to}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/runbooks/log-stopped.md`,
+    `${copy.from} has log "${log}" without damage, but only below slot ${to}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/run/alerts.md#synodlogstopped`,
   );
 }
 

@@ -253,17 +253,17 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     en: [
       'stores not served',
       `${who.en} has stopped or lost the list of stores`,
-      'Created stores may not be served there. See docs/runbooks/log-stopped.md.',
+      'Created stores may not be served there. See docs/run/alerts.md#synodlogstopped.',
     ],
     zh: [
       '存储未提供服务',
       `${who.zh} 停止或丢失了存储列表`,
-      '已创建的存储在那里可能无法使用。参见 docs/runbooks/log-stopped.md。',
+      '已创建的存储在那里可能无法使用。参见 docs/run/alerts.md#synodlogstopped。',
     ],
   }),
   'log-stopped': ({ logs, count }, who) => ({
-    en: ['log stopped', `${who.en} has STOPPED ${logsText(logs, count).en}`, 'See docs/runbooks/log-stopped.md.'],
-    zh: ['日志已停止', `${who.zh} 停止了${logsText(logs, count).zh}`, '参见 docs/runbooks/log-stopped.md。'],
+    en: ['log stopped', `${who.en} has STOPPED ${logsText(logs, count).en}`, 'See docs/run/alerts.md#synodlogstopped.'],
+    zh: ['日志已停止', `${who.zh} 停止了${logsText(logs, count).zh}`, '参见 docs/run/alerts.md#synodlogstopped。'],
   }),
   partition: ({ peers, direction, isOneWay }, who) => {
     const { en, zh } = nameOf(...peers);
@@ -442,8 +442,8 @@ const WORDS: { readonly [R in Reason as R['code']]: (reason: R, who: Text) => Wo
     zh: ['听不到', `${who.zh} 听不到${nameOf(...peers).zh}`],
   }),
   'journal-filling': (_, who) => ({
-    en: ['nearly full', `${who.en} has a nearly full journal`, 'See docs/runbooks/journal-nearly-full.md.'],
-    zh: ['将满', `${who.zh} 的磁盘日志将满`, '参见 docs/runbooks/journal-nearly-full.md。'],
+    en: ['nearly full', `${who.en} has a nearly full journal`, 'See docs/run/alerts.md#synodjournalfull.'],
+    zh: ['将满', `${who.zh} 的磁盘日志将满`, '参见 docs/run/alerts.md#synodjournalfull。'],
   }),
   'versions-differ': ({ versions }) => ({
     en: ['versions differ', `members run different versions: ${versions.join(', ')}`],

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { Log } from '../../base/log.ts';
 
-/** So long before a certificate expires, warnings begin. The alert `SynodCertificateExpiresSoon` has the same number. */
+/** So long before a certificate expires, warnings begin. The alert `SynodCertificateExpires` has the same number. */
 export const SOON_DAYS = 14;
 
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;

@@ -6,14 +6,14 @@
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFree } from '../../../services/local/layout.ts';
 import { HOW_TO_GET, findProgram, startPrometheus } from '../../../deploy/local/prometheus.ts';
 import type { RunningPrometheus } from '../../../deploy/local/prometheus.ts';
 import { catalogue, readScrape } from '../../../deploy/monitoring/catalogue.ts';
 import { DASHBOARDS } from '../../../deploy/monitoring/files.ts';
-import { readRules } from '../../../deploy/monitoring/pages.ts';
+import { readRules } from '../../../deploy/monitoring/rules.ts';
 import { prometheusConfig } from '../../../deploy/monitoring/prometheus/config.ts';
 import { dashboardQueries, ruleQueries } from '../queries.ts';
 import type { Asked } from '../queries.ts';
@@ -99,7 +99,7 @@ there('rules', () => {
       writeFileSync(join(path, 'x.test.yaml'), tests);
       expect(run('test', 'rules', join(path, 'x.test.yaml'))).toMatchObject({
         status: 1,
-        text: expect.stringContaining('SynodFsyncSlow'),
+        text: expect.stringContaining('SynodMemberSlow'),
       });
     } finally {
       remove();
@@ -188,13 +188,9 @@ there('on a cluster to which everything is done', () => {
   });
 
   test('the queries of the runbooks are what Prometheus takes', async () => {
-    const folder = join(ROOT, 'docs/runbooks');
-    const lines = readdirSync(folder).flatMap((name) =>
-      [...readFileSync(join(folder, name), 'utf8').matchAll(/^```\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) =>
-        block.split('\n').filter((line) => /(?:synod|process|nodejs)_/.test(line)),
-      ),
-    );
-    expect(lines.length).toBeGreaterThan(50);
+    const page = readFileSync(join(ROOT, 'docs/run/alerts.md'), 'utf8');
+    const lines = page.split('`').filter((code) => /synod_(?:proposer|acceptor|learner)_/.test(code));
+    expect(lines.length).toBeGreaterThan(5);
     // Some rightly find nothing here, such as those that look for what is cut off.
     for (const line of lines) await numbersOf(line);
   });

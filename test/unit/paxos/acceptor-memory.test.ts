@@ -711,7 +711,7 @@ describe('a log that is stopped at a learner', () => {
     expect(keptFor(a, 2).keptBecause).toMatch('log "synod.probe"');
     a.setRoom(true, Infinity);
     stop(a, 'synod.machine.bank');
-    expect(keptFor(a, 2).keptBecause).toMatch(/^stopped log "synod.machine.bank": slot 0 .*runbooks\/log-stopped\.md/);
+    expect(keptFor(a, 2).keptBecause).toMatch(/^stopped log "synod.machine.bank": slot 0 .*alerts\.md#synodlogstopped/);
   });
 
   test('has its votes written again once that frees enough of the journal', () => {

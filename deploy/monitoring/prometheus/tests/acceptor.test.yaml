@@ -4,7 +4,7 @@ rule_files:
   - ../rules/alerts.yaml
 evaluation_interval: 15s
 tests:
-  # SynodFsyncSlow: five syncs in a hundred take more than 100 ms; an acceptor that syncs nothing is not slow.
+  # SynodMemberSlow, fsync: five syncs in a hundred take more than 100 ms; an acceptor that syncs nothing is not slow.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_fsync_seconds_bucket{cluster="hurt",role="acceptor",id="2",le="0.01"}'
@@ -37,20 +37,21 @@ tests:
         values: '0+0x80'
     alert_rule_test:
       - eval_time: 9m
-        alertname: SynodFsyncSlow
+        alertname: SynodMemberSlow
         exp_alerts: []
       - eval_time: 17m
-        alertname: SynodFsyncSlow
+        alertname: SynodMemberSlow
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: fsync
               cluster: hurt
               id: '2'
             exp_annotations:
               description: 'In the last 5 minutes, one percent of the syncs of acceptor 2 in cluster hurt took 220ms or longer. An acceptor sends a vote only after its sync.'
-              runbook: 'docs/runbooks/fsync-slow.md'
+              runbook: 'docs/run/alerts.md#synodmemberslow'
               summary: 'The disk of acceptor 2 of cluster hurt is slow'
-  # SynodAcceptorSlow: one acceptor far above the middle; where all are equally far away, none is slower.
+  # SynodMemberSlow, votes: one acceptor far above the middle; where all are equally far away, none is slower.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_accept_seconds_bucket{cluster="hurt",role="proposer",id="1",acceptor="1",le="0.01"}'
@@ -115,20 +116,21 @@ tests:
         values: '0+100x80'
     alert_rule_test:
       - eval_time: 9m
-        alertname: SynodAcceptorSlow
+        alertname: SynodMemberSlow
         exp_alerts: []
       - eval_time: 17m
-        alertname: SynodAcceptorSlow
+        alertname: SynodMemberSlow
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: votes
               cluster: hurt
               acceptor: '3'
             exp_annotations:
               description: 'The votes of acceptor 3 in cluster hurt take 25.5 times as long as those of the median acceptor (95th percentile over 5 minutes). Nobody waits for it while the others have a quorum.'
-              runbook: 'docs/runbooks/acceptor-slow.md'
+              runbook: 'docs/run/alerts.md#synodmemberslow'
               summary: 'Acceptor 3 of cluster hurt is slower than the others'
-  # SynodJournalNearlyFull: nine tenths of the limit, or seven.
+  # SynodJournalFull, nearly-full: nine tenths of the limit, or seven.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_journal_bytes{cluster="hurt",role="acceptor",id="1"}'
@@ -141,20 +143,21 @@ tests:
         values: '1000+0x80'
     alert_rule_test:
       - eval_time: 5m
-        alertname: SynodJournalNearlyFull
+        alertname: SynodJournalFull
         exp_alerts: []
       - eval_time: 9m
-        alertname: SynodJournalNearlyFull
+        alertname: SynodJournalFull
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: nearly-full
               cluster: hurt
               id: '1'
             exp_annotations:
               description: 'Acceptor 1 of cluster hurt uses 90% of journal.bytes.max. It drops values that enough learner disks hold. Above the limit, it refuses new slots.'
-              runbook: 'docs/runbooks/journal-nearly-full.md'
+              runbook: 'docs/run/alerts.md#synodjournalfull'
               summary: 'The journal of acceptor 1 of cluster hurt is nearly full'
-  # SynodJournalFull: a journal without room.
+  # SynodJournalFull, full: a journal without room.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_journal_has_room{cluster="hurt",role="acceptor",id="1"}'
@@ -170,13 +173,14 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: full
               cluster: hurt
               id: '1'
             exp_annotations:
               description: 'The journal of acceptor 1 in cluster hurt has reached journal.bytes.max, or its disk is full. If this affects too many acceptors, proposals are refused with RESOURCE_EXHAUSTED.'
-              runbook: 'docs/runbooks/journal-full.md'
+              runbook: 'docs/run/alerts.md#synodjournalfull'
               summary: 'Acceptor 1 of cluster hurt refuses new slots'
-  # SynodAcceptorBusy: one refused Accept a second for want of room; refusals for a leader are the protocol at work.
+  # SynodOverloaded, accepts: one refused Accept a second for want of room; refusals for a leader are the protocol at work.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_rejects_total{cluster="hurt",role="acceptor",id="1",phase="accept",reason="busy"}'
@@ -193,20 +197,21 @@ tests:
         values: '0+50x80'
     alert_rule_test:
       - eval_time: 4m
-        alertname: SynodAcceptorBusy
+        alertname: SynodOverloaded
         exp_alerts: []
       - eval_time: 12m
-        alertname: SynodAcceptorBusy
+        alertname: SynodOverloaded
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: accepts
               cluster: hurt
               id: '1'
             exp_annotations:
-              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its part of the journal.'
-              runbook: 'docs/runbooks/acceptor-busy.md'
+              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than its memory budget allows, the disk is full, or a log has used its quota of the journal.'
+              runbook: 'docs/run/alerts.md#synodoverloaded'
               summary: 'Acceptor 1 of cluster hurt refuses Accepts for lack of space or time'
-  # SynodLogsNearlyUsedUp: the same number of logs is many for a small limit only.
+  # SynodTooManyLogs: the same number of logs is many for a small limit only.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_logs{cluster="hurt",role="acceptor",id="2"}'
@@ -219,10 +224,10 @@ tests:
         values: '100000+0x49'
     alert_rule_test:
       - eval_time: 5m
-        alertname: SynodLogsNearlyUsedUp
+        alertname: SynodTooManyLogs
         exp_alerts: []
       - eval_time: 9m
-        alertname: SynodLogsNearlyUsedUp
+        alertname: SynodTooManyLogs
         exp_alerts:
           - exp_labels:
               severity: warning
@@ -230,9 +235,9 @@ tests:
               id: '2'
             exp_annotations:
               description: 'Acceptor 2 of cluster hurt has 90% of the logs and decrees that it takes (logs.max). At the limit, it refuses new ones.'
-              runbook: 'docs/runbooks/logs-nearly-used-up.md'
+              runbook: 'docs/run/alerts.md#synodtoomanylogs'
               summary: 'Acceptor 2 of cluster hurt has nearly reached logs.max'
-  # SynodLogRefused: a log has used its part for minutes; a moment is not enough.
+  # SynodJournalFull, log-quota: a log has used its part for minutes; a moment is not enough.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_refused_logs{cluster="hurt",role="acceptor",id="2"}'
@@ -241,16 +246,17 @@ tests:
         values: '0+0x8 1+0x4 0+0x40'
     alert_rule_test:
       - eval_time: 3m
-        alertname: SynodLogRefused
+        alertname: SynodJournalFull
         exp_alerts: []
       - eval_time: 5m
-        alertname: SynodLogRefused
+        alertname: SynodJournalFull
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: log-quota
               cluster: hurt
               id: '2'
             exp_annotations:
-              description: 'At acceptor 2 of cluster hurt, some logs have used their part of the journal: 1. If this affects too many acceptors, their proposals are refused, and writes to their stores time out.'
-              runbook: 'docs/runbooks/log-refused.md'
+              description: 'At acceptor 2 of cluster hurt, some logs have used their quota of the journal: 1. If this affects too many acceptors, their proposals are refused, and writes to their stores time out.'
+              runbook: 'docs/run/alerts.md#synodjournalfull'
               summary: 'Acceptor 2 of cluster hurt refuses new slots of some logs'

@@ -4,7 +4,7 @@ rule_files:
   - ../rules/alerts.yaml
 evaluation_interval: 15s
 tests:
-  # SynodNoQuorum: no proposer gets a probe chosen any more; where one of two does, a quorum is there.
+  # SynodNoQuorum, probes: no proposer gets a probe chosen any more; where one of two does, a quorum is there.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_proposals_total{cluster="hurt",role="proposer",id="1",protocol="probe",outcome="chosen"}'
@@ -24,12 +24,13 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: probes
               cluster: hurt
             exp_annotations:
               description: 'No proposer of cluster hurt got a probe chosen in the last 90 seconds, although each tries every 10 s. Proposals fail, unless a leader goes on with a smaller phase-2 quorum. Linearizable reads fail if learners reach no phase-1 quorum. Values that were already chosen are safe.'
-              runbook: 'docs/runbooks/no-quorum.md'
+              runbook: 'docs/run/alerts.md#synodnoquorum'
               summary: 'No probe is chosen in cluster hurt'
-  # SynodQuorumNotConnected: too few acceptors for every proposer; where one has enough, clients are served.
+  # SynodNoQuorum, connections: too few acceptors for every proposer; where one has enough, clients are served.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_quorum_connected{cluster="hurt",role="proposer",id="1",phase="accept"}'
@@ -54,20 +55,21 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m
-        alertname: SynodQuorumNotConnected
+        alertname: SynodNoQuorum
         exp_alerts: []
       - eval_time: 3m
-        alertname: SynodQuorumNotConnected
+        alertname: SynodNoQuorum
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: connections
               cluster: hurt
               phase: 'accept'
             exp_annotations:
               description: 'No proposer of cluster hurt is connected to enough acceptors for the accept phase. Acceptors connected to some proposer: 1.'
-              runbook: 'docs/runbooks/quorum-not-connected.md'
+              runbook: 'docs/run/alerts.md#synodnoquorum'
               summary: 'Too few acceptors are connected in cluster hurt'
-  # SynodProposerWithoutQuorum: one proposer is cut off, and the other is not.
+  # SynodMemberDown, proposer: one proposer is partitioned, and the other is not.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_proposals_total{cluster="hurt",role="proposer",id="1",protocol="probe",outcome="chosen"}'
@@ -80,20 +82,21 @@ tests:
         values: '100+1x60'
     alert_rule_test:
       - eval_time: 3m
-        alertname: SynodProposerWithoutQuorum
+        alertname: SynodMemberDown
         exp_alerts: []
       - eval_time: 5m
-        alertname: SynodProposerWithoutQuorum
+        alertname: SynodMemberDown
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: proposer
               cluster: hurt
               id: '2'
             exp_annotations:
               description: 'Proposer 2 of cluster hurt got no probe chosen in the last 90 seconds, while others did. Clients that reach only this proposer get no answers.'
-              runbook: 'docs/runbooks/proposer-without-quorum.md'
-              summary: 'Proposer 2 of cluster hurt is cut off'
-  # SynodNoLeader: logs that stay without a leader; the moment of an election is not that.
+              runbook: 'docs/run/alerts.md#synodmemberdown'
+              summary: 'Proposer 2 of cluster hurt is partitioned'
+  # SynodProposalsFailing, no-leader: logs that stay without a leader; the moment of an election is not that.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_leaderless_logs{cluster="hurt",role="proposer",id="1"}'
@@ -106,19 +109,20 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m15s
-        alertname: SynodNoLeader
+        alertname: SynodProposalsFailing
         exp_alerts: []
       - eval_time: 3m
-        alertname: SynodNoLeader
+        alertname: SynodProposalsFailing
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: no-leader
               cluster: hurt
             exp_annotations:
               description: 'For 30 s, proposals have been waiting in logs (3) of cluster hurt that have no leader. Normally, a leader is found within a second.'
-              runbook: 'docs/runbooks/no-leader.md'
+              runbook: 'docs/run/alerts.md#synodproposalsfailing'
               summary: 'Logs of cluster hurt wait for a leader'
-  # SynodLeaderFlapping: logs that change hands all the time; one whose leader resigns each time, as for FAST, is not that.
+  # SynodMemberSlow, elections: logs that change hands all the time; one whose leader resigns each time, as for FAST, is not that.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_leader_changes_total{cluster="hurt",role="proposer",id="1",change="taken"}'
@@ -142,19 +146,20 @@ tests:
         values: '0+1x12 0+0x68'
     alert_rule_test:
       - eval_time: 1m
-        alertname: SynodLeaderFlapping
+        alertname: SynodMemberSlow
         exp_alerts: []
       - eval_time: 10m
-        alertname: SynodLeaderFlapping
+        alertname: SynodMemberSlow
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: elections
               cluster: hurt
             exp_annotations:
               description: 'In the last 10 minutes, each log with a leader in cluster hurt got a new one 20.0 times on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.'
-              runbook: 'docs/runbooks/leader-flapping.md'
+              runbook: 'docs/run/alerts.md#synodmemberslow'
               summary: 'Leaders change too often in cluster hurt'
-  # SynodProposalsTimingOut: one proposal in eleven times out; one in 1,500 does elsewhere.
+  # SynodProposalsFailing, timeouts: one proposal in eleven times out; one in 1,500 does elsewhere.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_proposals_total{cluster="hurt",role="proposer",id="1",protocol="multi",outcome="chosen"}'
@@ -171,19 +176,20 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m
-        alertname: SynodProposalsTimingOut
+        alertname: SynodProposalsFailing
         exp_alerts: []
       - eval_time: 8m
-        alertname: SynodProposalsTimingOut
+        alertname: SynodProposalsFailing
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: timeouts
               cluster: hurt
             exp_annotations:
               description: '9.091% of the proposals of cluster hurt reached their deadline in the last 5 minutes, with outcome none or unknown.'
-              runbook: 'docs/runbooks/proposals-timing-out.md'
+              runbook: 'docs/run/alerts.md#synodproposalsfailing'
               summary: 'Proposals time out in cluster hurt'
-  # SynodProposalsRefused: one proposal in eleven is refused; where nobody proposes, no share is reckoned.
+  # SynodProposalsFailing, refusals: one proposal in eleven is refused; where nobody proposes, no share is reckoned.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_proposals_total{cluster="hurt",role="proposer",id="1",protocol="multi",outcome="chosen"}'
@@ -196,19 +202,20 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m
-        alertname: SynodProposalsRefused
+        alertname: SynodProposalsFailing
         exp_alerts: []
       - eval_time: 8m
-        alertname: SynodProposalsRefused
+        alertname: SynodProposalsFailing
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: refusals
               cluster: hurt
             exp_annotations:
               description: '9.091% of the proposals of cluster hurt were refused in the last 5 minutes, because of too much load, full journals or invalid requests.'
-              runbook: 'docs/runbooks/proposals-refused.md'
+              runbook: 'docs/run/alerts.md#synodproposalsfailing'
               summary: 'Proposals are refused in cluster hurt'
-  # SynodProposerNearlyFull: nine tenths of the proposals that it may hold, or not quite eight.
+  # SynodOverloaded, proposals: nine tenths of the proposals that it may hold, or not quite eight.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_pending{cluster="hurt",role="proposer",id="1"}'
@@ -221,49 +228,21 @@ tests:
         values: '10000+0x60'
     alert_rule_test:
       - eval_time: 2m30s
-        alertname: SynodProposerNearlyFull
+        alertname: SynodOverloaded
         exp_alerts: []
       - eval_time: 4m
-        alertname: SynodProposerNearlyFull
+        alertname: SynodOverloaded
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: proposals
               cluster: hurt
               id: '1'
             exp_annotations:
               description: 'Proposer 1 of cluster hurt holds 90% of proposals.in-flight.max. Above the limit, it refuses proposals.'
-              runbook: 'docs/runbooks/proposer-nearly-full.md'
+              runbook: 'docs/run/alerts.md#synodoverloaded'
               summary: 'Proposer 1 of cluster hurt is close to its limit of proposals'
-  # SynodCollisionsHigh: every second proposal collides, or one in ten.
-  - interval: 15s
-    input_series:
-      - series: 'synod_proposer_collisions_total{cluster="hurt",role="proposer",id="1"}'
-        values: '0+5x100'
-      - series: 'synod_proposer_collisions_total{cluster="calm",role="proposer",id="1"}'
-        values: '0+1x100'
-      - series: 'synod_proposer_fast_seconds_count{cluster="hurt",role="proposer",id="1",outcome="fast"}'
-        values: '0+5x100'
-      - series: 'synod_proposer_fast_seconds_count{cluster="calm",role="proposer",id="1",outcome="fast"}'
-        values: '0+9x100'
-      - series: 'synod_proposer_fast_seconds_count{cluster="hurt",role="proposer",id="1",outcome="recovered"}'
-        values: '0+5x100'
-      - series: 'synod_proposer_fast_seconds_count{cluster="calm",role="proposer",id="1",outcome="recovered"}'
-        values: '0+1x100'
-    alert_rule_test:
-      - eval_time: 5m
-        alertname: SynodCollisionsHigh
-        exp_alerts: []
-      - eval_time: 15m
-        alertname: SynodCollisionsHigh
-        exp_alerts:
-          - exp_labels:
-              severity: warning
-              cluster: hurt
-            exp_annotations:
-              description: 'In cluster hurt, there were 0.50 collisions per FAST proposal in the last 5 minutes. A collision costs more than going through a leader.'
-              runbook: 'docs/runbooks/collisions-high.md'
-              summary: 'FAST proposals collide in cluster hurt'
-  # SynodVoteConflict: one conflict is enough; collisions of FAST are the protocol at work.
+  # SynodLogStopped, vote-conflict: one conflict is enough; collisions of FAST are the protocol at work.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_rejects_total{cluster="hurt",role="acceptor",id="2",phase="accept",reason="conflict"}'
@@ -276,20 +255,21 @@ tests:
         values: '0+3x60'
     alert_rule_test:
       - eval_time: 1m
-        alertname: SynodVoteConflict
+        alertname: SynodLogStopped
         exp_alerts: []
       - eval_time: 4m
-        alertname: SynodVoteConflict
+        alertname: SynodLogStopped
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: vote-conflict
               cluster: hurt
               id: '2'
             exp_annotations:
               description: 'Acceptor 2 of cluster hurt refused Accepts (1 in the last 10 minutes) because it had voted for another value at the same ballot. A correct proposer never sends two (R2).'
-              runbook: 'docs/runbooks/vote-conflict.md'
+              runbook: 'docs/run/alerts.md#synodlogstopped'
               summary: 'Acceptor 2 of cluster hurt received two values at one classic ballot'
-  # SynodLearnersUnreachable: no proposer reaches a learner; one that reaches one is enough.
+  # SynodProposalsFailing, no-learner: no proposer reaches a learner; one that reaches one is enough.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_learners_reachable{cluster="hurt",role="proposer",id="1"}'
@@ -302,19 +282,20 @@ tests:
         values: '1+0x60'
     alert_rule_test:
       - eval_time: 2m30s
-        alertname: SynodLearnersUnreachable
+        alertname: SynodProposalsFailing
         exp_alerts: []
       - eval_time: 4m
-        alertname: SynodLearnersUnreachable
+        alertname: SynodProposalsFailing
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: no-learner
               cluster: hurt
             exp_annotations:
               description: 'For a minute, no proposer of cluster hurt has reached any learner. New leaders cannot start. If the learners are down, journals are not trimmed either.'
-              runbook: 'docs/runbooks/learners-unreachable.md'
+              runbook: 'docs/run/alerts.md#synodproposalsfailing'
               summary: 'No proposer reaches a learner in cluster hurt'
-  # SynodNoProposer: acceptors are scraped, proposers are not; whether their targets fail or are gone is the same.
+  # SynodProposalsFailing, no-proposer: acceptors are scraped, proposers are not; whether their targets fail or are gone is the same.
   - interval: 15s
     input_series:
       - series: 'up{job="synod",cluster="hurt",instance="acceptor-1"}'
@@ -329,19 +310,20 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 3m
-        alertname: SynodNoProposer
+        alertname: SynodProposalsFailing
         exp_alerts: []
       - eval_time: 5m
-        alertname: SynodNoProposer
+        alertname: SynodProposalsFailing
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: no-proposer
               cluster: hurt
             exp_annotations:
               description: 'Prometheus reads members of cluster hurt (1), but no proposer has answered for a minute. Proposals fail, and alerts based on the metrics of proposers cannot fire.'
-              runbook: 'docs/runbooks/no-proposer.md'
+              runbook: 'docs/run/alerts.md#synodproposalsfailing'
               summary: 'Cluster hurt has no proposer'
-  # SynodTooFewLearners: all acceptors miss a learner; a spare that has none is not enough.
+  # SynodMemberDown, learners: all acceptors miss a learner; a standby that has none is not enough.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_holders_missing{cluster="hurt",role="acceptor",id="1"}'
@@ -354,15 +336,16 @@ tests:
         values: '2+0x60'
     alert_rule_test:
       - eval_time: 6m
-        alertname: SynodTooFewLearners
+        alertname: SynodMemberDown
         exp_alerts: []
       - eval_time: 8m
-        alertname: SynodTooFewLearners
+        alertname: SynodMemberDown
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: learners
               cluster: hurt
             exp_annotations:
-              description: 'For five minutes, every acceptor of cluster hurt has had fewer learners than trim.holders (missing: 1). Journals are not trimmed, and a log that has used its part of them takes no new values.'
-              runbook: 'docs/runbooks/too-few-learners.md'
+              description: 'For five minutes, every acceptor of cluster hurt has had fewer learners than trim.holders (missing: 1). Journals are not trimmed, and a log that has used its quota of them takes no new values.'
+              runbook: 'docs/run/alerts.md#synodmemberdown'
               summary: 'Too few learners follow the acceptors of cluster hurt'

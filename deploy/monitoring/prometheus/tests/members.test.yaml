@@ -4,7 +4,7 @@ rule_files:
   - ../rules/alerts.yaml
 evaluation_interval: 15s
 tests:
-  # SynodTargetDown: a member that cannot be scraped; targets of others are not ours.
+  # SynodMemberDown, scrape: a member that cannot be scraped; targets of others are not ours.
   - interval: 15s
     input_series:
       - series: 'up{cluster="hurt",job="synod",instance="127.0.0.1:8101"}'
@@ -17,21 +17,22 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m30s
-        alertname: SynodTargetDown
+        alertname: SynodMemberDown
         exp_alerts: []
       - eval_time: 4m
-        alertname: SynodTargetDown
+        alertname: SynodMemberDown
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: scrape
               cluster: hurt
               job: 'synod'
               instance: '127.0.0.1:8101'
             exp_annotations:
               description: 'For a minute, Prometheus could not read /metrics of 127.0.0.1:8101 in cluster hurt. The process is down, blocked, or cut off from Prometheus.'
-              runbook: 'docs/runbooks/target-down.md'
+              runbook: 'docs/run/alerts.md#synodmemberdown'
               summary: 'Prometheus cannot read 127.0.0.1:8101 of cluster hurt'
-  # SynodAcceptorDown: an acceptor that no proposer reaches; one that one of them reaches is up.
+  # SynodMemberDown, acceptor: an acceptor that no proposer reaches; one that one of them reaches is up.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_acceptor_connected{cluster="hurt",role="proposer",id="1",acceptor="3"}'
@@ -44,20 +45,21 @@ tests:
         values: '1+0x60'
     alert_rule_test:
       - eval_time: 2m30s
-        alertname: SynodAcceptorDown
+        alertname: SynodMemberDown
         exp_alerts: []
       - eval_time: 4m
-        alertname: SynodAcceptorDown
+        alertname: SynodMemberDown
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: acceptor
               cluster: hurt
               acceptor: '3'
             exp_annotations:
               description: 'For a minute, no proposer of cluster hurt has been connected to acceptor 3, or the acceptor refuses to take part. The others continue while they have a quorum.'
-              runbook: 'docs/runbooks/acceptor-down.md'
+              runbook: 'docs/run/alerts.md#synodmemberdown'
               summary: 'No proposer reaches acceptor 3 of cluster hurt'
-  # SynodAcceptorSilent: an acceptor that stays silent; a start takes some seconds.
+  # SynodAcceptorNotVoting, disk-in-doubt: an acceptor that stays silent; a start takes some seconds.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_speaks{cluster="hurt",role="acceptor",id="3"}'
@@ -66,20 +68,21 @@ tests:
         values: '0+0x3 1+0x60'
     alert_rule_test:
       - eval_time: 45s
-        alertname: SynodAcceptorSilent
+        alertname: SynodAcceptorNotVoting
         exp_alerts: []
       - eval_time: 3m
-        alertname: SynodAcceptorSilent
+        alertname: SynodAcceptorNotVoting
         exp_alerts:
           - exp_labels:
               severity: critical
+              condition: disk-in-doubt
               cluster: hurt
               id: '3'
             exp_annotations:
               description: 'For a minute, acceptor 3 of cluster hurt has neither promised nor voted, because it is not sure that its disk is complete (R5). Its log output and its readiness check say why.'
-              runbook: 'docs/runbooks/acceptor-silent.md'
+              runbook: 'docs/run/alerts.md#synodacceptornotvoting'
               summary: 'Acceptor 3 of cluster hurt refuses to take part'
-  # SynodSpareWaiting: a spare that nobody takes in; one that is a member after five minutes passes. No other alert speaks of either.
+  # SynodAcceptorNotVoting, standby: a standby that nobody takes in; one that is a member after five minutes passes. No other alert speaks of either.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_spare{cluster="hurt",role="acceptor",id="3"}'
@@ -104,29 +107,30 @@ tests:
         values: '2+0x20 3+0x40'
     alert_rule_test:
       - eval_time: 4m
-        alertname: SynodAcceptorSilent
+        alertname: SynodAcceptorNotVoting
         exp_alerts: []
       - eval_time: 4m
         alertname: SynodNotReady
         exp_alerts: []
       - eval_time: 9m
-        alertname: SynodSpareWaiting
+        alertname: SynodAcceptorNotVoting
         exp_alerts: []
       - eval_time: 12m
-        alertname: SynodChangeNotFinished
+        alertname: SynodNotReady
         exp_alerts: []
       - eval_time: 12m
-        alertname: SynodSpareWaiting
+        alertname: SynodAcceptorNotVoting
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: standby
               cluster: hurt
               id: '3'
             exp_annotations:
               description: 'For ten minutes, acceptor 3 of cluster hurt has been running without being a member. Its disk is new, or it was removed. Its readiness check says which.'
-              runbook: 'docs/runbooks/spare-waiting.md'
+              runbook: 'docs/run/alerts.md#synodacceptornotvoting'
               summary: 'Acceptor 3 of cluster hurt waits to become a member'
-  # SynodChangeNotFinished: a member that stays incomplete; five minutes of copying pass, and so does a cluster that has not formed.
+  # SynodNotReady, state-transfer: a member that stays incomplete; five minutes of copying pass, and so does a cluster that has not formed.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_spare{cluster="hurt",role="acceptor",id="3"}'
@@ -158,20 +162,21 @@ tests:
         alertname: SynodNotReady
         exp_alerts: []
       - eval_time: 9m
-        alertname: SynodChangeNotFinished
+        alertname: SynodNotReady
         exp_alerts: []
       - eval_time: 12m
-        alertname: SynodChangeNotFinished
+        alertname: SynodNotReady
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: state-transfer
               cluster: hurt
               id: '3'
             exp_annotations:
               description: 'For ten minutes, acceptor 3 of cluster hurt has been copying logs. Until it has all, it depends on the disks of other acceptors, also of those that were removed.'
-              runbook: 'docs/runbooks/change-not-finished.md'
+              runbook: 'docs/run/alerts.md#synodnotready'
               summary: 'A change of acceptors does not finish in cluster hurt'
-  # SynodNotReady: a member that stays not ready; a minute of it passes.
+  # SynodNotReady, readiness: a member that stays not ready; a minute of it passes.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_ready{cluster="hurt",role="acceptor",id="1"}'
@@ -195,14 +200,15 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: readiness
               cluster: hurt
               role: 'proposer'
               id: '1'
             exp_annotations:
               description: 'For two minutes, /readyz of proposer 1 in cluster hurt has not returned 200. It names the failed check.'
-              runbook: 'docs/runbooks/not-ready.md'
+              runbook: 'docs/run/alerts.md#synodnotready'
               summary: 'proposer 1 of cluster hurt is not ready'
-  # SynodRestarting: four starts within a quarter of an hour, or one; other jobs are not ours.
+  # SynodMemberDown, restarts: four starts within a quarter of an hour, or one; other jobs are not ours.
   - interval: 15s
     input_series:
       - series: 'process_start_time_seconds{cluster="hurt",job="synod",role="learner",id="1"}'
@@ -215,21 +221,22 @@ tests:
         values: '100+1x60'
     alert_rule_test:
       - eval_time: 3m
-        alertname: SynodRestarting
+        alertname: SynodMemberDown
         exp_alerts: []
       - eval_time: 7m
-        alertname: SynodRestarting
+        alertname: SynodMemberDown
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: restarts
               cluster: hurt
               role: 'learner'
               id: '1'
             exp_annotations:
               description: 'learner 1 of cluster hurt started 4 times in the last 15 minutes.'
-              runbook: 'docs/runbooks/restarting.md'
+              runbook: 'docs/run/alerts.md#synodmemberdown'
               summary: 'learner 1 of cluster hurt keeps restarting'
-  # SynodEventLoopLate: a process that stands still in every minute; once is not that.
+  # SynodMemberSlow, event-loop: a process that stands still in every minute; once is not that.
   - interval: 15s
     input_series:
       - series: 'synod_proposer_event_loop_lag_seconds{cluster="hurt",role="proposer",id="1"}'
@@ -242,19 +249,20 @@ tests:
         values: '0.01+0x60'
     alert_rule_test:
       - eval_time: 2m
-        alertname: SynodEventLoopLate
+        alertname: SynodMemberSlow
         exp_alerts: []
       - eval_time: 5m
-        alertname: SynodEventLoopLate
+        alertname: SynodMemberSlow
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: event-loop
               cluster: hurt
               role: 'proposer'
               id: '1'
             exp_annotations:
               description: 'In each of the last minutes, proposer 1 of cluster hurt was blocked for up to 700ms. Above half a second, proposers take one another for dead.'
-              runbook: 'docs/runbooks/event-loop-late.md'
+              runbook: 'docs/run/alerts.md#synodmemberslow'
               summary: 'proposer 1 of cluster hurt is blocked repeatedly'
   # SynodFaultsOnPurpose: faults that stay in force; a short trial is not that.
   - interval: 15s
@@ -281,9 +289,9 @@ tests:
               id: '1'
             exp_annotations:
               description: 'For five minutes, faults (synodctl fault) have been active at acceptor 1 of cluster hurt, now 2. If others depend on the cluster, disable fault injection.'
-              runbook: 'docs/runbooks/faults-on-purpose.md'
+              runbook: 'docs/run/alerts.md#synodfaultsonpurpose'
               summary: 'Faults are injected into acceptor 1 of cluster hurt'
-  # SynodCertificateExpiresSoon: a certificate that nobody renews; without TLS, there is none.
+  # SynodCertificateExpires, soon: a certificate that nobody renews; without TLS, there is none.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_certificate_expiry_timestamp_seconds{cluster="hurt",role="acceptor",id="1"}'
@@ -296,44 +304,66 @@ tests:
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m
-        alertname: SynodCertificateExpiresSoon
+        alertname: SynodCertificateExpires
         exp_alerts: []
       - eval_time: 4m
-        alertname: SynodCertificateExpiresSoon
+        alertname: SynodCertificateExpires
         exp_alerts:
           - exp_labels:
               severity: warning
+              condition: soon
               cluster: hurt
               role: 'acceptor'
               id: '1'
             exp_annotations:
               description: 'acceptor 1 of cluster hurt uses a certificate that is valid until 1970-01-15 00:03:00 +0000 UTC. It should have been renewed by now.'
-              runbook: 'docs/runbooks/certificate-expires-soon.md'
+              runbook: 'docs/run/alerts.md#synodcertificateexpires'
               summary: 'The certificate of acceptor 1 of cluster hurt expires within 14 days'
-  # SynodCertificateExpiresToday: the same, of a member that Prometheus can no longer read.
+  # SynodCertificateExpires, today: the same, of a member that Prometheus can no longer read.
   - interval: 15s
     input_series:
       - series: 'synod_acceptor_certificate_expiry_timestamp_seconds{cluster="hurt",role="acceptor",id="1"}'
         values: '86580+0x8 stale'
       - series: 'synod_acceptor_certificate_expiry_timestamp_seconds{cluster="calm",role="acceptor",id="1"}'
-        values: '86580+0x8 865800+0x40'
+        values: '86580+0x7 12097800+0x40'
       - series: 'synod_learner_certificate_expiry_timestamp_seconds{cluster="hurt",role="learner",id="1"}'
         values: '0+0x60'
       - series: 'synod_learner_certificate_expiry_timestamp_seconds{cluster="calm",role="learner",id="1"}'
         values: '0+0x60'
     alert_rule_test:
       - eval_time: 2m
-        alertname: SynodCertificateExpiresToday
-        exp_alerts: []
-      - eval_time: 4m
-        alertname: SynodCertificateExpiresToday
+        alertname: SynodCertificateExpires
         exp_alerts:
           - exp_labels:
+              severity: warning
+              condition: soon
+              cluster: hurt
+              role: 'acceptor'
+              id: '1'
+            exp_annotations:
+              description: 'acceptor 1 of cluster hurt uses a certificate that is valid until 1970-01-02 00:03:00 +0000 UTC. It should have been renewed by now.'
+              runbook: 'docs/run/alerts.md#synodcertificateexpires'
+              summary: 'The certificate of acceptor 1 of cluster hurt expires within 14 days'
+      - eval_time: 4m
+        alertname: SynodCertificateExpires
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              condition: soon
+              cluster: hurt
+              role: 'acceptor'
+              id: '1'
+            exp_annotations:
+              description: 'acceptor 1 of cluster hurt uses a certificate that is valid until 1970-01-02 00:03:00 +0000 UTC. It should have been renewed by now.'
+              runbook: 'docs/run/alerts.md#synodcertificateexpires'
+              summary: 'The certificate of acceptor 1 of cluster hurt expires within 14 days'
+          - exp_labels:
               severity: critical
+              condition: today
               cluster: hurt
               role: 'acceptor'
               id: '1'
             exp_annotations:
               description: 'acceptor 1 of cluster hurt uses a certificate that is valid until 1970-01-02 00:03:00 +0000 UTC. After that, it gets no new connections to other members, clients or Prometheus.'
-              runbook: 'docs/runbooks/certificate-expires-today.md'
+              runbook: 'docs/run/alerts.md#synodcertificateexpires'
               summary: 'The certificate of acceptor 1 of cluster hurt expires within a day, or has expired'

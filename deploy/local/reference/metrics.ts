@@ -1,0 +1,33 @@
+/** All metrics, from the help texts of the registries. */
+import { ROLES, catalogue } from '../../monitoring/catalogue.ts';
+import type { Metric } from '../../monitoring/catalogue.ts';
+import { code, grouped, page, table } from './markdown.ts';
+
+const HEAD =
+  "Each role serves these at `/metrics` of its HTTP port, beside Node's own (`process_…`, `nodejs_…`). All series exist from the start, at zero, and also have the labels `role` and `id`. Logs and keys are never labels.";
+
+function rowOf({ name, role, labels, type, help }: Metric): string[] {
+  const braces = labels.length === 0 ? '' : `{${labels.join(',')}}`;
+  return [code(name.slice(`synod_${role}_`.length) + braces), type, help];
+}
+
+export async function metricsPage(): Promise<string> {
+  const sameRows = grouped(await catalogue(), (metric) => rowOf(metric).join());
+  const all = [...sameRows.values()];
+  const common = all.filter((same) => same.length === ROLES.length).map(([first]) => first);
+  const own = all.filter((same) => same.length < ROLES.length).flat();
+  const section = (role: string, metrics: Metric[]): string[] => [
+    `## ${code(`synod_${role}_…`)}`,
+    table(['metric', 'type', 'meaning'], metrics.map(rowOf)),
+  ];
+  return page('Metrics', 'the help texts of the metrics', [
+    HEAD,
+    ...section('ROLE', common),
+    ...ROLES.flatMap((role) =>
+      section(
+        role,
+        own.filter((metric) => metric.role === role),
+      ),
+    ),
+  ]);
+}
