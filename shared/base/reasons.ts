@@ -1,6 +1,7 @@
 /**
  * Why a request failed, where the gRPC code is too coarse for a program that must decide what to do next. Messages are
- * for people and may be reworded; code looks only at reasons. Add one when a caller needs to tell it from the others.
+ * for people and may be reworded; code looks only at reasons, such as `log-stopped`, `other-cluster`, `compacted`,
+ * `no-space` or `too-many-requests`.
  */
 export type Reason = (typeof SENT)[number] | LocalReason;
 

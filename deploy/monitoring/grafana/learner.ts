@@ -107,7 +107,7 @@ const READERS: Row = {
     }),
     lines({
       title: 'Subscriptions',
-      help: 'Open subscriptions.',
+      help: 'Open subscriptions to logs. More learners can share them.',
       queries: [[`synod_learner_subscribers{${MEMBER}}`, '{{id}}']],
       unit: 'none',
       isState: true,

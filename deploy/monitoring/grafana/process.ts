@@ -55,6 +55,17 @@ export function processRow(role: Role): Row {
         unit: 'bytes',
       }),
       lines({
+        title: 'Memory budget',
+        help: 'How much of each share of the setting memory is in use. While requests or answers is full, callers wait or are refused.',
+        queries: [
+          [
+            `synod_${role}_memory_used_bytes{${MEMBER}} / synod_${role}_memory_max_bytes{${MEMBER}}`,
+            '{{id}} {{share}}',
+          ],
+        ],
+        unit: 'percentunit',
+      }),
+      lines({
         title: 'Connections',
         help: 'Open gRPC connections (connections.max), and the size of requests that wait to be admitted (memory).',
         queries: [
@@ -86,7 +97,7 @@ export function processRow(role: Role): Row {
           [`synod_${role}_trace_dropped{${MEMBER}}`, '{{id}} dropped'],
         ],
         unit: 'short',
-        width: 12,
+        width: 8,
       }),
       lines({
         title: 'Messages affected by faults',
@@ -95,7 +106,7 @@ export function processRow(role: Role): Row {
           [`rate(synod_${role}_faults_messages_dropped_total{${MEMBER}}[$__rate_interval])`, '{{id}} lost'],
           [`rate(synod_${role}_faults_messages_delayed_total{${MEMBER}}[$__rate_interval])`, '{{id}} held'],
         ],
-        width: 12,
+        width: 8,
       }),
     ],
   };
