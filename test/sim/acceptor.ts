@@ -543,8 +543,10 @@ export class SimAcceptor extends SimNode {
   #openSession({ proposer: id, incarnation }: Owner): Link {
     const [number, sessions] = [this.number, this.#sessions as Sessions];
     const from = this.#positionIn(number);
-    const to = this.world.proposers.find((each) => each.id === id) as SimProposer;
+    const to = this.world.proposers.find((each) => each.id === id);
     const onReceived = (bytes: Buffer): void => {
+      // A bad entry comes from a proposer that is not in this world.
+      if (to === undefined) return;
       const { messages, configuration } = decodeSessionResponse(bytes);
       for (const message of messages) this.send(to, () => to.hear(number, { kind: 'acceptor', from, message }));
       if (configuration !== undefined) this.send(to, () => to.reconfigure(configuration));
