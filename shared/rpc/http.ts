@@ -10,7 +10,6 @@ import { Server as TlsServer } from 'node:tls';
 import type { TlsOptions, TLSSocket } from 'node:tls';
 import { memoryOf } from '../base/budget.ts';
 import type { Memory, Permit } from '../base/budget.ts';
-import { messageOf, SynodError } from '../base/errors.ts';
 import { Fifo } from '../base/fifo.ts';
 import type { Log } from '../base/log.ts';
 import { Shortage } from '../base/shortage.ts';
@@ -20,19 +19,13 @@ import { realClock } from '../process/clock.ts';
 import { hostPortText } from '../process/config/values.ts';
 import type { HostPort } from '../process/config/values.ts';
 import { bindError } from './bind-error.ts';
+import { Exchange } from './exchange.ts';
+import type { Handler, Page, PageHeaders, Resources } from './exchange.ts';
 import { boundHandshakes } from './server/handshakes.ts';
 import { peerOf } from './server/socket.ts';
 
-export interface Page {
-  /** Default 200. */
-  readonly code?: number;
-  /** Default plain text. */
-  readonly type?: string;
-  readonly body: string | Buffer;
-}
-
-/** Returns a page, or answers by itself and returns undefined. */
-export type HttpHandler = (exchange: Exchange) => Page | undefined | Promise<Page | undefined>;
+export type { Page };
+export type HttpHandler = Handler<Http1Exchange>;
 
 export interface HttpOptions {
   /** By path. */
@@ -62,8 +55,6 @@ const CONNECTIONS_MAX = 256;
 const PIPELINED_MAX = 16;
 /** Of a program that is no role. */
 const MEMORY_BYTES = 256 * 1024 * 1024;
-/** What a request takes beyond its body. */
-const REQUEST_BYTES = 8 * 1024;
 /** Answers are written in pieces, because only the end of a write shows that a slow reader has not stalled. */
 const PIECE_BYTES = 128 * 1024;
 
@@ -196,16 +187,9 @@ export class HttpServer {
     if (socket.destroyed) return;
     const { routes, log, otherwise = () => notFound(routes) } = this.#options;
     this.#evictIfStalled(socket, response);
-    const exchange = new Exchange(request, response, this.#identities.get(socket), this.#resources);
+    const exchange = new Http1Exchange(request, response, this.#identities.get(socket), this.#resources);
     const handler = (Object.hasOwn(routes, exchange.path) ? routes[exchange.path] : undefined) ?? otherwise;
-    try {
-      const page = await handler(exchange);
-      if (page !== undefined) exchange.send(page);
-    } catch (error) {
-      log.error({ path: exchange.path, error: messageOf(error) }, 'a page failed');
-      if (response.headersSent) response.destroy();
-      else exchange.send({ code: 500, body: 'an unexpected error; the log says more\n' });
-    }
+    await exchange.serve(handler, log);
   }
 
   /** The socket's timer runs out when nothing has moved. A quiet watch has nothing to send then, and stays. */
@@ -227,86 +211,42 @@ function notFound(routes: HttpOptions['routes']): Page {
   return { code: 404, body: `no such page; there are ${Object.keys(routes).join(', ')}\n` };
 }
 
-interface Resources {
-  readonly memory: Pick<Memory, 'requests' | 'answers'>;
-  readonly timing: Timing;
-}
-
-/** One request and its answer. Its memory is given back when the answer is sent or the client has left. */
-export class Exchange {
+export class Http1Exchange extends Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** What was given to `take` with the connection. */
-  readonly identity: unknown;
-  readonly path: string;
-  readonly query: URLSearchParams;
-  readonly #resources: Resources;
+  /** Of the parts of the answer that have not left. */
   readonly #permits = new Set<Permit>();
   /** Writes, of which the first is under way. */
   readonly #writes = new Fifo<() => void>();
 
+  /** `identity`: what was given to `take` with the connection. */
   constructor(request: IncomingMessage, response: ServerResponse, identity: unknown, resources: Resources) {
-    const [path = '', query] = (request.url ?? '').split('?', 2);
+    const { method = '', url = '', socket } = request;
+    super({ method, target: url, peer: peerOf(socket), identity }, resources);
     this.request = request;
     this.response = response;
-    this.identity = identity;
-    this.path = path;
-    this.query = new URLSearchParams(query);
-    this.#resources = resources;
     response.once('close', () => {
       for (const permit of this.#permits) permit.release();
+      this.close();
     });
   }
 
-  /** Whether answers that clients have not taken leave memory for one more of this size. */
-  canAnswer(bytes: number): boolean {
-    if (bytes <= PIECE_BYTES) return true;
-    const permit = this.#resources.memory.answers.tryTake(bytes);
-    permit?.release();
-    return permit !== undefined;
+  header(name: string): string | undefined {
+    return this.request.headers[name]?.toString();
   }
 
-  /**
-   * Admits and reads the body. Throws INVALID_ARGUMENT if it is too long, and RESOURCE_EXHAUSTED without memory for it.
-   */
-  async body(client: string, bytesMax: number): Promise<Buffer> {
-    const { 'content-length': length = 0, 'transfer-encoding': encoding } = this.request.headers;
-    const tooLong = (): Error => new SynodError('INVALID_ARGUMENT', `the body has more than ${bytesMax} bytes`);
-    const expected = encoding === undefined ? Number(length) : bytesMax;
-    if (expected > bytesMax) throw tooLong();
-    const reserved = await this.#admit(client, REQUEST_BYTES + expected);
-    try {
-      // One buffer, because a list of tiny chunks would take many times their bytes.
-      const buffer = Buffer.allocUnsafe(expected);
-      let size = 0;
-      for await (const chunk of this.request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-        if (size + chunk.length > expected) throw tooLong();
-        size += chunk.copy(buffer, size);
-      }
-      this.#hold(this.#resources.memory.requests.force(REQUEST_BYTES + size));
-      return size === expected ? buffer : Buffer.from(buffer.subarray(0, size));
-    } finally {
-      reserved.release();
-      this.request.resume();
-    }
+  get hasBegun(): boolean {
+    return this.response.headersSent;
   }
 
-  /** The whole answer. */
-  send({ code = 200, type = 'text/plain; charset=utf-8', body }: Page): void {
-    const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    this.response.writeHead(code, {
-      'content-type': type,
-      'content-length': bytes.length,
-      'cache-control': 'no-store',
-      'x-content-type-options': 'nosniff',
-    });
-    if (this.request.method !== 'HEAD') this.write(bytes);
-    this.end();
+  begin(code: number, headers: PageHeaders): void {
+    this.response.writeHead(code, headers);
   }
 
-  /** A part of the answer. `onSent`: the system has taken it; not called if the client has left. */
   write(bytes: Buffer, onSent?: () => void): void {
-    const permit = this.#hold(this.#resources.memory.answers.force(bytes.length));
+    if (this.isClosed) return;
+    const permit = this.resources.memory.answers.force(bytes.length);
+    this.#permits.add(permit);
     const writeFrom = (at: number): void => {
       this.response.write(bytes.subarray(at, at + PIECE_BYTES), (error) => {
         if (error) return;
@@ -321,34 +261,28 @@ export class Exchange {
     this.#enqueue(() => writeFrom(0));
   }
 
-  /** Ends the answer once all is written. */
   end(): void {
     this.#enqueue(() => this.response.end());
+  }
+
+  protected abort(): void {
+    this.response.destroy();
+  }
+
+  protected get length(): number | undefined {
+    return this.header('transfer-encoding') === undefined ? Number(this.header('content-length') ?? 0) : undefined;
+  }
+
+  protected async read(take: (chunk: Buffer) => void): Promise<void> {
+    try {
+      for await (const chunk of this.request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) take(chunk);
+    } finally {
+      this.request.resume();
+    }
   }
 
   #enqueue(write: () => void): void {
     this.#writes.push(write);
     if (this.#writes.length === 1) write();
-  }
-
-  #hold(permit: Permit): Permit {
-    if (this.response.destroyed) permit.release();
-    else this.#permits.add(permit);
-    return permit;
-  }
-
-  /** While it waits, nothing is read, and TCP holds the client back. */
-  #admit(client: string, bytes: number): Promise<Permit> {
-    const { memory, timing } = this.#resources;
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        giveUp();
-        reject(new SynodError('RESOURCE_EXHAUSTED', 'there is no memory for this request now'));
-      }, timing.tickMs);
-      const giveUp = memory.requests.take(client, bytes, (permit) => {
-        clearTimeout(timer);
-        resolve(permit);
-      });
-    });
   }
 }

@@ -9,7 +9,8 @@ import { connectionsMaxOf } from './descriptors.ts';
 import { callStatusOf, Guard, throwLater } from './guard.ts';
 import type { GuardOptions } from './guard.ts';
 import { Health } from './health.ts';
-import type { HttpServer } from './http.ts';
+import type { Handler } from './exchange.ts';
+import { HttpServer } from './http.ts';
 import type { ServedService } from './methods.ts';
 import { reflectionServices } from './reflection.ts';
 import { Admission } from './server/admission.ts';
@@ -55,8 +56,8 @@ export interface ServeOptions extends Pick<GuardOptions, 'log'>, Partial<Omit<Gu
   /** Certificates. Default: no TLS. */
   readonly secured?: SecuredServer;
   readonly members?: NonNullable<GrpcServerOptions['members']>;
-  /** Answers callers that speak HTTP/1, with the methods of this server at hand. Default: they are refused. */
-  readonly http1?: ((routes: ReadonlyMap<string, Route>) => HttpServer) | undefined;
+  /** Answers what is no gRPC, in any version of HTTP, with the methods of this server at hand. Default: it is refused. */
+  readonly http?: ((routes: ReadonlyMap<string, Route>) => Handler) | undefined;
 }
 
 export interface RunningServer {
@@ -82,14 +83,18 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const {
     around = (_path: string, route: Route): Route => route,
     secured,
-    http1,
+    log,
+    admission = Admission.standalone(log),
     connectionAgeMsMax = 3_600_000,
   } = options;
   const ageMsMax = options.facing === 'clients' ? connectionAgeMsMax : Infinity;
   const routes = new Map<string, Route>();
-  const pages = http1?.(routes);
-  const server = serverOf(options, ageMsMax, { routes, ...(pages && { onHttp1: pages.take.bind(pages) }) });
-  const basics = { log: options.log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
+  const handler = options.http?.(routes);
+  const { memory, timing } = admission;
+  const pages = handler && new HttpServer({ log, memory, timing, routes: {}, otherwise: handler });
+  const http = pages && { onHttp1: pages.take.bind(pages), onHttp2: handler };
+  const server = serverOf(options, ageMsMax, { routes, admission, ...http });
+  const basics = { log, toStatus: statusOf, deadlineMs: 5_000, onInvariant: throwLater };
   const guard = new Guard({ ...basics, ...options, streamAgeMsMax: ageMsMax });
   const health = new Health();
   const reflection = options.reflectionFile === undefined ? [] : reflectionServices(options.reflectionFile);
@@ -140,7 +145,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
 }
 
 function serverOf(options: ServeOptions, ageMsMax: number, parts: GrpcServerOptions): GrpcServer {
-  const { secured, members, log, limits = {}, toStatus = statusOf, admission = Admission.standalone(log) } = options;
+  const { secured, members, log, limits = {}, toStatus = statusOf } = options;
   const overloaded = new SynodError(
     'RESOURCE_EXHAUSTED',
     'too many requests are in progress here (memory); try again later or elsewhere',
@@ -150,7 +155,6 @@ function serverOf(options: ServeOptions, ageMsMax: number, parts: GrpcServerOpti
     ...(secured && { identify: secured.identify, tls: secured.tls() }),
     ...(members && { members }),
     log,
-    admission,
     limits: {
       connectionsMax: connectionsMaxOf(limits['connections.max']),
       callsPerConnectionMax: limits['connection.calls.max'] ?? SERVER_LIMITS.callsPerConnectionMax,

@@ -9,7 +9,7 @@ import { realClock } from '../../shared/process/clock.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { errorReader } from '../../shared/rpc/call-error.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
-import { Exchange } from '../../shared/rpc/http.ts';
+import { Http1Exchange } from '../../shared/rpc/http.ts';
 import { memoryOf } from '../../shared/base/budget.ts';
 import { DEFAULT_TIMING } from '../../shared/base/timing.ts';
 import { silentLog } from '../support/silent-log.ts';
@@ -137,7 +137,7 @@ test('an answer above 32 MiB is not turned into JSON', () => {
     const response = new ServerResponse(request);
     const method = { ...METHODS.get('/v3/kv/range')!, write: () => [] };
     const resources = { memory: memoryOf(2 ** 30, silentLog, realClock), timing: DEFAULT_TIMING };
-    new HttpCall(new Exchange(request, response, undefined, resources), method, false).respond(
+    new HttpCall(new Http1Exchange(request, response, undefined, resources), method, false).respond(
       Buffer.allocUnsafe(bytes),
     );
     response.emit('close');

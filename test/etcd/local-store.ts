@@ -49,7 +49,7 @@ export class LocalStore {
     const status = { storeBytes: () => 0, applied: () => learner.end, leader: () => served.identity.member, deafness };
     const server = await serve({
       ...storeServing(served, status),
-      http1: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined, { log: silentLog, scheduler }),
+      http: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined, scheduler),
       address: '127.0.0.1:0',
       facing: 'clients',
       ...door,

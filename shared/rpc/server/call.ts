@@ -119,8 +119,8 @@ export class Call implements ServedCall {
   /** The request of a call that has one, until the caller has ended. */
   request: Buffer | undefined;
   onEnded: (() => void) | undefined;
-  /** The HTTP status of an answer to what is no gRPC. */
-  httpStatus: '405' | '415' | undefined;
+  /** It is no gRPC: its data has no prefixes, and its answer no trailers. */
+  isHttp = false;
   /** Whether the handler was called. */
   isHandled = false;
   readonly #carrier: Carrier;
@@ -178,10 +178,11 @@ export class Call implements ServedCall {
     this.end(status);
   }
 
-  /** Ends the call with a text, as HTTP without gRPC has it. */
-  answerText(text: string): void {
-    this.#enqueue(Buffer.from(text), undefined);
-    this.end();
+  /** Sends bytes as they are, for what is no gRPC. */
+  writeBody(bytes: Buffer, onSent?: () => void): void {
+    if (!this.isOpen) return;
+    this.#enqueue(bytes, onSent);
+    this.#carrier.send(this);
   }
 
   #enqueue(bytes: Buffer, onSent: (() => void) | undefined): void {

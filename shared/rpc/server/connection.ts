@@ -96,7 +96,6 @@ export class Connection implements Carrier {
       hub,
       output: this.#output,
       sending: this.#sending,
-      answerHttp: this.#answerHttp.bind(this),
       // Not within the work that has given its permit back.
       deliverLater: (call) => queueMicrotask(() => this.#schedule(() => this.resume(call))),
       onGone: () => {
@@ -220,12 +219,9 @@ export class Connection implements Carrier {
   }
 
   #sendEnd(call: Call, status: CallStatus): void {
-    if (call.httpStatus !== undefined && call.hasStarted)
-      this.#output.frame(FRAME.data, FLAG.endStream, call.stream, []);
-    else {
-      const block = this.#headers.end(status, !call.hasStarted);
-      this.#output.headers(FLAG.endStream, call.stream, block);
-    }
+    if (!call.isHttp) this.#output.headers(FLAG.endStream, call.stream, this.#headers.end(status, !call.hasStarted));
+    else if (status.code === 0) this.#output.frame(FRAME.data, FLAG.endStream, call.stream, []);
+    else return this.#requests.reset(call.stream, CODE.internal);
     // What still comes is not needed.
     if (!call.hasEnded) this.#requests.reset(call.stream, CODE.none);
   }
@@ -237,15 +233,6 @@ export class Connection implements Carrier {
     this.#soon();
   }
 
-  #answerHttp(call: Call, status: '405' | '415'): void {
-    call.hasStarted = true;
-    this.#output.frame(FRAME.headers, FLAG.endHeaders, call.stream, this.#headers.http(status));
-    call.answerText(
-      'This is a gRPC server: it takes POST requests with the content type application/grpc.\n' +
-        'If this port has other pages, ask for them over HTTP/1.1: curl --http1.1\n',
-    );
-  }
-
   #soon(): void {
     if (this.#isReading || this.#isDirty) return;
     this.#isDirty = true;
@@ -255,7 +242,7 @@ export class Connection implements Carrier {
   start(call: Call, fields: Fields = []): void {
     if (call.hasStarted) return;
     call.hasStarted = true;
-    this.#output.headers(0, call.stream, this.#headers.start(fields));
+    this.#output.headers(0, call.stream, call.isHttp ? this.#headers.http(fields) : this.#headers.start(fields));
     this.#soon();
   }
 
@@ -353,7 +340,8 @@ export class Connection implements Carrier {
   /** Evicts a call whose client has stalled, in sending its request or in taking its answer. */
   #evictIfStalled(call: Call, now: number): void {
     const { limits, admission } = this.#hub;
-    const isLong = !call.isHandled && !call.isComplete && now - call.began > limits.requestMsMax;
+    const isComing = call.isHttp ? !call.hasEnded : !call.isHandled && !call.isComplete;
+    const isLong = isComing && now - call.began > limits.requestMsMax;
     const isQuiet = now - this.#requests.now > admission.timing.callMs;
     if (
       isLong ||

@@ -11,6 +11,7 @@ import type { RequestHeaders } from './headers.ts';
 import { HeaderDecoder } from './hpack.ts';
 import type { Refusal, ServerLimits } from './limits.ts';
 import { MessageReader } from './message-reader.ts';
+import { prefixOf } from './output.ts';
 import type { Output } from './output.ts';
 import { RecentStreams } from './recent-streams.ts';
 import { STATUS } from './response-headers.ts';
@@ -21,6 +22,8 @@ import type { Sending } from './sending.ts';
 export interface RequestHub {
   readonly limits: ServerLimits;
   readonly routes: ReadonlyMap<string, Route>;
+  /** Takes what is no gRPC. */
+  readonly openHttp: (call: Call) => CallListener;
   readonly admission: Admission;
   /** What the status of a call says that no handler has seen. */
   readonly refusalFields: Fields;
@@ -39,8 +42,6 @@ export interface RequestPorts {
   readonly hub: RequestHub;
   readonly output: Output;
   readonly sending: Sending;
-  /** Answers what is no gRPC. */
-  readonly answerHttp: (call: Call, status: '405' | '415') => void;
   /** Calls `deliver` soon, from the scheduler. */
   readonly deliverLater: (call: Call) => void;
   /** A call is over. */
@@ -123,22 +124,24 @@ export class Requests {
 
   #open(stream: number, headers: RequestHeaders, hasEnded: boolean): void {
     const { routes, limits } = this.#hub;
-    const route = routes.get(headers.path);
-    const call = new Call(this.#ports.carrier, {
+    const isHttp = headers.method !== 'POST' || !GRPC.test(headers.contentType);
+    const route: Route | undefined = isHttp
+      ? { kind: 'stream', open: () => this.#hub.openHttp(call) }
+      : routes.get(headers.path);
+    const call: Call = new Call(this.#ports.carrier, {
       stream,
       headers,
       route: route ?? NO_ROUTE,
       began: this.now,
-      deadline: this.now + headers.timeoutMs,
+      deadline: isHttp ? Infinity : this.now + headers.timeoutMs,
       reader: new MessageReader(limits.messageBytesMax),
       sendWindow: this.#ports.sending.callWindow,
       receiveWindow: limits.callWindowBytes,
     });
     call.hasEnded = hasEnded;
+    call.isHttp = isHttp;
     this.calls.add(stream, call);
-    const isGrpc = GRPC.test(headers.contentType);
-    if (headers.method !== 'POST' || !isGrpc) call.httpStatus = headers.method === 'POST' ? '415' : '405';
-    const refusal = call.httpStatus === undefined ? refusalOf(headers, route) : undefined;
+    const refusal = isHttp && headers.fault === undefined ? undefined : refusalOf(headers, route);
     if (headers.fault !== undefined && headers.fault !== 'malformed') this.#hub.refused(headers.fault);
     if (refusal !== undefined) return this.#refuse(call, refusal);
     if (call.route.kind === 'stream') {
@@ -169,8 +172,11 @@ export class Requests {
       return;
     }
     if (hasEnded) call.hasEnded = true;
-    // What is no gRPC has no messages.
-    if (call.httpStatus === undefined && call.isOpen) call.reader.push(bytes.subarray(start, end));
+    if (call.isOpen && end > start) {
+      // What is no gRPC has no messages, so each piece of its body passes for one.
+      if (call.isHttp) call.reader.push(prefixOf(end - start));
+      call.reader.push(bytes.subarray(start, end));
+    }
     this.deliver(call);
   }
 
@@ -224,7 +230,8 @@ export class Requests {
 
   #admit(call: Call, length: number): void {
     call.admission = 'admitted';
-    if (this.isMember) return;
+    // A body is admitted as a whole, by its exchange.
+    if (this.isMember || call.isHttp) return;
     const { admission } = this.#hub;
     const isStream = call.route.kind === 'stream';
     const overhead = isStream ? MESSAGE_BYTES : CALL_BYTES;
@@ -298,9 +305,9 @@ export class Requests {
     call.receiveWindow += more;
   }
 
-  #windowOf({ route }: Call): number {
+  #windowOf({ route, isHttp }: Call): number {
     const { limits, admission } = this.#hub;
-    if (route.kind === 'single') return limits.callWindowBytes;
+    if (route.kind === 'single' || isHttp) return limits.callWindowBytes;
     if (!this.isMember) return limits.streamWindowBytes;
     const bytes = Math.floor(MEMBER_WINDOW_PART * admission.memory.members.max);
     return Math.min(limits.connectionWindowBytes, Math.max(limits.streamWindowBytes, bytes));
@@ -314,7 +321,6 @@ export class Requests {
   #complete(call: Call): void {
     if (call.isComplete) return;
     call.isComplete = true;
-    if (call.httpStatus !== undefined) return this.#ports.answerHttp(call, call.httpStatus);
     const { route, request, listener } = call;
     if (!call.reader.isEmpty)
       return this.#refuse(call, { code: STATUS.internal, message: 'the call ended within a message' });

@@ -68,9 +68,9 @@ export class ResponseHeaders {
     return isFirst ? this.#block([SUCCESS], field(CONTENT_TYPE), ...parts) : this.#block(...parts);
   }
 
-  /** The block of an answer to what is no gRPC. */
-  http(status: '405' | '415'): Buffer {
-    return this.#block(field([':status', status]), field(['content-type', 'text/plain']));
+  /** The block of an answer to what is no gRPC. Its first field is `:status`. */
+  http(fields: Fields): Buffer {
+    return this.#block(...fields.map((each) => field(each)));
   }
 
   #endOk(): readonly number[] | Buffer {

@@ -13,6 +13,8 @@ import { boundWrites } from './tls-writes.ts';
 import type { Hub } from './connection.ts';
 import { PREFACE } from './frames.ts';
 import { boundHandshakes } from './handshakes.ts';
+import { Http2Exchange, onlyGrpc } from './http2-exchange.ts';
+import type { Handler } from '../exchange.ts';
 import type { RequestHeaders } from './headers.ts';
 import type { CallStatus, Fields } from './response-headers.ts';
 import { serverLimitsOf } from './limits.ts';
@@ -35,6 +37,8 @@ export interface GrpcServerOptions {
   readonly members?: 'only' | ((headers: RequestHeaders) => boolean);
   /** Takes connections whose callers speak HTTP/1, with what `identify` returned. Default: they are refused. */
   readonly onHttp1?: (socket: Socket, identity: unknown) => void;
+  /** Answers requests by HTTP/2 that are no gRPC. Default: they are refused. */
+  readonly onHttp2?: Handler;
   /** Shared with the other servers of the process. Default: this one has the whole budget. */
   readonly admission?: Admission;
   /** The status of a request for which there is no memory. */
@@ -97,6 +101,11 @@ export class GrpcServer {
     this.#hub = {
       limits: this.#limits,
       routes,
+      openHttp: (call) => {
+        const exchange = new Http2Exchange(call, admission);
+        void exchange.serve(options.onHttp2 ?? onlyGrpc, log);
+        return exchange;
+      },
       admission,
       refusalFields,
       overloaded: options.overloaded ?? {

@@ -7,13 +7,13 @@ import { memoryOf } from '../../../shared/base/budget.ts';
 import type { SynodError } from '../../../shared/base/errors.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { HttpServer, serveHttp } from '../../../shared/rpc/http.ts';
-import type { Exchange, HttpOptions } from '../../../shared/rpc/http.ts';
+import type { Http1Exchange, HttpOptions } from '../../../shared/rpc/http.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 
 const memory = memoryOf(8 * 1024 * 1024, silentLog, new ManualClock());
-const open: Exchange[] = [];
+const open: Http1Exchange[] = [];
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0)) cleanup();

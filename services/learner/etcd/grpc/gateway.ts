@@ -1,11 +1,10 @@
 /**
- * HTTP/1 at the port of a store: every method of etcd's services as JSON, and a few pages. A call passes through the same handlers as one by
- * gRPC, so it has the same rights and limits.
+ * What is no gRPC at the port of a store: every method of etcd's services as JSON, and a few pages. A call passes
+ * through the same handlers as one by gRPC, so it has the same rights and limits.
  */
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { marksIn } from '../../../../shared/base/json-marks.ts';
 import type { Scheduler, Steps } from '../../../../shared/base/scheduler.ts';
-import { peerOf } from '../../../../shared/rpc/server/socket.ts';
 import { sourceOf } from '../../../../shared/rpc/guard.ts';
 import type { Caller } from '../../../../shared/wire/codec/header.ts';
 import { MaintenanceService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -13,8 +12,7 @@ import type { CallHead } from '../../../../shared/rpc/guard.ts';
 import { codeNumber } from '../../../../shared/wire/status.ts';
 import { Refusal } from '../../../../shared/kv/errors.ts';
 import type { Route } from '../../../../shared/rpc/server/call.ts';
-import { HttpServer } from '../../../../shared/rpc/http.ts';
-import type { Exchange, HttpHandler, HttpOptions, Page } from '../../../../shared/rpc/http.ts';
+import type { Exchange, Handler, Page } from '../../../../shared/rpc/exchange.ts';
 import { HttpCall, refusal } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';
@@ -22,6 +20,7 @@ import { parseExactly } from './json-request.ts';
 
 export type Pages = Readonly<Record<string, (query: URLSearchParams) => Promise<Page>>>;
 
+const CALLS = /^\/v3(?:beta)?\//;
 /** For monitors, without a certificate. */
 const OPEN_PAGES = /^\/(?:version|health|(?:livez|readyz)(?:\/\w+)?)$/;
 
@@ -34,20 +33,16 @@ const MARKS_MAX = 30_000;
 /** Objects within objects: enough for every transaction that a store takes. The bytes of a message are copied once for each. */
 const DEPTH_MAX = 100;
 
-export interface GatewayHost extends Pick<HttpOptions, 'log' | 'memory' | 'timing'> {
-  readonly scheduler: Scheduler;
-}
-
 /** `admit` throws SynodError if the caller may not call a method: that is asked before its body is read. */
 export function gateway(
   routes: ReadonlyMap<string, Route>,
   pages: Pages,
   admit: (call: CallHead) => Caller | undefined,
-  { log, memory, timing, scheduler }: GatewayHost,
-): HttpServer {
+  scheduler: Scheduler,
+): Handler {
   /** Whose work a call is. */
-  const sourceFor = ({ request, identity }: Exchange, path: string): string => {
-    const head = { path, peer: peerOf(request.socket), metadata: () => undefined, identity };
+  const sourceFor = ({ peer, identity }: Exchange, path: string): string => {
+    const head = { path, peer, metadata: () => undefined, identity };
     try {
       return sourceOf(head, admit(head));
     } catch (error) {
@@ -55,29 +50,33 @@ export function gateway(
     }
   };
 
-  const servePage =
-    (page: Pages[string]): HttpHandler =>
-    (exchange) => {
-      if (!OPEN_PAGES.test(exchange.path)) sourceFor(exchange, MaintenanceService.status.path);
-      return page(exchange.query);
-    };
+  const servePage: Handler = (exchange) => {
+    const { path, method, query } = exchange;
+    const page = Object.hasOwn(pages, path) ? pages[path] : undefined;
+    if (page === undefined) return { code: 404, body: '404 page not found\n' };
+    if (!OPEN_PAGES.test(path)) sourceFor(exchange, MaintenanceService.status.path);
+    else if (method !== 'GET') return { code: 405, headers: { allow: 'GET' }, body: 'Method Not Allowed\n' };
+    return page(query);
+  };
 
-  const serveMethod: HttpHandler = async (exchange) => {
-    const { path, request, response } = exchange;
-    const method = METHODS.get(path.replace(/^\/v3beta\//, '/v3/'));
+  const serveMethod: Handler = async (exchange) => {
+    const { path } = exchange;
+    const method = METHODS.get(path.replace(CALLS, '/v3/'));
     const route = method === undefined ? undefined : routes.get(method.path);
-    if (method === undefined || route === undefined) return refusal(404, 5, `there is no ${path} here`);
-    if (request.method !== 'POST') return refusal(405, 12, `${path} takes POST`);
+    if (method === undefined || route === undefined) return refusal(404, 5, 'Not Found');
+    if (exchange.method !== 'POST') return refusal(501, 12, 'Method Not Allowed');
     const source = sourceFor(exchange, method.path);
     const body = await exchange.body(source, BODY_BYTES_MAX);
     const messages = await scheduler.run('client', source, messagesOf(method, body));
-    // A call would never hear that its client has left meanwhile.
-    if (!response.destroyed) new HttpCall(exchange, method, route.kind !== 'single').begin(route, messages);
+    if (!exchange.isClosed) new HttpCall(exchange, method, route.kind !== 'single').begin(route, messages);
     return undefined;
   };
 
-  const table = Object.entries(pages).map(([path, page]) => [path, refusing(servePage(page))] as const);
-  return new HttpServer({ log, memory, timing, routes: Object.fromEntries(table), otherwise: refusing(serveMethod) });
+  return refusing((exchange) => {
+    // The health check that HAProxy sends by default.
+    if (exchange.method === 'OPTIONS') return { body: '' };
+    return CALLS.test(exchange.path) ? serveMethod(exchange) : servePage(exchange);
+  });
 }
 
 class Forbidden extends Error {
@@ -90,10 +89,10 @@ class Forbidden extends Error {
 }
 
 /** Says what a handler throws as etcd's gateway would. */
-function refusing(handler: HttpHandler): HttpHandler {
+function refusing(handler: Handler): Handler {
   return async (exchange) => {
     // Otherwise any page that somebody visits could use a store on the same machine.
-    if (exchange.request.headers.origin !== undefined)
+    if (exchange.header('origin') !== undefined)
       return refusal(403, 7, 'web pages cannot call this: the request has an Origin header');
     try {
       return await handler(exchange);

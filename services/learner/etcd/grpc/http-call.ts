@@ -1,8 +1,8 @@
-/** A call that came as JSON by HTTP/1, as the handlers of gRPC see it. */
+/** A call that came as JSON, as the handlers of gRPC see it. */
 import { messageOf } from '../../../../shared/base/errors.ts';
-import type { Exchange, Page } from '../../../../shared/rpc/http.ts';
+import { TIMER_MS_MAX } from '../../../../shared/process/clock.ts';
+import type { Exchange, Page } from '../../../../shared/rpc/exchange.ts';
 import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
-import { peerOf } from '../../../../shared/rpc/server/socket.ts';
 import { Field, RequestHeaders } from '../../../../shared/rpc/server/headers.ts';
 import { SERVER_LIMITS } from '../../../../shared/rpc/server/limits.ts';
 import type { CallStatus } from '../../../../shared/rpc/server/response-headers.ts';
@@ -19,6 +19,13 @@ const MESSAGE_LENGTH_MAX = 1_000;
 /** An answer becomes JSON in one piece, which takes about 10 ms and 6 MB for each megabyte. */
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 const JSON_TYPE = 'application/json';
+/** The headers that reach a handler, and under which names. */
+const PASSED = {
+  authorization: 'authorization',
+  'grpc-metadata-token': 'token',
+  'grpc-metadata-hasleader': 'hasleader',
+  'grpc-timeout': 'grpc-timeout',
+};
 const { headersMax, headerBytesMax } = SERVER_LIMITS;
 
 export class HttpCall implements ServedCall {
@@ -37,20 +44,32 @@ export class HttpCall implements ServedCall {
   #waiting: (() => void)[] = [];
 
   constructor(exchange: Exchange, method: JsonMethod, isStream: boolean) {
-    const { request, response, identity } = exchange;
-    this.peer = peerOf(request.socket);
-    this.identity = identity;
+    this.peer = exchange.peer;
+    this.identity = exchange.identity;
     this.#exchange = exchange;
     this.#method = method;
     this.#isStream = isStream;
-    const { authorization, 'grpc-metadata-token': token } = request.headers;
-    if (typeof token === 'string') this.headers.add(new Field('token', token));
-    if (authorization !== undefined) this.headers.add(new Field('authorization', authorization));
-    response.once('close', () => {
+    for (const [header, name] of Object.entries(PASSED)) {
+      const value = exchange.header(header);
+      if (value !== undefined) this.headers.add(new Field(name, value));
+    }
+    const { timeoutMs } = this.headers;
+    if (timeoutMs <= TIMER_MS_MAX) this.#endAfter(timeoutMs);
+    exchange.onClose(() => {
       if (this.#isDone) return;
       this.#isDone = true;
       this.onCancelled?.();
     });
+  }
+
+  #endAfter(ms: number): void {
+    this.deadline = performance.now() + ms;
+    const timer = setTimeout(() => {
+      if (this.#isDone) return;
+      this.fail({ code: codeNumber('DEADLINE_EXCEEDED'), message: 'context deadline exceeded' });
+      this.onCancelled?.();
+    }, ms);
+    this.#exchange.onClose(() => clearTimeout(timer));
   }
 
   /** Hands the messages of the body to the handler, as it takes them. */
@@ -80,9 +99,12 @@ export class HttpCall implements ServedCall {
   write(message: Buffer, onSent?: () => void): void {
     const line = this.#jsonOf(message, '{"result":', '}\n');
     if (line === undefined) return;
-    const { response } = this.#exchange;
-    if (!response.headersSent) response.writeHead(200, { 'content-type': JSON_TYPE });
+    this.#beginStream();
     this.#exchange.write(line, onSent);
+  }
+
+  #beginStream(): void {
+    if (!this.#exchange.hasBegun) this.#exchange.begin(200, { 'content-type': JSON_TYPE });
   }
 
   /** JSON is made of the whole message. */
@@ -115,13 +137,14 @@ export class HttpCall implements ServedCall {
     if (status !== undefined && status.code !== 0) return this.fail(status);
     if (this.#isDone) return;
     if (this.#pieces.length > 0) return this.respond(Buffer.concat(this.#pieces.splice(0)));
+    this.#beginStream();
     this.#exchange.end();
     this.#onAnswered();
   }
 
   fail({ code, message }: CallStatus): void {
     if (this.#isDone) return;
-    if (this.#exchange.response.headersSent) {
+    if (this.#exchange.hasBegun) {
       this.#exchange.write(Buffer.from(`${JSON.stringify({ error: { code, message, details: [] } })}\n`));
       this.#exchange.end();
     } else this.#exchange.send(refusal(HTTP_STATUS[code] ?? 500, code, message, this.#isStream));

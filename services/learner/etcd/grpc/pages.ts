@@ -1,7 +1,7 @@
 /** What monitors of etcd ask for by HTTP. */
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { readHead } from '../../../../shared/kv/head.ts';
-import type { Page } from '../../../../shared/rpc/http.ts';
+import type { Page } from '../../../../shared/rpc/exchange.ts';
 import type { Pages } from './gateway.ts';
 import { ETCD_VERSION } from '../maintenance.ts';
 import type { StoreNode } from '../node.ts';
@@ -18,29 +18,30 @@ export interface Metrics {
  */
 type HealthCheck = 'alive' | 'not stopped' | 'serializable' | 'linearizable';
 
+/** By etcd's names. */
+type Checks = Readonly<Record<string, HealthCheck>>;
+
+const LIVE: Checks = { serializable_read: 'alive' };
+const READY: Checks = {
+  data_corruption: 'not stopped',
+  serializable_read: 'serializable',
+  linearizable_read: 'linearizable',
+  // A member that etcd calls a learner serves all calls here.
+  non_learner: 'alive',
+};
+
 export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
   const json = (body: object): Page => ({ type: 'application/json', body: JSON.stringify(body) });
-  const page = async (check: HealthCheck): Promise<Page> => {
-    const reason = await whyUnhealthy(store.node, check, true);
-    return { type: 'text/plain', body: `${reason || 'ok'}\n`, code: reason === '' ? 200 : 503 };
-  };
   const health = (reason: string): Page => ({
     ...json({ health: String(reason === ''), reason }),
     code: reason === '' ? 200 : 503,
   });
-  const alive = (): Promise<Page> => page('alive');
   return {
     '/version': () =>
       Promise.resolve(json({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION, storage: ETCD_VERSION })),
     '/metrics': async () => ({ type: metrics.contentType, body: await metrics.scrape() }),
-    '/livez': alive,
-    '/livez/serializable_read': alive,
-    '/readyz': (query) => page(query.getAll('exclude').includes('linearizable_read') ? 'serializable' : 'linearizable'),
-    '/readyz/linearizable_read': () => page('linearizable'),
-    '/readyz/serializable_read': () => page('serializable'),
-    // All that this learner needs for these is its store.
-    '/readyz/data_corruption': () => page('not stopped'),
-    '/readyz/non_learner': alive,
+    ...probePages(store.node, '/livez', LIVE),
+    ...probePages(store.node, '/readyz', READY),
     // Not async, which would keep the query while it waits.
     '/health': (query) => {
       const mayBeFull = query.getAll('exclude').includes('NOSPACE');
@@ -50,6 +51,26 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
       );
     },
   };
+}
+
+/** The page of all checks but those that `?exclude` names, and below it one for each. */
+function probePages(node: StoreNode, root: string, checks: Checks): Pages {
+  const page = async (chosen: readonly [string, HealthCheck][], isVerbose: boolean): Promise<Page> => {
+    const reasons = await Promise.all(chosen.map(([, check]) => whyUnhealthy(node, check, true)));
+    const lines = chosen.map(([name], at) => (reasons[at] ? `[-]${name} failed: ${reasons[at]}\n` : `[+]${name} ok\n`));
+    if (reasons.some(Boolean)) return { code: 503, body: `${lines.join('')}\n` };
+    return { body: `${isVerbose ? lines.join('') : ''}ok\n` };
+  };
+  const all = Object.entries(checks);
+  const pages: Record<string, Pages[string]> = {
+    [root]: (query) =>
+      page(
+        all.filter(([name]) => !query.has('exclude', name)),
+        query.has('verbose'),
+      ),
+  };
+  for (const each of all) pages[`${root}/${each[0]}`] = (query) => page([each], query.has('verbose'));
+  return pages;
 }
 
 /** Why the store fails this check; empty if it passes. */

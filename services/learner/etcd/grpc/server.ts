@@ -148,8 +148,13 @@ export class StoreServer {
     };
     this.#server = await host.serveClients(listen, {
       ...storeServing(store, status, (members) => this.#own.withSelf(members, this.url)),
-      http1: (routes) =>
-        gateway(routes, pagesOf(store, host.metrics), (call) => host.storeDoor.admit(call, STORE_RIGHTS), host),
+      http: (routes) =>
+        gateway(
+          routes,
+          pagesOf(store, host.metrics),
+          (call) => host.storeDoor.admit(call, STORE_RIGHTS),
+          host.scheduler,
+        ),
       rights: STORE_RIGHTS,
       setting: '--etcd-listen',
     });

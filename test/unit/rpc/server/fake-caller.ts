@@ -52,6 +52,7 @@ export function makeHub(
     onClosed: (connection) => open.delete(connection),
     refused: (refusal) => refusals.push(refusal),
     isMember: () => false,
+    openHttp: () => ({ onMessage: () => undefined, onEnd: () => undefined }),
     expireAt: () => undefined,
   };
 }
