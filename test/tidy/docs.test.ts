@@ -1,4 +1,4 @@
-/** Goal: the pages about the design name only what exists. Method: files, functions, tests and links are looked up in the repository. */
+/** The pages for contributors name only what exists: files, functions, tests and links are looked up. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
@@ -10,6 +10,7 @@ const sources = filesOf(ROOT, ['shared', 'services'], isTypeScript);
 const pages = filesOf(ROOT, ['.'], (path) => path.endsWith('.md') && path !== 'CHANGELOG.md');
 
 const sourcesNamed = (name: string): string[] => sources.filter((path) => `/${path}`.endsWith(`/${name}`));
+const exists = (path: string): boolean => existsSync(join(ROOT, path));
 const codesOf = (text: string): string[] => [...text.matchAll(/`([^`]+)`/g)].map(([, code = '']) => code);
 
 /** What a text names that does not exist: source files, what is said to stand in the file named before it, and tests. */
@@ -20,65 +21,63 @@ function missing(text: string): string[] {
       files = sourcesNamed(code);
       return files.length === 0;
     }
-    if (code.includes('/')) return !existsSync(join(ROOT, code)) && !existsSync(join(ROOT, `test/${code}.test.ts`));
-    return !files.some((file) => textOf(ROOT, file).includes(code));
+    if (code.includes('/')) return !exists(code) && !exists(`test/${code}.test.ts`);
+    return !files.some((file) => textOf(ROOT, file).split(/[^#\w]+/).includes(code));
   });
 }
 
-describe('docs/rules.md', () => {
-  const rules = textOf(ROOT, 'docs/rules.md')
+describe('docs/internals/rules.md', () => {
+  const rules = textOf(ROOT, 'docs/internals/rules.md')
     .split(/^## (?=R\d+ · )/m)
     .slice(1);
-  const built = rules.filter((rule) => !rule.includes('**Not built yet.**'));
 
   test('numbers the rules without gaps, and says where each is enforced and tested', () => {
     expect(rules.map((rule) => /^R\d+/.exec(rule)?.[0])).toEqual(rules.map((_, i) => `R${i + 1}`));
-    expect(built.filter((rule) => !/^- Enforced in .*`/m.test(rule) || !/^- Tested by .*`/m.test(rule))).toEqual([]);
+    expect(rules.filter((rule) => !/^- Enforced in .*`/m.test(rule) || !/^- Tested by .*`/m.test(rule))).toEqual([]);
   });
 
   test('names files, functions and tests that exist', () => {
-    const lists = built.map((rule) => rule.slice(rule.indexOf('- Enforced in')));
-    expect(lists.flatMap(missing)).toEqual([]);
+    expect(rules.flatMap((rule) => missing(rule.slice(rule.indexOf('- Enforced in'))))).toEqual([]);
   });
 
-  test('names planted faults that exist', () => {
-    const named = built.flatMap((rule) => {
-      const [, faults = ''] = /Planted faults?: ([^]*)/.exec(rule) ?? [];
-      return [...faults.replace(/\s+/g, ' ').matchAll(/_([^_]+)_/g)].map(([, name = '']) => name);
+  test('names injected bugs that exist', () => {
+    const named = rules.flatMap((rule) => {
+      const [, bugs = ''] = /Injected bugs?: (.*)/.exec(rule) ?? [];
+      return [...bugs.matchAll(/_([^_]+)_/g)].map(([, name = '']) => name);
     });
     expect(named.length).toBeGreaterThan(20);
     expect(named.filter((name) => !PLANTED_FAULTS.some((fault) => fault.name.includes(name)))).toEqual([]);
   });
-
-  test('negative control: a file, a function and a test that do not exist are found', () => {
-    expect(missing('`paxos/learner.ts`: `#count`, `unit/paxos/learner`')).toEqual([]);
-    expect(missing('`paxos/lerner.ts`, `paxos/learner.ts`: `#cuont`, `unit/paxos/lerner`')).toEqual([
-      'paxos/lerner.ts',
-      '#cuont',
-      'unit/paxos/lerner',
-    ]);
-  });
 });
 
-describe('ARCHITECTURE.md', () => {
-  const map = textOf(ROOT, 'ARCHITECTURE.md');
-
-  test('lists every rule, with a file and a test that exist', () => {
-    const numbers = (text: string, pattern: RegExp): (string | undefined)[] =>
-      [...text.matchAll(pattern)].map(([, number]) => number);
-    expect(numbers(map, /^- \*\*(R\d+)\*\* /gm)).toEqual(numbers(textOf(ROOT, 'docs/rules.md'), /^## (R\d+) · /gm));
-    expect([...map.matchAll(/^- \*\*R\d+\*\* .*$/gm)].flatMap(([line]) => missing(line))).toEqual([]);
-  });
-
-  test('names paths that exist', () => {
-    const roles = ['acceptor', 'proposer', 'learner'];
-    const paths = parsePage(map)
-      .codes.filter((code) => /^(shared|services|test|deploy|docs|proto)\//.test(code))
-      .flatMap((path) => (path.includes('ROLE') ? roles.map((role) => path.replace('ROLE', role)) : [path]));
-    expect(paths.length).toBeGreaterThan(20);
-    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
-  });
+test('ARCHITECTURE.md: each step of a walk names files that exist, and functions that stand in them', () => {
+  const steps = textOf(ROOT, 'ARCHITECTURE.md').match(/^\d+\. .*$/gm) ?? [];
+  expect(steps.length).toBeGreaterThan(20);
+  expect(steps.flatMap(missing)).toEqual([]);
 });
+
+test('negative control: a file, a function and a test that do not exist are found', () => {
+  expect(missing('`paxos/learner.ts`: `#count`, `unit/paxos/learner`')).toEqual([]);
+  expect(missing('`paxos/lerner.ts`, `paxos/learner.ts`: `#cuont`, `#coun`, `unit/paxos/lerner`')).toEqual([
+    'paxos/lerner.ts',
+    '#cuont',
+    '#coun',
+    'unit/paxos/lerner',
+  ]);
+});
+
+test.each(['ARCHITECTURE.md', 'CONTRIBUTING.md', ...pages.filter((path) => path.startsWith('docs/internals/'))])(
+  '%s: names paths and npm scripts that exist',
+  (page) => {
+    const text = textOf(ROOT, page);
+    const paths = parsePage(text)
+      .codes.filter((code) => /^(shared|services|test|deploy|docs|proto)\/\S*$/.test(code))
+      .flatMap((path) => ['acceptor', 'proposer', 'learner'].map((role) => path.replace('ROLE', role)));
+    expect(paths.filter((path) => !exists(path) && !exists(`${path}.test.ts`))).toEqual([]);
+    const { scripts } = JSON.parse(textOf(ROOT, 'package.json')) as { scripts: object };
+    expect([...text.matchAll(/npm run ([\w:]+)/g)].filter(([, name = '']) => !(name in scripts))).toEqual([]);
+  },
+);
 
 describe('README files beside the code', () => {
   const readmes = pages.filter((path) => /^(shared|services)\//.test(path));
@@ -89,22 +88,6 @@ describe('README files beside the code', () => {
     expect(files.filter((name) => sourcesNamed(name).length === 0)).toEqual([]);
     const text = sources.map((source) => textOf(ROOT, source)).join('\n');
     expect(codes.filter((code) => /^#\w/.test(code) && !text.includes(`${code}(`))).toEqual([]);
-  });
-});
-
-describe('docs/decisions', () => {
-  test('the index lists every page with its title, status and date', () => {
-    const listed = [
-      ...textOf(ROOT, 'docs/decisions/README.md').matchAll(/^\| \[(.+)\]\((.+)\) +\| (.+?) +\| (.+?) +\|$/gm),
-    ];
-    const index = listed.map(([, title, file, status, date]) => [`docs/decisions/${file ?? ''}`, title, status, date]);
-    const written = filesOf(ROOT, ['docs'], (path) => /^docs\/decisions\/\d{4}-.*\.md$/.test(path)).map((path) => {
-      const [, title, status, date] =
-        /^# (.+)\n\n\*\*Status:\*\* (.+) · \*\*Date:\*\* (.+)\n/.exec(textOf(ROOT, path)) ?? [];
-      return [path, title, status, date];
-    });
-    expect(written.length).toBeGreaterThan(40);
-    expect(index.sort()).toEqual(written);
   });
 });
 

@@ -1,7 +1,7 @@
 /**
  * Goal: README and docs/learn say the same in both languages, and name nothing that is not there.
  * Method: pages are read as data and compared with their twins, with package.json, with the help of the real programs, with the
- * lists of planted mistakes, and with the rules of docs/rules.md.
+ * lists of planted mistakes, and with the rules of docs/internals/rules.md.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -110,8 +110,8 @@ describe('what pages name', () => {
 
   test('negative control: links to no file and to no heading are found', () => {
     expect(brokenLink('docs/learn/README.md', 'en/nothing.md')).toHaveLength(1);
-    expect(brokenLink('docs/learn/README.md', '../../ARCHITECTURE.md#the-rule')).toHaveLength(1);
-    expect(brokenLink('docs/learn/README.md', '../../ARCHITECTURE.md#the-rules')).toEqual([]);
+    expect(brokenLink('docs/learn/README.md', '../../ARCHITECTURE.md#the-layer')).toHaveLength(1);
+    expect(brokenLink('docs/learn/README.md', '../../ARCHITECTURE.md#the-layers')).toEqual([]);
     expect(slugOf('## Fast Paxos: one message delay less'.slice(3))).toBe('fast-paxos-one-message-delay-less');
   });
 
@@ -136,11 +136,11 @@ describe('what pages name', () => {
 
 describe('the rules in docs/learn', () => {
   // Without the rules that are designed and not built yet.
-  const titles = [...textOf(ROOT, 'docs/rules.md').matchAll(/^## (R\d+ · .+)\n\n(?!\*\*Not built yet)/gm)].map(
+  const titles = [...textOf(ROOT, 'docs/internals/rules.md').matchAll(/^## (R\d+ · .+)\n\n(?!\*\*Not built yet)/gm)].map(
     ([, title = '']) => title,
   );
 
-  test('are those of docs/rules.md, by number and by name', () => {
+  test('are those of docs/internals/rules.md, by number and by name', () => {
     expect(titles).toHaveLength(17);
     const listed = (path: string): string[] =>
       [...textOf(ROOT, path).matchAll(/^\| \[(R\d+)\]( · [^|]*\S) +\|/gm)].map(

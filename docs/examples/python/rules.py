@@ -1,4 +1,4 @@
-"""What an acceptor promises and votes: R1, R2 and R10 of docs/rules.md, for every log, in memory.
+"""What an acceptor promises and votes: R1, R2 and R10 of docs/internals/rules.md, for every log, in memory.
 
 No network and no clock. Nothing here is durable, so nothing has to be synced before it is said (R3); and all of it is forgotten
 when the process ends, so no process may ever go on in the place of an earlier one (R5, roster.py).

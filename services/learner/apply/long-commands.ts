@@ -3,7 +3,7 @@
  * after a restart, so nothing may let them end the process (R14):
  *
  * - Together they have a limit. The largest is left out of it and never waits, so they cannot all wait for one another.
- * - If the heap is nearly full all the same, they are put back (docs/decisions/0062). Nobody knows which of them filled it, so they begin
+ * - If the heap is nearly full all the same, they are put back (docs/internals/design.md). Nobody knows which of them filled it, so they begin
  *   again one at a time. One that is put back again waits longer, and then gets more time. None is given up: the cause may pass.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Revoked certificates. They are listed in the file of their authority, in lines that other readers of PEM skip (RFC 7468, section 2). So the
- * list reaches everybody who has that file, and has no date after which it stops a cluster (docs/decisions/0064-revoking.md).
+ * list reaches everybody who has that file, and has no date after which it stops a cluster.
  */
 import type { X509Certificate } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
