@@ -22,7 +22,11 @@ function missing(text: string): string[] {
       return files.length === 0;
     }
     if (code.includes('/')) return !exists(code) && !exists(`test/${code}.test.ts`);
-    return !files.some((file) => textOf(ROOT, file).split(/[^#\w]+/).includes(code));
+    return !files.some((file) =>
+      textOf(ROOT, file)
+        .split(/[^#\w]+/)
+        .includes(code),
+    );
   });
 }
 

@@ -136,9 +136,9 @@ describe('what pages name', () => {
 
 describe('the rules in docs/learn', () => {
   // Without the rules that are designed and not built yet.
-  const titles = [...textOf(ROOT, 'docs/internals/rules.md').matchAll(/^## (R\d+ · .+)\n\n(?!\*\*Not built yet)/gm)].map(
-    ([, title = '']) => title,
-  );
+  const titles = [
+    ...textOf(ROOT, 'docs/internals/rules.md').matchAll(/^## (R\d+ · .+)\n\n(?!\*\*Not built yet)/gm),
+  ].map(([, title = '']) => title);
 
   test('are those of docs/internals/rules.md, by number and by name', () => {
     expect(titles).toHaveLength(17);
