@@ -1,7 +1,7 @@
 // A client of Synod in Go: proposals that take effect once, and subscriptions that last.
 //
 // What it takes to write a client in any language is in this file: a session under a client id of its own, one number for every
-// sending of a proposal, outcomes, and `next`. It is for one goroutine; docs/protocol.md says what may be done at once.
+// sending of a proposal, outcomes, and `next`. It is for one goroutine; docs/internals/protocol.md says what may be done at once.
 package main
 
 import (
