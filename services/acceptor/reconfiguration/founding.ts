@@ -2,10 +2,11 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { firstConfiguration, type Configuration } from '../../../shared/membership/configuration.ts';
 import type { Disks, Roster } from '../../../shared/membership/introduction.ts';
-import { explain } from '../../../shared/membership/refusals.ts';
+import { explain, type Refusal } from '../../../shared/membership/refusals.ts';
 import { ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quorum.ts';
+import type { Own } from '../../../shared/reconfiguration/contacts.ts';
 import type { Initialised } from '../../../shared/reconfiguration/init.ts';
-import type { Configurations } from './configurations.ts';
+import type { Core } from '../core.ts';
 
 export interface FirstSettings {
   readonly id: string;
@@ -20,8 +21,16 @@ export function foundedBy({ id, quorum, addresses }: FirstSettings, roster: Rost
   return isFounded ? [firstConfiguration(id, quorum, addresses, roster.disks)] : [];
 }
 
+/** What init needs of an acceptor. */
+interface Founder extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'listed'> {
+  readonly refusal: Refusal | undefined;
+  readonly core: Core | undefined;
+  readonly firstRoster: Roster;
+  requireRunning(): void;
+}
+
 /** Tells init where an acceptor stands. `roster`: the first disks, which an empty one among them takes. */
-export function initialise(own: Configurations, roster?: Disks): Initialised {
+export function initialise(own: Founder, roster?: Disks): Initialised {
   own.requireRunning();
   const { acceptor, disk, refusal } = own;
   const isFormed = own.history.length > 0;

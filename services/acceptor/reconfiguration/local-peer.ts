@@ -4,8 +4,10 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { sleep } from '../../../shared/base/retry.ts';
 import type { Configuration } from '../../../shared/membership/configuration.ts';
 import type { Introduction, IntroductionAnswer } from '../../../shared/membership/introduction.ts';
+import type { Refusal } from '../../../shared/membership/refusals.ts';
 import { grant, type Register } from '../../../shared/membership/successor.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
+import type { Contacts, Own } from '../../../shared/reconfiguration/contacts.ts';
 import { CALL_MS, type Named, type Peer } from '../../../shared/reconfiguration/peer.ts';
 import type {
   Exchange,
@@ -13,10 +15,10 @@ import type {
   HandedOver,
   Listed,
   Listing,
+  Standing,
   Wanted,
 } from '../../../shared/wire/codec/succession.ts';
 import { unavailable } from '../membership.ts';
-import type { Configurations } from './configurations.ts';
 import type { Epoch } from './epoch.ts';
 import type { Journals } from './journals.ts';
 import type { TransferSource } from './transfer-source.ts';
@@ -24,13 +26,26 @@ import type { TransferSource } from './transfer-source.ts';
 /** How often a caller that is ahead looks whether this acceptor has caught up. Milliseconds. */
 const CATCH_UP_MS = 2;
 
+/** Where the acceptor stands, as `Configurations` knows it. */
+interface Answering extends Pick<Own, 'acceptor' | 'disk' | 'history' | 'learn'> {
+  readonly number: number;
+  readonly epochs: ReadonlyMap<number, Epoch>;
+  readonly contacts: Contacts;
+  readonly standing: Standing;
+  readonly refusal: Refusal | undefined;
+  readonly isMember: boolean;
+  readonly canVote: boolean;
+  epochOf(named: Named): Epoch | undefined;
+  requireRunning(): void;
+}
+
 export class LocalPeer implements Peer {
-  readonly #own: Configurations;
+  readonly #own: Answering;
   readonly #journals: Journals;
   readonly #clock: Clock;
   readonly #name: string;
 
-  constructor(own: Configurations, journals: Journals, clock: Clock) {
+  constructor(own: Answering, journals: Journals, clock: Clock) {
     this.#own = own;
     this.#journals = journals;
     this.#clock = clock;

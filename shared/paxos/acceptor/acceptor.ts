@@ -20,7 +20,8 @@ import { Trimming } from './trimming.ts';
 import { ACCEPTOR_DEFAULTS, type AcceptorEffect, type AcceptorEvent, type AcceptorOptions } from './types.ts';
 
 export { ACCEPTOR_DEFAULTS } from './types.ts';
-export type { AcceptorEffect, AcceptorEvent, AcceptorLogStatus, AcceptorOptions } from './types.ts';
+export type { AcceptorLogStatus } from './log.ts';
+export type { AcceptorEffect, AcceptorEvent, AcceptorOptions } from './types.ts';
 
 /** How long after its grace period a proposer is remembered. Milliseconds. */
 const HEARD_MS = 60_000;

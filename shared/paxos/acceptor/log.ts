@@ -26,7 +26,6 @@ import type {
   ToLearner,
   Votes,
 } from '../messages.ts';
-import type { AcceptorLogStatus } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
 export interface Vote {
@@ -219,6 +218,25 @@ export function votesOf(vote: Omit<AcceptorRecord & { kind: 'vote' }, 'kind'>, w
     watermark,
     ...identityAt(ballot, batch),
   };
+}
+
+export interface AcceptorLogStatus {
+  readonly log: string;
+  readonly promised: Ballot;
+  readonly state: LogState;
+  /** The first slot that is open for fast voting at the promised fast ballot. */
+  readonly openFrom: number | undefined;
+  readonly highest: number;
+  readonly watermark: number;
+  readonly floor: number;
+  /** Ranges of votes held in memory. */
+  readonly inMemory: number;
+  readonly holders: readonly {
+    readonly disk: string;
+    readonly held: number;
+    readonly agreed: number;
+    readonly isStopped?: true;
+  }[];
 }
 
 export function statusOf(log: LogRecord): AcceptorLogStatus {

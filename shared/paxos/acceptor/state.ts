@@ -4,8 +4,8 @@ import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { tombstoneOf, tombstonePages } from '../../base/tombstone.ts';
 import { compareBallots, isInherited, maxBallot, sameBallot } from '../ballot.ts';
 import type { AcceptorRecord, RecordedLearner } from '../messages.ts';
-import { isPartial, newLog, open, raise, raiseWatermark, restoreHead, statusOf, type LogRecord } from './log.ts';
-import type { AcceptorLogStatus } from './types.ts';
+import { isPartial, newLog, open, raise, raiseWatermark, restoreHead, statusOf } from './log.ts';
+import type { AcceptorLogStatus, LogRecord } from './log.ts';
 
 type VoteRecord = AcceptorRecord & { kind: 'vote' };
 

@@ -1,11 +1,10 @@
 /** Events, effects and status of an acceptor. */
-import type { Ballot, Owner } from '../ballot.ts';
+import type { Owner } from '../ballot.ts';
 import type {
   AcceptorRecord,
   Ended,
   FromAcceptor,
   LearnerToAcceptor,
-  LogState,
   Tip,
   TipQuestion,
   ToAcceptor,
@@ -129,23 +128,4 @@ export type Outgoing = Exclude<AcceptorEffect, { kind: 'persist' | 'load' | 'not
 
 export function valueBytesOf(event: AcceptorEvent): number {
   return event.kind === 'proposer' && event.message.kind === 'accept' ? event.message.batch.bytes.length : 0;
-}
-
-export interface AcceptorLogStatus {
-  readonly log: string;
-  readonly promised: Ballot;
-  readonly state: LogState;
-  /** The first slot that is open for fast voting at the promised fast ballot. */
-  readonly openFrom: number | undefined;
-  readonly highest: number;
-  readonly watermark: number;
-  readonly floor: number;
-  /** Ranges of votes held in memory. */
-  readonly inMemory: number;
-  readonly holders: readonly {
-    readonly disk: string;
-    readonly held: number;
-    readonly agreed: number;
-    readonly isStopped?: true;
-  }[];
 }
