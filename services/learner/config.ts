@@ -3,15 +3,61 @@ import { z } from 'zod';
 import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
 import { addressBook, commonSettings, dataFolder, discoverySettings, quorumFault } from '../../shared/host/settings.ts';
 import {
+  choice,
   duration,
-  hostPort,
   httpUrl,
   integer,
+  listenUrls,
   optional,
+  setting,
   size,
   text,
   yesNo,
 } from '../../shared/process/config/values.ts';
+import { cipherList } from '../../shared/rpc/tls/ciphers.ts';
+import { STORE_CLIENTS } from '../../shared/rpc/tls/store-certificates.ts';
+
+const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
+
+/** TLS at the ports of stores. */
+const storeTlsSettings = {
+  'etcd.cert': file("the certificate that stores show, with its intermediates (etcd's --cert-file; default: tls.cert)"),
+  'etcd.key': file("the private key of etcd.cert (etcd's --key-file)"),
+  'etcd.ca': file("with etcd.cert: the authorities that sign the certificates of clients (etcd's --trusted-ca-file)"),
+  'etcd.crl': file("a list of revoked certificates of clients, in DER or PEM (etcd's --client-crl-file)"),
+  'etcd.clients': optional(
+    choice(STORE_CLIENTS, {
+      describe:
+        "with etcd.cert. certificate (default): clients show one, and its common name is their user (etcd's --client-cert-auth); trusted: it names no user; anybody: they need none",
+    }),
+  ),
+  'etcd.tls.min': choice(['TLS1.2', 'TLS1.3'], {
+    describe: "the oldest TLS that stores take (etcd's --tls-min-version)",
+    default: 'TLS1.2',
+  }),
+  'etcd.ciphers': optional(
+    setting(
+      'NAME,…',
+      { describe: "the cipher suites of TLS 1.2 (etcd's --cipher-suites; default: ECDHE with AES-GCM or ChaCha20)" },
+      (given) => {
+        const value = cipherList(given.split(',').map((name) => name.trim()));
+        return value === undefined
+          ? { must: 'must be names of suites with AES or ChaCha20, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256' }
+          : { value };
+      },
+    ),
+  ),
+};
+
+/** The first setting would have no effect without the second. */
+const NEEDS = [
+  ['etcd.cert', 'etcd.key'],
+  ['etcd.key', 'etcd.cert'],
+  ['etcd.ca', 'etcd.cert'],
+  ['etcd.clients', 'etcd.cert'],
+  ['etcd.crl', 'etcd.ca'],
+  ['etcd.metrics.listen', 'etcd.listen'],
+] as const;
 
 export const learnerSettings = z
   .object({
@@ -34,17 +80,27 @@ export const learnerSettings = z
       min: 1_000,
     }),
     'etcd.listen': optional(
-      hostPort({ describe: 'the address at which clients of etcd are served; without it, this learner serves none' }),
+      listenUrls({
+        describe:
+          "the addresses or URLs at which clients of etcd are served (etcd's --listen-client-urls); without it, this learner serves none",
+      }),
     ),
+    'etcd.metrics.listen': optional(
+      listenUrls({
+        describe:
+          "further addresses or URLs, with only the metrics and health pages of the default store (etcd's --listen-metrics-urls)",
+      }),
+    ),
+    ...storeTlsSettings,
     'etcd.url': optional(
       httpUrl({
         describe:
-          'where clients of etcd reach this learner, HOST:PORT or a URL; needed if etcd.listen is 0.0.0.0 (default: etcd.listen)',
+          'where clients of etcd reach this learner, HOST:PORT or a URL; needed if etcd.listen is 0.0.0.0 (default: the first of etcd.listen beyond loopback)',
       }),
     ),
     'etcd.insecure': yesNo({
       describe:
-        'serve stores without TLS, so that whoever reaches etcd.listen is a client: behind a proxy that ends TLS, or at a port of a container that is published on loopback',
+        'allow stores without TLS beyond loopback (and use none, unless etcd.cert or https:// says so), so that whoever reaches them is a client: behind a proxy that ends TLS, or at a port of a container that is published on loopback',
       default: 'false',
     }),
     'store.quota': size({
@@ -84,14 +140,18 @@ export const learnerSettings = z
     }),
   })
   .superRefine((config, context) => {
+    const fault = (message: string): void => context.addIssue({ code: 'custom', message });
     const unsafe = quorumFault(config);
-    if (unsafe !== undefined) context.addIssue({ code: 'custom', message: unsafe });
-    const { 'etcd.listen': listen, 'etcd.url': url } = config;
-    if (listen !== undefined && url === undefined && /^(0\.0\.0\.0|\[?::\]?)$/.test(listen.host))
-      context.addIssue({
-        code: 'custom',
-        message: `etcd.url is needed where etcd.listen is ${listen.host}: clients would be told that address, and reach themselves`,
-      });
+    if (unsafe !== undefined) fault(unsafe);
+    const any = config['etcd.listen']?.find(({ host }) => /^(0\.0\.0\.0|\[?::\]?)$/.test(host));
+    if (any !== undefined && config['etcd.url'] === undefined)
+      fault(
+        `etcd.url is needed where etcd.listen is ${any.host}: clients would be told that address, and reach themselves`,
+      );
+    for (const [one, other] of NEEDS)
+      if (config[one] !== undefined && config[other] === undefined) fault(`${one} needs ${other}`);
+    if (config['etcd.cert'] !== undefined && config['etcd.ca'] === undefined && config['etcd.clients'] !== 'anybody')
+      fault('etcd.cert needs etcd.ca to know its clients; or set etcd.clients to anybody');
   });
 
 export type LearnerConfig = z.output<typeof learnerSettings>;

@@ -29,7 +29,6 @@ import type { AdminServer, Checks } from '../rpc/admin.ts';
 import { realClock } from '../process/clock.ts';
 import { httpAddress } from './settings.ts';
 import { hostPortText } from '../process/config/values.ts';
-import type { HostPort } from '../process/config/values.ts';
 import { Arrival } from './discovery/arrival.ts';
 import type { ArrivalOptions } from './discovery/arrival.ts';
 import { OwnAddress } from './discovery/own-address.ts';
@@ -42,8 +41,10 @@ import type { LimitSettings, RunningServer, ServeOptions } from '../rpc/serve.ts
 import { EventLoop } from '../process/telemetry/event-loop.ts';
 import { defaultMemoryBytes, youngSpaceAdvice } from '../process/heap.ts';
 import { Member } from './member.ts';
-import type { Door, Membership, MemberRole } from '../rpc/membership.ts';
-import { membershipOf, storeDoorOf } from '../rpc/membership-of.ts';
+import type { Membership, MemberRole } from '../rpc/membership.ts';
+import { StoreDoors } from '../rpc/store-doors.ts';
+import type { Door, StoreDoorsConfig } from '../rpc/store-doors.ts';
+import { membershipOf } from '../rpc/membership-of.ts';
 import type { MembershipConfig } from '../rpc/membership-of.ts';
 import { Metrics } from '../process/telemetry/metrics.ts';
 import { Tracing } from './tracing.ts';
@@ -77,7 +78,7 @@ export interface RunningRole {
 }
 
 /** The settings that a host reads; all roles have them (`commonSettings`). */
-export interface HostConfig extends Partial<LimitSettings>, MembershipConfig {
+export interface HostConfig extends Partial<LimitSettings>, MembershipConfig, StoreDoorsConfig {
   readonly faults: boolean;
   readonly 'call.deadline': number;
   readonly memory?: number | undefined;
@@ -133,7 +134,7 @@ export class Host {
   readonly faults: Faults;
   readonly membership: Membership;
   /** Of the ports of `serveClients`. */
-  readonly storeDoor: Door;
+  readonly storeDoors: StoreDoors;
   readonly #options: HostOptions;
   readonly #tracing: Tracing;
   readonly #startedAt: number;
@@ -146,6 +147,8 @@ export class Host {
   #pages: AdminServer | undefined;
   /** One for each port; the first is for clients. */
   readonly #servers: RunningServer[] = [];
+  /** Those of the role itself, whose gRPC health follows its readiness. */
+  readonly #ownServers: RunningServer[] = [];
   readonly #admission: Admission;
   #isStopping = false;
 
@@ -165,10 +168,16 @@ export class Host {
     this.metrics = new Metrics({ role: header.role, id: header.id, isEmbedded: ports.isEmbedded === true });
     this.eventLoop = new EventLoop(clock, header.role, this.metrics);
     this.#tracing = new Tracing({ self: header, log, metrics: this.metrics, clock });
-    this.membership = membershipOf(config, header, this.metrics, log, () => {
+    const renew = (): void => {
       for (const each of [...this.#servers, this.#pages]) each?.renew();
-    });
-    this.storeDoor = storeDoorOf(config, this.membership);
+    };
+    this.membership = membershipOf(config, header, this.metrics, log, renew);
+    try {
+      this.storeDoors = new StoreDoors(config, this.membership, log, renew);
+    } catch (error) {
+      this.membership.close?.();
+      throw error;
+    }
     this.faults = new Faults({ on: config.faults, self: header, log, metrics: this.metrics, clock });
     exposeLoad(this.metrics, this.memory, () => this.#admission.waitingBytes, this.#servers);
     exposeConfiguration(this.metrics, () => this.#later?.number ?? 1);
@@ -292,7 +301,11 @@ export class Host {
       deadlineMs: config['call.deadline'],
       ...(ports.reflectionFile === undefined ? {} : { reflectionFile: ports.reflectionFile }),
     };
-    for (const port of this.membership.ports(config.listen)) this.#servers.push(await serve({ ...common, ...port }));
+    for (const port of this.membership.ports(config.listen)) {
+      const server = await serve({ ...common, ...port });
+      this.#servers.push(server);
+      this.#ownServers.push(server);
+    }
     // The memory of an embedded role is the application's.
     if (ports.isEmbedded === true) return;
     const advice = youngSpaceAdvice();
@@ -301,12 +314,10 @@ export class Host {
 
   /** Serves other services to clients, at another address. Throws SynodError when it cannot listen. */
   async serveClients(
-    listen: HostPort,
+    { port, admit }: Door,
     { rights, ...options }: Omit<ServeOptions, 'address' | 'facing' | 'log'> & { readonly rights: Rights },
   ): Promise<RunningServer> {
     const { config } = this.#options;
-    const [port] = this.storeDoor.ports(listen);
-    if (port === undefined) throw new Error('a member has no port for clients');
     const server = await serve({
       limits: config,
       admission: this.#admission,
@@ -316,8 +327,10 @@ export class Host {
       // Clients of etcd spread by themselves, and their watches go on.
       connectionAgeMsMax: Infinity,
       log: this.log,
-      admit: (call) => this.storeDoor.admit(call, rights),
+      admit: (call) => admit(call, rights),
     });
+    // As in etcd. Liveness probes ask this, and a restart would bring no quorum back.
+    server.setServing(true);
     this.#servers.push(server);
     return server;
   }
@@ -433,12 +446,13 @@ export class Host {
     this.eventLoop.stop();
     this.faults.stop();
     this.membership.close?.();
+    this.storeDoors.close();
     await this.#pages?.close();
   }
 
   #updateHealth(): void {
     const isReady = this.notReady().length === 0;
-    for (const each of this.#servers) each.setServing(isReady);
+    for (const each of this.#ownServers) each.setServing(isReady);
     void this.#referral?.look(isReady);
   }
 }

@@ -6,6 +6,7 @@ import { SynodError } from '../base/errors.ts';
 import type { Disk, DiskFile, OpenMode } from '../base/disk.ts';
 import { explained, folderError } from './disk-error.ts';
 import { makeFolder } from './files.ts';
+import { surroundings, whyUnsafe } from './volume.ts';
 
 /**
  * A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a
@@ -35,7 +36,7 @@ const WRITE_AT_ONCE_BYTES = 64 * 1024;
 
 /**
  * Opens a data folder, creating it (0700) where it is missing. Rejects with FAILED_PRECONDITION for what is no folder,
- * belongs to another user, or can be written by group or others: who can write there can undo promises.
+ * or is open to other users (`whyUnsafe`).
  */
 export async function openFolder(path: string): Promise<Disk & { close(): Promise<void> }> {
   const folder = resolve(path);
@@ -60,14 +61,10 @@ async function checkFolder(folder: string): Promise<void> {
     throw new SynodError('FAILED_PRECONDITION', `the data folder ${folder} ${what}`);
   };
   if (!stat.isDirectory()) fail('is not a folder');
-  if ((stat.mode & 0o022) !== 0)
-    fail(
-      `can be written by its group or by everyone (mode ${(stat.mode & 0o777).toString(8)}); ` +
-        `run: chmod go-w ${folder}, or give a new folder inside it`,
-    );
-  const user = process.getuid?.();
-  if (user !== undefined && stat.uid !== user)
-    fail(`belongs to user ${stat.uid}, and this process runs as user ${user}`);
+  const above = await fs.promises.stat(dirname(await fs.promises.realpath(folder)));
+  const { uid, gid, mode } = stat;
+  const why = whyUnsafe(folder, { uid, gid, mode, isMountPoint: stat.dev !== above.dev }, surroundings());
+  if (why !== undefined) fail(why);
 }
 
 async function syncPath(path: string): Promise<void> {

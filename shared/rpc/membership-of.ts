@@ -2,13 +2,11 @@
 import { isIP } from 'node:net';
 import { SynodError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
-import { ANONYMOUS } from '../wire/codec/header.ts';
 import type { Header } from '../wire/codec/header.ts';
-import { requireRight, RIGHTS } from '../wire/rights.ts';
 import { hostPortText, isFixed } from '../process/config/values.ts';
 import type { HostPort, MemberList } from '../process/config/values.ts';
 import { hostOf, isLoopback } from './loopback.ts';
-import type { Door, Membership } from './membership.ts';
+import type { Membership } from './membership.ts';
 import { MembershipSecret } from './membership-secret.ts';
 import type { Metrics } from '../process/telemetry/metrics.ts';
 import { TlsMembership, usesTls } from './tls/membership.ts';
@@ -21,8 +19,6 @@ export interface MembershipConfig extends Partial<TlsConfig> {
   readonly acceptors?: MemberList;
   readonly proposers?: MemberList | undefined;
   readonly learners?: MemberList | undefined;
-  readonly 'etcd.listen'?: HostPort | undefined;
-  readonly 'etcd.insecure'?: boolean;
 }
 
 const GET_CREDENTIAL =
@@ -49,11 +45,9 @@ export function membershipOf(
 
 /** The setting that reaches beyond this machine, if one does. The name of another member is judged at each connection, by its address. */
 function beyondLoopback(config: MembershipConfig): string | undefined {
-  for (const name of ['listen', 'http', 'etcd.listen'] as const) {
+  for (const name of ['listen', 'http'] as const) {
     const at = config[name];
-    if (at === undefined || isLoopback(at.host)) continue;
-    if (name !== 'etcd.listen') return `${name} is ${hostPortText(at)}`;
-    if (config['etcd.insecure'] !== true) return `${name} is ${hostPortText(at)} without etcd.insecure`;
+    if (at !== undefined && !isLoopback(at.host)) return `${name} is ${hostPortText(at)}`;
   }
   for (const name of ['acceptors', 'proposers', 'learners'] as const) {
     const list = config[name];
@@ -62,16 +56,6 @@ function beyondLoopback(config: MembershipConfig): string | undefined {
     if (far !== undefined) return `${name} has ${far}`;
   }
   return undefined;
-}
-
-/** How the ports of stores are served: as the role's own, or with `etcd.insecure` without TLS. */
-export function storeDoorOf(config: MembershipConfig, membership: Membership): Door {
-  if (config['etcd.insecure'] !== true || !usesTls(config)) return membership;
-  return {
-    ports: (listen) => [{ address: hostPortText(listen) }],
-    admit: (call, rights = RIGHTS) => requireRight(ANONYMOUS, call.path, rights),
-    pages: undefined,
-  };
 }
 
 /** `expiresAt`: milliseconds since 1970. */

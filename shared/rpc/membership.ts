@@ -29,9 +29,6 @@ export interface Membership {
   readonly close?: () => void;
 }
 
-/** What a port needs to be served, and to know its callers. */
-export type Door = Pick<Membership, 'ports' | 'admit' | 'pages'>;
-
 export type ServedPort = Pick<ServeOptions, 'secured' | 'members'> & {
   readonly address: string;
   /** Default: as the role says. */

@@ -1,5 +1,5 @@
 /** `synodctl init`: creates a cluster, or adopts one. Every step is skipped if it is done, so it can always be run again. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -104,10 +104,20 @@ async function operatorOf(site: Site, say: (line: string) => void, signal: Abort
   }
 }
 
+function scratchFolder(): string {
+  try {
+    return mkdtempSync(join(tmpdir(), 'synod-init-'));
+  } catch (error) {
+    // A container whose root is read-only still has this.
+    if (existsSync('/dev/shm')) return mkdtempSync('/dev/shm/synod-init-');
+    throw error;
+  }
+}
+
 /** Connections read certificates from files, and a Secret is none. */
 async function withFiles(files: Files | undefined, use: (tls: TlsFiles | undefined) => Promise<void>): Promise<void> {
   if (files === undefined) return use(undefined);
-  const folder = mkdtempSync(join(tmpdir(), 'synod-init-'));
+  const folder = scratchFolder();
   const put = (name: string): string => {
     writeFileSync(join(folder, name), files[name] ?? '', { mode: 0o600 });
     return join(folder, name);

@@ -12,7 +12,7 @@ import type { Call } from '../../../shared/wire/calls.ts';
 
 /**
  * Whether the caller has proved that it is root or an operator. While login is on, it throws a Refusal for anybody
- * else. While it is off, only a credential of the cluster proves anything.
+ * else. While it is off, only a credential proves anything: one of the cluster, or root's certificate from `etcd.ca`.
  */
 export function isPrivileged(store: ServedStore, rows: ReadableRows, call: Call): boolean {
   if (isOperator(call)) return true;

@@ -178,6 +178,30 @@ export function hostPort(about: About): Setting<HostPort> {
   });
 }
 
+export interface ListenUrl extends HostPort {
+  /** Undefined: as other settings decide. */
+  readonly scheme: 'http' | 'https' | undefined;
+}
+
+/** `127.0.0.1:2379`, or as etcd has it: `https://10.0.0.1:2379,http://127.0.0.1:2379`. */
+export function listenUrls(about: About): Setting<readonly ListenUrl[]> {
+  return setting<readonly ListenUrl[]>('HOST:PORT,…', about, (given) => {
+    const value: ListenUrl[] = [];
+    for (const part of given.split(',')) {
+      const [, scheme, address = ''] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(part.trim()) ?? [];
+      const at = parseHostPort(address);
+      if (at === undefined)
+        return {
+          must: 'must be HOST:PORT with a port from 0 to 65535, optionally after http:// or https://, or a list of these',
+        };
+      if (at.port !== 0 && value.some((each) => hostPortText(each) === hostPortText(at)))
+        return { must: `must name each address once (${address} is there twice)` };
+      value.push({ ...at, scheme: scheme as ListenUrl['scheme'] });
+    }
+    return { value };
+  });
+}
+
 /** Splits `ip:port`, `[::1]:port` included; undefined for anything else, names included. */
 export function parseIpPort(given: string): HostPort | undefined {
   const value = parseHostPort(given);

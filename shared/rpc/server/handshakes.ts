@@ -20,9 +20,13 @@ const LARGE_CHAIN = `its certificates take more than ${CERTIFICATES_BYTES_MAX} b
 /** SSL_OP_NO_RX_CERTIFICATE_COMPRESSION, which Node does not name. */
 const NO_COMPRESSION = 2 ** 34;
 
-/** Options for a server: each caller shows its certificates in full. A resumed session would skip their check, and compression their limit. */
+/** Options for a server: each caller shows its certificates in full. A resumed session would skip their check, and compression or the renegotiation of TLS 1.2 their limit. */
 export const FULL_HANDSHAKES = {
-  secureOptions: constants.SSL_OP_NO_TICKET + constants.SSL_OP_CIPHER_SERVER_PREFERENCE + NO_COMPRESSION,
+  secureOptions:
+    constants.SSL_OP_NO_TICKET +
+    constants.SSL_OP_NO_RENEGOTIATION +
+    constants.SSL_OP_CIPHER_SERVER_PREFERENCE +
+    NO_COMPRESSION,
   /** It is among the options above. Node would add it in a way that cuts them to 32 bits. */
   honorCipherOrder: false,
 } as const;
@@ -31,7 +35,7 @@ export const FULL_HANDSHAKES = {
 const PAUSE_PART = 1 / 4;
 const PAUSE_MS_MAX = 1_000;
 
-/** TLS 1.3 makes this key before the server's hello leaves. Only with that hello can the caller encrypt its certificates. */
+/** TLS 1.3 makes this key before the server's hello leaves. Only with that hello can the caller encrypt its certificates. In TLS 1.2, they share the limit of the hello. */
 const HELLO_KEY = 'CLIENT_HANDSHAKE_TRAFFIC_SECRET ';
 
 /** Not documented by Node, which itself uses `receive` for bytes that were read before TLS began. */

@@ -12,8 +12,9 @@ import { SynodError, messageOf } from '../../base/errors.ts';
 import { isShortage } from '../../base/disk.ts';
 import { canSignInTls13, countDamaged, endOfChain, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
+import { serialsInCrl } from './crl.ts';
 import { callerContext, shakeHands } from './handshake.ts';
-import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
+import { isRevoked, revokedIn, serialLine, shownOf, soundLines } from './revoked.ts';
 import type { Shown } from './revoked.ts';
 import { faultInHandshake, TOO_SLOW } from './trial.ts';
 import type { Use } from './trial.ts';
@@ -26,12 +27,16 @@ export interface CertificateFiles {
   readonly key?: string | undefined;
   /** The authorities that sign the certificates of clients. Default: `ca`. */
   readonly clientsCa?: string | undefined;
+  /** A certificate revocation list, which may also be in DER. */
+  readonly crl?: string | undefined;
+  /** The first word of the settings that name these files, for messages. Default `tls`. */
+  readonly section?: string;
 }
 
 interface Loaded {
   readonly ca: Buffer;
   readonly clientsCa: Buffer;
-  /** The lists in both files. */
+  /** The lists in both files, and that of `crl`. */
   readonly revoked: ReadonlySet<string>;
   readonly own: { readonly cert: Buffer; readonly key: Buffer; readonly x509: X509Certificate } | undefined;
 }
@@ -128,9 +133,9 @@ export class Certificates {
   async reread(): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
-    const { ca, clientsCa, cert, key } = this.#options.files;
+    const { ca, clientsCa, cert, key, crl } = this.#options.files;
     const results = new Map<string, PromiseSettledResult<Buffer>>();
-    for (const file of new Set([ca, clientsCa, cert, key]))
+    for (const file of new Set([ca, clientsCa, cert, key, crl]))
       if (file !== undefined) results.set(file, (await Promise.allSettled([readAgain(file)]))[0]);
     const before = this.#revoked;
     const isRenewed = await this.#renew((file) => {
@@ -169,11 +174,13 @@ export class Certificates {
 
   /** A fault in another file or line must not keep a stolen key valid. Only files that can all be used take a revocation back. */
   #addRevoked(readFile: (file: string) => Buffer): void {
-    const { ca, clientsCa } = this.#options.files;
+    const { ca, clientsCa, crl } = this.#options.files;
     const revoked = new Set(this.#revoked);
-    for (const file of [ca, clientsCa].filter((each) => each !== undefined))
+    for (const file of [ca, clientsCa, crl].filter((each) => each !== undefined))
       try {
-        for (const line of soundLines(readFile(file).toString('latin1'))) revoked.add(line);
+        const bytes = readFile(file);
+        for (const line of file === crl ? linesOfCrl(bytes, file) : soundLines(bytes.toString('latin1')))
+          revoked.add(line);
       } catch {
         // That it cannot be read is reported.
       }
@@ -238,8 +245,9 @@ export class Certificates {
     if (own === undefined || old === undefined) return;
     const { files, use } = this.#options;
     if (!own.cert.equals(old.cert) && !isValidNow(own.x509)) throw refusal(notValidNow(files, own.x509));
-    if (!own.cert.equals(old.cert) && isRevoked(loaded.revoked, shownOf(own.x509)))
-      throw refusal(`${named(files)} is revoked in ${files.ca ?? ''} (tls.ca): issue another`);
+    // A CRL is about clients, whose authority may number its certificates as that of this one does.
+    if (files.crl === undefined && !own.cert.equals(old.cert) && isRevoked(loaded.revoked, shownOf(own.x509)))
+      throw refusal(`${ownIn(files)} is revoked in ${named(files, 'ca')}: issue another`);
     const [hasAuthority, hadAuthority] = [leadsToRoot(own.cert, ca), leadsToRoot(old.cert, this.ca)];
     // Where the old one did not lead to these authorities either, the others may trust other ones.
     if (use === 'member' && hadAuthority && !hasAuthority) throw refusal(notSigned(files));
@@ -262,27 +270,28 @@ export class Certificates {
       }
     };
     const { files } = this.#options;
-    const ca = files.ca === undefined ? Buffer.from(rootCertificates.join('\n')) : read(files.ca, 'tls.ca');
+    const { section = 'tls' } = files;
+    const ca = files.ca === undefined ? Buffer.from(rootCertificates.join('\n')) : read(files.ca, `${section}.ca`);
     const clientsCa = files.clientsCa === undefined ? ca : read(files.clientsCa, 'tls.clients.ca');
     checkAuthorities(ca, files.ca, old?.ca);
     checkAuthorities(clientsCa, files.clientsCa, old?.clientsCa);
     const revoked = new Set([
       ...revokedIn(ca.toString('latin1'), files.ca ?? ''),
       ...revokedIn(clientsCa.toString('latin1'), files.clientsCa ?? ''),
+      ...(files.crl === undefined ? [] : linesOfCrl(read(files.crl, `${section}.crl`), files.crl)),
     ]);
     if (files.cert === undefined && files.key === undefined) return { ca, clientsCa, revoked, own: undefined };
     if (files.cert === undefined || files.key === undefined)
       throw refusal('a certificate (tls.cert) and its key (tls.key) belong together, and only one is given');
-    const [cert, key] = [read(files.cert, 'tls.cert'), read(files.key, 'tls.key')];
+    const [cert, key] = [read(files.cert, `${section}.cert`), read(files.key, `${section}.key`)];
     const x509 = certificateOf(cert, files.cert);
     const wrong = this.#options.check?.(x509);
-    if (wrong !== undefined)
-      throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
-    requireFitForTls(cert, x509, files.cert);
-    if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
+    if (wrong !== undefined) throw refusal(`${ownIn(files)} is not for this process: ${wrong}`);
+    requireFitForTls(cert, x509, named(files, 'cert'));
+    if (this.#options.use === 'member') requireMemberUsages(x509, named(files, 'cert'));
     if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))
       throw refusal(
-        `the key in ${files.key} (tls.key) is encrypted, and Synod takes no passphrase: decrypt it with openssl pkey`,
+        `the key in ${named(files, 'key')} is encrypted, and Synod takes no passphrase: decrypt it with openssl pkey`,
       );
     try {
       createSecureContext({ cert, key });
@@ -292,27 +301,40 @@ export class Certificates {
       // Perhaps they are being renewed: then the next start finds both.
       throw new SynodError(
         'UNAVAILABLE',
-        `the key in ${files.key} (tls.key) does not fit the certificate in ${files.cert} (tls.cert): ${messageOf(error)}`,
+        `the key in ${named(files, 'key')} does not fit ${ownIn(files)}: ${messageOf(error)}`,
       );
     }
     return { ca, clientsCa, revoked, own: { cert, key, x509 } };
   }
 }
 
-function named({ cert = '' }: CertificateFiles): string {
-  return `the certificate in ${cert} (tls.cert)`;
+/** A file with its setting. */
+function named(files: CertificateFiles, which: 'ca' | 'cert' | 'key'): string {
+  return `${files[which] ?? ''} (${files.section ?? 'tls'}.${which})`;
+}
+
+function ownIn(files: CertificateFiles): string {
+  return `the certificate in ${named(files, 'cert')}`;
+}
+
+function linesOfCrl(bytes: Buffer, file: string): string[] {
+  try {
+    return serialsInCrl(bytes).map(serialLine);
+  } catch (error) {
+    throw refusal(`${file} holds no certificate revocation list: ${messageOf(error)}`);
+  }
 }
 
 function notValidNow(files: CertificateFiles, { validFrom, validTo }: X509Certificate): string {
-  return `${named(files)} is valid from ${validFrom} to ${validTo}, and not now: issue another, or correct the clock`;
+  return `${ownIn(files)} is valid from ${validFrom} to ${validTo}, and not now: issue another, or correct the clock`;
 }
 
 function notSigned(files: CertificateFiles): string {
-  return `${named(files)} is not signed by an authority in ${files.ca ?? ''} (tls.ca): add its authority there, and intermediate ones after the certificate`;
+  return `${ownIn(files)} is not signed by an authority in ${named(files, 'ca')}: add its authority there, and intermediate ones after the certificate`;
 }
 
 function failsTrial(files: CertificateFiles, fault: string): string {
-  return `a trial handshake with ${named(files)} fails: ${fault}`;
+  return `a trial handshake with ${ownIn(files)} fails: ${fault}`;
 }
 
 function tlsOf({ ca, own }: Loaded): SecureContextOptions {
@@ -345,17 +367,17 @@ function certificateOf(pem: Buffer, file: string): X509Certificate {
 function requireFitForTls(cert: Buffer, x509: X509Certificate, file: string): void {
   if (!canSignInTls13(x509))
     throw refusal(
-      `TLS 1.3 cannot use the key of the certificate in ${file} (tls.cert): issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
+      `TLS 1.3 cannot use the key of the certificate in ${file}: issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
     );
   if (hasHugeUsages(cert))
     throw refusal(
-      `a certificate in ${file} (tls.cert) has extended key usages of 512 bytes or more, which can end Node 20: issue one with only the usages that it needs`,
+      `a certificate in ${file} has extended key usages of 512 bytes or more, which can end Node 20: issue one with only the usages that it needs`,
     );
   try {
     createSecureContext({ cert });
   } catch (error) {
     throw refusal(
-      `TLS refuses a certificate in ${file} (tls.cert): ${messageOf(error)}; use no signatures with SHA-1 or MD5, and no RSA keys below 2,048 bits`,
+      `TLS refuses a certificate in ${file}: ${messageOf(error)}; use no signatures with SHA-1 or MD5, and no RSA keys below 2,048 bits`,
     );
   }
 }
@@ -366,7 +388,7 @@ function requireMemberUsages(x509: X509Certificate, file: string): void {
   for (const [name, oid] of Object.entries(MEMBER_USAGES))
     if (usages?.includes(oid) === false)
       throw refusal(
-        `the certificate in ${file} (tls.cert) lacks the extended key usage ${name}: members would refuse it; issue one with both serverAuth and clientAuth`,
+        `the certificate in ${file} lacks the extended key usage ${name}: members would refuse it; issue one with both serverAuth and clientAuth`,
       );
 }
 

@@ -22,6 +22,23 @@ function certificatesInPem(file: Buffer): X509Certificate[] {
   });
 }
 
+/** In DER, what `openssl x509 -addtrust clientAuth` puts behind a certificate. */
+const TRUSTED_FOR_CLIENTS = Buffer.from('300c300a06082b06010505070302', 'hex');
+
+/**
+ * The authorities in a file, marked so that each ends a client's chain, as in Go. OpenSSL would go on to a root, which
+ * the files of Vault and cert-manager often lack.
+ */
+export function asAnchors(file: Buffer): string[] {
+  return certificatesInPem(file).map(({ raw }) => {
+    const lines =
+      Buffer.concat([raw, TRUSTED_FOR_CLIENTS])
+        .toString('base64')
+        .match(/.{1,64}/g) ?? [];
+    return ['-----BEGIN TRUSTED CERTIFICATE-----', ...lines, '-----END TRUSTED CERTIFICATE-----\n'].join('\n');
+  });
+}
+
 /** How many certificates begin in a file and cannot be read. TLS ignores all that follows the first of them, and does not say so. */
 export function countDamaged(file: Buffer): number {
   return (file.toString('latin1').match(BEGIN) ?? []).length - certificatesInPem(file).length;
@@ -77,7 +94,12 @@ export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
 const DAY_MS = 86_400_000;
 
 /** Warns now and once a day while a certificate expires soon. `whose`: as in "this member's". Returns a function that ends this. */
-export function warnOfExpiry(certificates: { readonly expiresAt: number }, whose: string, log: Log): () => void {
+export function warnOfExpiry(
+  certificates: { readonly expiresAt: number },
+  whose: string,
+  log: Log,
+  setting = 'tls.cert',
+): () => void {
   const look = (): void => {
     const { expiresAt } = certificates;
     const leftMs = expiresAt - Date.now();
@@ -85,7 +107,7 @@ export function warnOfExpiry(certificates: { readonly expiresAt: number }, whose
     const when = leftMs > 0 ? `expires within ${String(SOON_DAYS)} days` : 'has expired';
     log.warn(
       { expires: new Date(expiresAt) },
-      `${whose} certificate (tls.cert), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
+      `${whose} certificate (${setting}), or an authority above it, ${when}: renew it, or new connections fail. synodctl cert show says which`,
     );
   };
   look();

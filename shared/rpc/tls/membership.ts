@@ -3,7 +3,7 @@
  * nobody else gets a connection.
  */
 import type { X509Certificate } from 'node:crypto';
-import type { TLSSocket, TlsOptions } from 'node:tls';
+import type { PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { FULL_HANDSHAKES } from '../server/handshakes.ts';
 import { peerOf } from '../server/socket.ts';
@@ -38,7 +38,7 @@ export interface TlsConfig {
 /** The caller at the other end of a connection, or why it is not known. */
 export type Known = { readonly caller: Caller } | { readonly unknown: string };
 
-const SHOWED_NONE = 'it showed no certificate';
+export const SHOWED_NONE = 'it showed no certificate';
 /** What OpenSSL says of a certificate from an authority that it does not know. */
 const FOREIGN = /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT_LOCALLY)|SELF_SIGNED_CERT_IN_CHAIN)$/;
 
@@ -186,11 +186,7 @@ export class TlsMembership implements Membership {
   }
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller | undefined {
-    const path = call.path;
-    if (isOpen(path)) return undefined;
-    const known = call.identity as Known;
-    if ('caller' in known) return requireRight(known.caller, path, rights);
-    throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
+    return admitKnown(call, rights);
   }
 
   close(): void {
@@ -219,8 +215,21 @@ export class TlsMembership implements Membership {
   }
 }
 
-/** The owner of the certificate that the other side has shown. */
+/** For a call whose `identity` is a `Known`. Throws PERMISSION_DENIED if it may not be made. */
+export function admitKnown({ path, identity }: CallHead, rights: Rights): Caller | undefined {
+  if (isOpen(path)) return undefined;
+  const known = identity as Known;
+  if ('caller' in known) return requireRight(known.caller, path, rights);
+  throw new SynodError('PERMISSION_DENIED', `the caller is unknown: ${known.unknown}; ${allowedText(path, rights)}`);
+}
+
+/** The owner of the certificate that the other side has shown, by its SPIFFE id. */
 export function knownAt(socket: TLSSocket, identities: Identities): Known {
+  return knownBy(socket, ({ subjectaltname }) => identities.read(subjectaltname));
+}
+
+/** `read` returns the owner of a valid certificate, or why it has none. */
+export function knownBy(socket: TLSSocket, read: (certificate: PeerCertificate) => Caller | string): Known {
   if (!hasCertificate(socket)) return { unknown: SHOWED_NONE };
   if (!socket.authorized) {
     const code = String(socket.authorizationError);
@@ -230,7 +239,7 @@ export function knownAt(socket: TLSSocket, identities: Identities): Known {
   const certificate = socket.getPeerCertificate();
   // An HTTP connection is checked at each request, and may outlive the certificate.
   if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
-  const caller = identities.read(certificate.subjectaltname);
+  const caller = read(certificate);
   return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
 }
 

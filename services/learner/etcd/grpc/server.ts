@@ -1,4 +1,4 @@
-/** Serves one store to etcd's clients, at an address of its own. */
+/** Serves one store to etcd's clients, at addresses of its own. */
 import { messageOf, SynodError } from '../../../../shared/base/errors.ts';
 import { STORES_LOG } from '../../../../shared/machine/machines.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
@@ -7,9 +7,10 @@ import type { LearnerNode } from '../../node.ts';
 import { Compactor } from '../compactor.ts';
 import type { Seen } from '../compactor.ts';
 import { StoreNode } from '../node.ts';
-import { urlAbove } from '../../../../shared/process/config/values.ts';
-import type { HostPort } from '../../../../shared/process/config/values.ts';
-import type { RunningServer } from '../../../../shared/rpc/serve.ts';
+import { hostPortText, urlAbove } from '../../../../shared/process/config/values.ts';
+import type { ListenUrl } from '../../../../shared/process/config/values.ts';
+import { isLoopback } from '../../../../shared/rpc/loopback.ts';
+import type { RunningServer, ServeOptions } from '../../../../shared/rpc/serve.ts';
 import type { Host } from '../../../../shared/host/host.ts';
 import { storeLog } from '../../../../shared/kv/log.ts';
 import { STORE_MACHINE } from '../../../../shared/kv/machine.ts';
@@ -62,7 +63,9 @@ export class StoreServer {
   readonly #store: ServedStore;
   readonly #own: OwnMember;
   #entry: StoreEntry;
-  #server: RunningServer | undefined;
+  /** One for each address. */
+  #servers: readonly RunningServer[] = [];
+  #url: string | undefined;
   #isPublishing = false;
   #isStopped = false;
   readonly #seen: Seen[] = [];
@@ -113,19 +116,21 @@ export class StoreServer {
 
   /** Where clients reach this store; undefined while it is not served. */
   get url(): string | undefined {
-    return this.#server === undefined ? undefined : this.urlAt(this.#server.address);
+    return this.#url;
   }
 
-  /** Where clients would reach this store if it listened at this address. */
-  urlAt(address: string): string {
-    const scheme = this.#ports.host.storeDoor.pages === undefined ? 'http' : 'https';
+  /** Where clients would reach this store if it listened at these addresses. */
+  urlAt(listen: readonly ListenUrl[]): string {
+    const at = listen.find(({ host }) => !isLoopback(host)) ?? listen[0];
+    if (at === undefined) throw new Error('a store has no address');
+    const scheme = this.#ports.host.storeDoors.schemeAt(at);
     const given = this.#config['etcd.url'];
-    if (given === undefined) return `${scheme}://${address}`;
+    if (given === undefined) return `${scheme}://${hostPortText(at)}`;
     return urlAbove(given.includes('://') ? given : `${scheme}://${given}`, this.#entry.port);
   }
 
   get isServed(): boolean {
-    return this.#server !== undefined;
+    return this.#url !== undefined;
   }
 
   /** Begins to follow the store. Before, it is only known. */
@@ -135,7 +140,7 @@ export class StoreServer {
   }
 
   /** Call it once the store `hasBegun`. Throws SynodError when it cannot listen. */
-  async serve(listen: HostPort): Promise<void> {
+  async serve(listen: readonly ListenUrl[]): Promise<void> {
     const { host, node, storeBytes, others } = this.#ports;
     const store = this.#store;
     const { log } = store.node;
@@ -146,19 +151,44 @@ export class StoreServer {
       applied: () => node.store.progress(log)?.next ?? 0,
       leader: () => this.#own.firstAmong([this.#config.id, ...others()]),
     };
-    this.#server = await host.serveClients(listen, {
-      ...storeServing(store, status, (members) => this.#own.withSelf(members, this.url)),
-      http: (routes) =>
-        gateway(
-          routes,
-          pagesOf(store, host.metrics),
-          (call) => host.storeDoor.admit(call, STORE_RIGHTS),
-          host.scheduler,
-        ),
-      rights: STORE_RIGHTS,
-      setting: '--etcd-listen',
-    });
-    host.log.info({ etcd: this.#server.address, store: this.#entry.name }, 'the learner serves clients of etcd');
+    const serving = storeServing(store, status, (members) => this.#own.withSelf(members, this.url));
+    const servers = await this.#listen(listen, { ...serving, setting: '--etcd-listen' });
+    this.#servers = servers;
+    this.#url = this.urlAt(listen.map((at, index) => ({ ...at, port: servers[index]?.port ?? 0 })));
+    const etcd = servers.map(({ address }) => address).join();
+    host.log.info({ etcd, store: this.#entry.name }, 'the learner serves clients of etcd');
+  }
+
+  /** Serves only the pages for monitors, until the learner stops. Throws SynodError when it cannot listen. */
+  async servePages(listen: readonly ListenUrl[]): Promise<void> {
+    await this.#listen(listen, { services: [], setting: '--etcd-metrics-listen' });
+  }
+
+  /** At all addresses, or at none. */
+  async #listen(
+    listen: readonly ListenUrl[],
+    serving: Pick<ServeOptions, 'services' | 'setting'>,
+  ): Promise<RunningServer[]> {
+    const { host } = this.#ports;
+    const pages = pagesOf(this.#store, host.metrics);
+    const servers: RunningServer[] = [];
+    try {
+      for (const at of listen) {
+        const door = host.storeDoors.at(at);
+        const http: ServeOptions['http'] = (routes) =>
+          gateway(routes, pages, (call) => door.admit(call, STORE_RIGHTS), host.scheduler);
+        servers.push(await host.serveClients(door, { ...serving, http, rights: STORE_RIGHTS }));
+      }
+      return servers;
+    } catch (error) {
+      await this.#close(servers);
+      throw error;
+    }
+  }
+
+  async #close(servers: readonly RunningServer[]): Promise<void> {
+    const { host } = this.#ports;
+    await Promise.all(servers.map((each) => host.endClients(each, host.timing.tickMs)));
   }
 
   /** Other limits count from now on. */
@@ -172,8 +202,7 @@ export class StoreServer {
 
   /** Ends the store at this learner while the learner goes on. */
   async end(): Promise<void> {
-    const { host } = this.#ports;
-    if (this.#server !== undefined) await host.endClients(this.#server, host.timing.tickMs);
+    await this.#close(this.#servers);
     this.stop();
   }
 

@@ -8,8 +8,7 @@ import { RETENTION_LOG, STORES_LOG } from '../../../../shared/machine/machines.t
 import { retention } from '../../../../shared/machine/retention.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
-import { hostPortText } from '../../../../shared/process/config/values.ts';
-import type { HostPort } from '../../../../shared/process/config/values.ts';
+import type { ListenUrl } from '../../../../shared/process/config/values.ts';
 import { storeLog, storeNumber } from '../../../../shared/kv/log.ts';
 import { membersOf } from '../../../../shared/kv/members.ts';
 import type { StoreAddress } from '../../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -27,6 +26,9 @@ import { StoreServer } from './server.ts';
 import type { SharedPorts, StorePorts } from './server.ts';
 
 const PORT_MAX = 65_535;
+
+/** The addresses of the default store. */
+type Listen = readonly ListenUrl[];
 
 export class Stores {
   readonly #config: LearnerConfig;
@@ -97,13 +99,14 @@ export class Stores {
   }
 
   /**
-   * `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are
+   * Without `listen`, nothing is served, but the logs of deleted stores are
    * still ended. Rejects with UNAVAILABLE if it cannot be bound for another reason than that its port is in use.
    */
-  async start(listen: HostPort | undefined): Promise<void> {
+  async start(listen: Listen | undefined): Promise<void> {
     const { host, node } = this.#ports;
     if (listen !== undefined) {
       this.#default.start();
+      await this.#default.servePages(this.#config['etcd.metrics.listen'] ?? []);
       await this.#default.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
         // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later,
@@ -150,7 +153,7 @@ export class Stores {
    * Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, when no proposer
    * is known yet.
    */
-  async #update(listen: HostPort | undefined, mayPropose = true): Promise<void> {
+  async #update(listen: Listen | undefined, mayPropose = true): Promise<void> {
     const { store, stopped } = this.#ports.node;
     const slots = store.progress(STORES_LOG)?.next ?? 0;
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
@@ -198,24 +201,24 @@ export class Stores {
   async #serve(
     server: StoreServer,
     entry: StoreEntry,
-    listen: HostPort,
+    listen: Listen,
     all: ReadonlyMap<string, StoreEntry>,
   ): Promise<boolean> {
-    const { host, port } = listen;
     try {
-      const own = port === 0 ? 0 : port + entry.port;
-      if (own > PORT_MAX)
-        throw new SynodError('FAILED_PRECONDITION', `its port would be ${own}: choose a lower etcd.listen`);
-      const url = server.urlAt(hostPortText({ host, port: own }));
+      const own = listen.map((at) => ({ ...at, port: at.port === 0 ? 0 : at.port + entry.port }));
+      const highest = Math.max(...own.map(({ port }) => port));
+      if (highest > PORT_MAX)
+        throw new SynodError('FAILED_PRECONDITION', `its port would be ${highest}: choose a lower etcd.listen`);
+      const url = server.urlAt(own);
       if (this.#config['etcd.url'] !== undefined && !URL.canParse(url))
         throw new SynodError('FAILED_PRECONDITION', `its address would be ${url}: choose a lower port in etcd.url`);
       // The port of the default store is the operator's choice.
-      if (own !== port) this.#requireUnclaimed(url, entry, all);
+      if (entry.port !== 0 && highest !== 0) this.#requireUnclaimed(url, entry, all);
       if (!server.hasBegun) {
         void this.#begin(server, listen);
         return false;
       }
-      await server.serve({ host, port: own });
+      await server.serve(own);
       this.#failed.delete(server.node.log);
       return true;
     } catch (error) {
@@ -227,7 +230,7 @@ export class Stores {
   /**
    * Nobody waits for this: a store whose log is lost never begins, and must hold up neither the others nor the start.
    */
-  async #begin(server: StoreServer, listen: HostPort): Promise<void> {
+  async #begin(server: StoreServer, listen: Listen): Promise<void> {
     if (this.#beginning.has(server)) return;
     this.#beginning.add(server);
     try {

@@ -1,0 +1,89 @@
+/** How each address of a store is secured, and who its callers are. */
+import { SynodError } from '../base/errors.ts';
+import type { Log } from '../base/log.ts';
+import { hostPortText } from '../process/config/values.ts';
+import type { ListenUrl } from '../process/config/values.ts';
+import { ANONYMOUS } from '../wire/codec/header.ts';
+import type { Caller } from '../wire/codec/header.ts';
+import { requireRight } from '../wire/rights.ts';
+import type { Rights } from '../wire/rights.ts';
+import type { CallHead } from './guard.ts';
+import { isLoopback } from './loopback.ts';
+import type { Membership, ServedPort } from './membership.ts';
+import { TLS12_CIPHERS } from './tls/ciphers.ts';
+import { StoreCertificates } from './tls/store-certificates.ts';
+import type { StoreTlsConfig } from './tls/store-certificates.ts';
+
+/** The settings of a learner. Other roles have none of them. */
+export interface StoreDoorsConfig extends StoreTlsConfig {
+  readonly 'etcd.listen'?: readonly ListenUrl[] | undefined;
+  readonly 'etcd.metrics.listen'?: readonly ListenUrl[] | undefined;
+  readonly 'etcd.insecure'?: boolean;
+  readonly 'etcd.tls.min'?: 'TLS1.2' | 'TLS1.3';
+  readonly 'etcd.ciphers'?: string | undefined;
+}
+
+export interface Door {
+  readonly port: ServedPort;
+  /** Throws PERMISSION_DENIED if the caller may not make this call. */
+  readonly admit: (call: CallHead, rights: Rights) => Caller | undefined;
+}
+
+export class StoreDoors {
+  readonly #config: StoreDoorsConfig;
+  readonly #membership: Membership;
+  /** Undefined: stores show the learner's certificate, and take those of the cluster. */
+  readonly #own: StoreCertificates | undefined;
+
+  /** `onRenewed`: there are new certificates for new connections. Throws SynodError if settings or files cannot be used. */
+  constructor(config: StoreDoorsConfig, membership: Membership, log: Log, onRenewed: () => void) {
+    this.#config = config;
+    this.#membership = membership;
+    for (const name of ['etcd.listen', 'etcd.metrics.listen'] as const)
+      for (const at of config[name] ?? []) this.#check(name, at);
+    this.#own = config['etcd.cert'] === undefined ? undefined : new StoreCertificates(config, log, onRenewed);
+  }
+
+  schemeAt({ scheme }: Pick<ListenUrl, 'scheme'>): 'http' | 'https' {
+    if (scheme !== undefined) return scheme;
+    const { 'etcd.cert': cert, 'etcd.insecure': isInsecure = false } = this.#config;
+    return cert !== undefined || (this.#hasMemberTls && !isInsecure) ? 'https' : 'http';
+  }
+
+  at(listen: ListenUrl): Door {
+    const address = hostPortText(listen);
+    const isPlain = this.schemeAt(listen) === 'http';
+    if (isPlain && this.#hasMemberTls)
+      return { port: { address }, admit: ({ path }, rights) => requireRight(ANONYMOUS, path, rights) };
+    const keeper = isPlain ? this.#membership : (this.#own ?? this.#membership);
+    const [port = { address }] = keeper.ports(listen);
+    const admit: Door['admit'] = (call, rights) => keeper.admit(call, rights);
+    const { secured } = port;
+    if (secured === undefined) return { port, admit };
+    // Many clients of etcd, and the proxies before it, stop at TLS 1.2.
+    const versions = {
+      minVersion: this.#config['etcd.tls.min'] === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
+      ciphers: this.#config['etcd.ciphers'] ?? TLS12_CIPHERS,
+    } as const;
+    return { port: { address, secured: { ...secured, tls: () => ({ ...secured.tls(), ...versions }) } }, admit };
+  }
+
+  close(): void {
+    this.#own?.close();
+  }
+
+  get #hasMemberTls(): boolean {
+    return this.#membership.pages !== undefined;
+  }
+
+  #check(setting: string, at: ListenUrl): void {
+    const refuse = (why: string): never => {
+      throw new SynodError('FAILED_PRECONDITION', `${setting} has ${hostPortText(at)}, which ${why}`);
+    };
+    if (this.schemeAt(at) === 'https') {
+      if (this.#config['etcd.cert'] === undefined && !this.#hasMemberTls)
+        refuse('is to speak https and has no certificate: set etcd.cert and etcd.key');
+    } else if (!isLoopback(at.host) && this.#config['etcd.insecure'] !== true)
+      refuse('is beyond loopback and has no TLS: set etcd.cert and etcd.key and use https, or set etcd.insecure');
+  }
+}

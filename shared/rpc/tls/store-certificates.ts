@@ -1,0 +1,103 @@
+/**
+ * The certificates that etcd's users already have, at the ports of stores. Whatever such a certificate says, its owner
+ * is a client: never an operator or a member. Its common name is at most a user of the store.
+ */
+import type { TLSSocket, TlsOptions } from 'node:tls';
+import type { Log } from '../../base/log.ts';
+import { hostPortText } from '../../process/config/values.ts';
+import type { HostPort } from '../../process/config/values.ts';
+import { ANONYMOUS } from '../../wire/codec/header.ts';
+import type { Caller } from '../../wire/codec/header.ts';
+import type { Rights } from '../../wire/rights.ts';
+import type { CallHead } from '../guard.ts';
+import type { ServedPort } from '../membership.ts';
+import { FULL_HANDSHAKES } from '../server/handshakes.ts';
+import { peerOf } from '../server/socket.ts';
+import { Certificates } from './certificates.ts';
+import { asAnchors, warnOfExpiry } from './chain.ts';
+import { admitKnown, knownBy, SHOWED_NONE } from './membership.ts';
+import type { Known } from './membership.ts';
+
+/**
+ * `certificate`: each client shows one, whose common name is its user. `trusted`: the same, but it names no user.
+ * `anybody`: as the first, but a client need not show one.
+ */
+export const STORE_CLIENTS = ['certificate', 'trusted', 'anybody'] as const;
+
+export interface StoreTlsConfig {
+  readonly 'etcd.cert'?: string | undefined;
+  readonly 'etcd.key'?: string | undefined;
+  readonly 'etcd.ca'?: string | undefined;
+  readonly 'etcd.crl'?: string | undefined;
+  readonly 'etcd.clients'?: (typeof STORE_CLIENTS)[number] | undefined;
+}
+
+export class StoreCertificates {
+  readonly #config: StoreTlsConfig;
+  readonly #log: Log;
+  readonly #certificates: Certificates;
+  readonly #stopWarning: () => void;
+
+  /** Throws as `Certificates` does. */
+  constructor(config: StoreTlsConfig, log: Log, onRenewed: () => void) {
+    const { 'etcd.cert': cert, 'etcd.key': key, 'etcd.ca': ca, 'etcd.crl': crl } = config;
+    this.#config = config;
+    this.#log = log;
+    this.#certificates = new Certificates({
+      files: { section: 'etcd', cert, key, ca, crl },
+      use: 'server',
+      onRenewed: () => {
+        log.info({ expires: new Date(this.#certificates.expiresAt) }, 'new certificates are in use for stores');
+        onRenewed();
+      },
+      onTrouble: (error) => log.error({ error }, 'new certificates cannot be used, and the old ones stay in use'),
+    });
+    this.#stopWarning = warnOfExpiry(this.#certificates, "the stores'", log, 'etcd.cert');
+    void this.#certificates.faultAtStart().then((error) => {
+      if (error !== undefined) log.warn({ error }, "clients will probably refuse the stores' certificate");
+    });
+  }
+
+  ports(listen: HostPort): readonly ServedPort[] {
+    const secured = { tls: () => this.#tls(), identify: (socket: TLSSocket) => this.#identify(socket) };
+    return [{ address: hostPortText(listen), secured }];
+  }
+
+  admit(call: CallHead, rights: Rights): Caller | undefined {
+    return admitKnown(call, rights);
+  }
+
+  close(): void {
+    this.#stopWarning();
+    this.#certificates.close();
+  }
+
+  #tls(): TlsOptions {
+    const { own, ca } = this.#certificates;
+    const server = { cert: own?.cert, key: own?.key, ...FULL_HANDSHAKES };
+    // Without `etcd.ca`, Node would trust the public authorities.
+    if (this.#config['etcd.ca'] === undefined) return server;
+    // The handshake goes on with any certificate, so that the client hears what is wrong with it.
+    return { ...server, ca: asAnchors(ca), requestCert: true, rejectUnauthorized: false };
+  }
+
+  #identify(socket: TLSSocket): Known {
+    const known = this.#known(socket);
+    if ('caller' in known) return known;
+    if (known.unknown === SHOWED_NONE)
+      return this.#config['etcd.clients'] === 'anybody' ? { caller: ANONYMOUS } : known;
+    this.#log.warn({ peer: peerOf(socket), why: known.unknown }, 'a certificate was refused at the port of a store');
+    return known;
+  }
+
+  #known(socket: TLSSocket): Known {
+    if (this.#config['etcd.ca'] === undefined) return { unknown: SHOWED_NONE };
+    const known = knownBy(socket, ({ subject }) => {
+      // Of several, Go takes the last.
+      const user = [(subject as typeof subject | undefined)?.CN ?? ''].flat().at(-1) ?? '';
+      if (user === '' || this.#config['etcd.clients'] === 'trusted') return ANONYMOUS;
+      return { role: 'client', id: undefined, name: `client ${user}` };
+    });
+    return 'unknown' in known || this.#certificates.admits(socket) ? known : { unknown: 'its certificate is revoked' };
+  }
+}
