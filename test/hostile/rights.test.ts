@@ -16,6 +16,7 @@ import { requestOf, servedBy } from './claims.ts';
 import { JSON_METHODS, METHODS, STORE_METHODS } from './message.ts';
 import type { Method } from './message.ts';
 import { CLUSTER, headerOf, Roles, SECRET } from './roles.ts';
+import { shakesHands } from './visitor.ts';
 import { getsConnection, post, Visitor } from './visitor.ts';
 import type { Answer, Shown } from './visitor.ts';
 
@@ -198,6 +199,18 @@ describe.each(['certificate', 'anybody'] as const)('with TLS, where tls.clients 
     expect([...PATHS, ...STORE_RIGHTS.keys()].filter((path) => !served.has(path))).toEqual([]);
     expect(METHODS.map(({ path }) => path).sort()).toEqual([...PATHS].sort());
   });
+});
+
+test("a store with the learner's certificate takes TLS 1.2", async () => {
+  const roles = await Roles.start({ store: true });
+  try {
+    const store = roles.member('learner/1').etcd!;
+    await eventually('the store is served', () => listens(store));
+    const shown = { ca: roles.authority.certificate, pair: await roles.pair('client/app') };
+    expect(await shakesHands(store, shown, 'TLSv1.2')).toBe(true);
+  } finally {
+    await roles.stop();
+  }
 });
 
 test('with etcd.insecure, a learner with TLS serves its store without it, to clients', async () => {
