@@ -563,7 +563,10 @@ class SessionLog {
     const link = this.#link;
     const isOwed = link !== undefined && (!link.isWelcome || this.#sentBytes > 0);
     this.#silentMs = isOwed ? this.#silentMs + elapsedMs : 0;
-    const limitMs = Math.min(this.#roundTrip.timeoutMs * 2 ** this.#silences, this.#ports.timing.stallMs);
+    const { roundMs, stallMs } = this.#ports.timing;
+    // Round trips of small commands say nothing of large ones, and sending those again only makes the cluster slower.
+    const bulkMs = roundMs * Math.floor(this.#sentBytes / LIMITS.batchBytesMax);
+    const limitMs = Math.min(this.#roundTrip.timeoutMs * 2 ** this.#silences + bulkMs, stallMs);
     if (!isOwed || this.#silentMs <= limitMs) return;
     this.#silences = Math.min(this.#silences + 1, 2);
     const message = `proposer ${link.proposer} answered nothing within ${Math.round(limitMs)} ms`;

@@ -164,7 +164,7 @@ export class SynodClient {
    * already; sequence numbers that start again in it would be taken for retries (R12).
    */
   readonly #sessions = new Map<string, Session>();
-  readonly #window = new Window();
+  readonly #window: Window;
   readonly #streams = new Set<ProposeStream>();
 
   /** @internal */
@@ -177,6 +177,7 @@ export class SynodClient {
       failFast: options.failFast ?? false,
       waitingMax: options.waitingMax ?? 10_000,
     };
+    this.#window = new Window(this.#options.attemptMs);
     const { proposers, learners, stores, findStores, tls } = addressesOf(options);
     const { header, towards } = withFirstCluster(clientHeader(options.cluster));
     const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
@@ -631,10 +632,10 @@ export class SynodClient {
 
   #toProposer<T>(log: string, bytes: number, deadline: Deadline, once: (attempt: Attempt) => Promise<T>): Promise<T> {
     const { attemptMs, failFast } = this.#options;
-    const admit: Call['admit'] =
-      bytes <= SMALL_VALUE_BYTES ? undefined : () => this.#window.take(log, bytes, deadline.limit(behindOthers));
-    const routes = this.#proposers;
-    return withRetries({ routes, log, deadline, attemptMs, failFast, effect: 'repeatable', admit }, once);
+    const call = { routes: this.#proposers, log, deadline, attemptMs, failFast, effect: 'repeatable' } as const;
+    if (bytes <= SMALL_VALUE_BYTES) return withRetries(call, once);
+    const admit: Call['admit'] = () => this.#window.take(log, bytes, deadline.limit(behindOthers));
+    return withRetries({ ...call, admit, roundTrip: this.#window.roundTrip }, once);
   }
 
   #toLearner<T>(

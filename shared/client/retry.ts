@@ -5,6 +5,7 @@ import type { Clock, Random } from '../base/clock.ts';
 import { retry } from '../base/retry.ts';
 import type { Failure, RetryOptions } from '../base/retry.ts';
 import { DEFAULT_TIMING } from '../base/timing.ts';
+import type { RoundTrip } from '../base/timing.ts';
 import { realClock, realRandom } from '../process/clock.ts';
 import type { Connection } from '../rpc/connection.ts';
 import { abortedError, asClientError, closedError, isForeign, isOtherCluster } from './errors.ts';
@@ -39,6 +40,8 @@ export interface Call extends Pick<RetryOptions, 'effect'> {
   readonly failFast: boolean;
   /** Waits until an attempt may begin. Default: each may at once. */
   readonly admit?: (() => Promise<Permit>) | undefined;
+  /** Of calls like this one. It may lengthen the attempts, and hears how long they took together. */
+  readonly roundTrip?: RoundTrip;
   readonly clock?: Clock;
   readonly random?: Random;
   readonly connect?: typeof reach;
@@ -65,13 +68,15 @@ export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T
     errorOf: (failure) => errorOf(call, failures, failure),
   };
   let permit: Permit | undefined;
+  let spentMs = 0;
   const answer = retry(options, async ({ number, outcome }) => {
     when = 'never';
     throwIfGivenUp(call);
     if (call.admit !== undefined) permit ??= await call.admit();
     const connection =
       (effect === 'none' && number > routes.size ? failures.insteadOfStopped : undefined) ?? routes.pick(log);
-    const givenMs = upTo(effect === 'once' ? Infinity : failures.attemptMs(call.attemptMs));
+    const usualMs = call.roundTrip?.timeoutMs ?? call.attemptMs;
+    const givenMs = upTo(effect === 'once' ? Infinity : failures.attemptMs(usualMs));
     const began = clock.now();
     try {
       await connect(connection, upTo(CONNECT_MS), signal);
@@ -79,10 +84,12 @@ export function withRetries<T>(call: Call, once: (attempt: Attempt) => Promise<T
       // Time spent on connecting reduces the call's time, not that of the attempt.
       const result = await once({ connection, timeoutMs: upTo(givenMs), retry: outcome === 'unknown' });
       routes.answered(connection);
+      call.roundTrip?.measured(spentMs + clock.now() - began);
       return result;
     } catch (thrown) {
       const error = asClientError(thrown, connection.address);
       const tookMs = clock.now() - began;
+      spentMs += tookMs;
       // The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum.
       const ranOut = error.code === 'DEADLINE_EXCEEDED' || tookMs >= givenMs / 2;
       const isCutShort = ranOut && givenMs < Math.min(call.attemptMs, timeoutMs) / 2;

@@ -36,7 +36,7 @@ export interface ClientOptions {
   readonly timeoutName?: string;
   /**
    * Time limit for one attempt before another proposer or learner is tried. It doubles, up to three times, once all of
-   * them were too late. Milliseconds, default 2,000.
+   * them were too late. Values above 2 KiB get longer while they take longer. Milliseconds, default 2,000.
    */
   readonly attemptMs?: number;
   /** Give up as soon as every address refuses the connection, instead of trying until the deadline. Default false. */

@@ -4,6 +4,7 @@
  */
 import { Budget } from '../base/budget.ts';
 import type { Permit } from '../base/budget.ts';
+import { DEFAULT_TIMING, RoundTrip } from '../base/timing.ts';
 import { waitFor } from './waiting.ts';
 import type { Limit } from './waiting.ts';
 
@@ -22,6 +23,17 @@ export class Window {
     { debug: nothing, info: nothing, warn: nothing, error: nothing, fatal: nothing },
     { now: () => 0, after: () => nothing },
   );
+
+  /**
+   * How long calls with a permit take. An attempt that is given up too early goes on in the cluster, and its retry sends
+   * the value once more: so each call gets the time that those before it needed.
+   */
+  readonly roundTrip: RoundTrip;
+
+  constructor(attemptMs: number) {
+    const stallMs = Math.max(attemptMs, DEFAULT_TIMING.stallMs);
+    this.roundTrip = new RoundTrip({ ...DEFAULT_TIMING, roundMs: attemptMs, stallMs });
+  }
 
   take(log: string, bytes: number, limit: Limit): Promise<Permit> {
     return waitFor(limit, (done) => this.#budget.take(log, bytes, done));

@@ -1,6 +1,7 @@
 /** Goal: what a call that ran out of time says is the newest reason that anybody gave. Method: a clock that the tries drive. */
 import { expect, jest, test } from '@jest/globals';
 import { Permit } from '../../../shared/base/budget.ts';
+import { DEFAULT_TIMING, RoundTrip } from '../../../shared/base/timing.ts';
 import { ClientError, abortedError } from '../../../shared/client/errors.ts';
 import { Failures } from '../../../shared/client/failures.ts';
 import { OutOfTime } from '../../../shared/client/waiting.ts';
@@ -414,4 +415,23 @@ test.each([
   );
   now.mockRestore();
   expect(mayPass).toBe(goesOn);
+});
+
+test('where large values take longer than an attempt, only the first of them is sent again', async () => {
+  const NEEDED_MS = 5_000;
+  let now = 0;
+  const clock = { now: () => now, after: (_: number, run: () => void) => (queueMicrotask(run), () => undefined) };
+  const routes = new Routes('proposer', [ADDRESS], 0);
+  const roundTrip = new RoundTrip({ ...DEFAULT_TIMING, roundMs: 2_000 });
+  const call = { ...limitsOf(60_000, 2_000), routes, log: 'a', clock, connect: () => Promise.resolve(), roundTrip };
+  let attempts = 0;
+  for (let i = 0; i < 10; i++)
+    await withRetries(call, ({ timeoutMs }) => {
+      attempts++;
+      now += Math.min(timeoutMs, NEEDED_MS);
+      const late = new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { address: ADDRESS });
+      return timeoutMs < NEEDED_MS ? Promise.reject(late) : Promise.resolve();
+    });
+  routes.close();
+  expect(attempts).toBe(12);
 });

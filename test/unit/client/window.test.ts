@@ -10,7 +10,7 @@ import { collectGarbage } from '../../support/garbage.ts';
 const MIB = 1024 * 1024;
 
 function rig() {
-  const window = new Window();
+  const window = new Window(2_000);
   const sent: { log: string; permit: Permit }[] = [];
   const offer = (log: string, bytes: number, timeoutMs = Infinity, signal?: AbortSignal): Promise<unknown> =>
     window.take(log, bytes, new Deadline(timeoutMs, 'timeoutMs', signal).limit(String)).then(

@@ -143,6 +143,16 @@ test.each([
   expect(second!.sent).toEqual([{ ...first!.sent[0], retry: true }]);
 });
 
+test('large commands get more time before they are sent again', async () => {
+  const rig = new Rig();
+  for (let i = 0; i < 4; i++) rig.execute(new Uint8Array(1024 * 1024));
+  await rig.welcome();
+  await rig.pass(2_400);
+  expect(rig.streams[0]!.isClosed).toBe(false);
+  await rig.pass(300);
+  expect(rig.streams[0]!.isClosed).toBe(true);
+});
+
 test('a stream moves to the leader', async () => {
   const rig = new Rig();
   rig.execute();
