@@ -18,7 +18,7 @@ export function limitsOf({ state, members }: Memory, timing: Timing): Limits {
   const quarter = state.max / 4;
   return {
     queueBytes: state.share('journal queue', Math.min(64 * MIB, 2 * quarter)).max,
-    windowBytes: Math.min(16 * MIB, members.max / 4),
+    windowBytes: Math.min(16 * MIB, members.max / 3),
     loads: {
       budget: state.share('old votes', Math.min(32 * MIB, quarter)),
       cacheBytes: state.share('a closed journal', Math.min(128 * MIB, quarter)).max,

@@ -70,6 +70,11 @@ export class Budget {
     return this.#used;
   }
 
+  /** Nothing is left, or somebody waits for more than is left. */
+  get isFull(): boolean {
+    return this.#used >= this.#max || this.#waiting.length > 0;
+  }
+
   /** The shares of this budget and theirs, for metrics and `Status`. */
   get shares(): Budget[] {
     return this.#shares.flatMap((share) => [share, ...share.shares]);
@@ -144,6 +149,8 @@ export interface Memory {
   readonly all: Budget;
   /** Requests of clients, from their first byte to their answer. Counted once, by the server. */
   readonly requests: Budget;
+  /** What clients have sent of the requests that wait for a permit of `requests`. */
+  readonly waiting: Budget;
   /** Answers and messages that clients have not taken yet. */
   readonly answers: Budget;
   /** The windows of streams between members. */
@@ -157,8 +164,9 @@ export function memoryOf(bytes: number, log: Log, clock: Clock): Memory {
   return {
     all,
     requests: all.share('requests', bytes / 8),
+    waiting: all.share('waiting', bytes / 16),
     answers: all.share('answers', bytes / 8),
-    members: all.share('members', bytes / 4),
+    members: all.share('members', (3 * bytes) / 16),
     state: all.share('state', bytes / 2),
   };
 }

@@ -66,6 +66,11 @@ export class Scheduler {
     });
   }
 
+  /** Calls back after all that follows from the present work, its promises included. */
+  afterTick(callback: () => void): void {
+    this.#ports.nextTick(callback);
+  }
+
   /** The first look in a tick begins its slice, and plans the next tick. */
   #isOver(): boolean {
     const now = this.#ports.now();

@@ -79,7 +79,7 @@ export class StoreNode {
     this.log = log;
     this.ports = ports;
     this.reads = new Reads({ view, snapshot: () => learner.store.snapshotOf(log) }, ports);
-    this.watches = new Watches({ name: log, scheduler, view });
+    this.watches = new Watches({ name: log, scheduler, answers: ports.answers, view });
     this.#batcher = new Batcher({
       clock,
       soon,

@@ -3,6 +3,7 @@
  * again on a snapshot, so that it sees one moment while the scheduler slices it, and keeps that until its client has
  * taken the answer.
  */
+import { answerWhenItFits } from '../../../shared/base/answers.ts';
 import type { Budget, Permit } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -82,10 +83,11 @@ export class Reads {
 
   /** `work` may be begun twice. */
   async run<T>(call: Call, work: Work<T>): Promise<Sendable<T>> {
-    const { scheduler } = this.#ports;
-    const short = scheduler.hasTime('client')
-      ? this.tryAtOnce(work)
-      : await scheduler.run('client', call.source, this.#tryLater(work));
+    const { scheduler, answers } = this.#ports;
+    const short =
+      scheduler.hasTime('client') && !answers.isFull
+        ? this.tryAtOnce(work)
+        : await answerWhenItFits(this.#ports, call.source, () => this.tryAtOnce(work));
     if (short !== undefined) return short.value as Sendable<T>;
     const snapshot = await this.snapshot(call);
     try {
@@ -106,11 +108,6 @@ export class Reads {
       const step = first.done === true ? first : steps.next();
       return step.done !== true || step.value instanceof LongAnswer ? undefined : step;
     });
-  }
-
-  // eslint-disable-next-line require-yield -- one step, whose result and errors the scheduler passes on
-  *#tryLater<T>(work: Work<T>): Steps<{ readonly value: T } | undefined> {
-    return this.tryAtOnce(work);
   }
 
   /** The store as it is once a snapshot is free. It is closed when the call ends, at the latest. */

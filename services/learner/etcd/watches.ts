@@ -3,8 +3,9 @@
  * on the scheduler, until it has caught up. A watch whose client does not read falls behind, and is then no more than
  * its next revision (R14).
  */
+import { ANSWER_BYTES, whenAnswersFit } from '../../../shared/base/answers.ts';
+import type { Answering } from '../../../shared/base/answers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
-import type { Scheduler } from '../../../shared/base/scheduler.ts';
 import { readHead } from '../../../shared/kv/head.ts';
 import { eventsOfMark } from '../../../shared/kv/marked-events.ts';
 import { eventAt, overlap } from '../../../shared/kv/reading.ts';
@@ -17,10 +18,9 @@ import { ByBounds } from './by-bounds.ts';
 import { logStopped } from './errors.ts';
 import { History } from './history.ts';
 
-export interface WatchPorts {
+export interface WatchPorts extends Answering {
   /** Whose work this is for the scheduler. */
   readonly name: string;
-  readonly scheduler: Scheduler;
   /** Reads the rows of the store as they are now. */
   readonly view: <T>(read: (rows: ReadableRows) => T) => T;
 }
@@ -173,18 +173,21 @@ export class Watches {
       if (watch.state !== 'synced') continue;
       watch.next = Math.max(watch.next, from);
       if (history === undefined) this.#file(watch);
-      else bytesLeft -= this.#give(watch, history, rows, bytesLeft > 0);
+      else bytesLeft -= this.#give(watch, history, rows, bytesLeft > 0 && !this.#ports.answers.isFull);
     }
   }
 
   #catchUp(): void {
     if (this.#isCatchingUp || this.#behind.size === 0) return;
     this.#isCatchingUp = true;
-    this.#run(this.#readOn());
+    this.#run(this.#readOn(0));
   }
 
-  /** What the first watch reads serves all that need it. A watch that is still behind then has become the last. */
-  *#readOn(): Steps<void> {
+  /**
+   * What the first watch reads serves all that need it. A watch that is still behind then has become the last.
+   * `creditBytes`: what it may give although the memory for answers is full, because it has waited for that.
+   */
+  *#readOn(creditBytes: number): Steps<void> {
     for (const first of this.#behind) {
       const history = this.#view((rows) => {
         const { markedAt } = readHead(rows);
@@ -195,7 +198,12 @@ export class Watches {
       if (history === undefined) continue;
       for (const watch of [...this.#behind]) {
         if (watch.state !== 'behind' || watch.next < history.from || watch.next > history.upTo) continue;
-        this.#view((rows) => this.#endIfCompacted(watch, rows) || this.#give(watch, history, rows, true));
+        if (creditBytes <= 0 && this.#ports.answers.isFull) {
+          this.#tellListeners();
+          return whenAnswersFit(this.#ports, this.#ports.name, () => this.#run(this.#readOn(ANSWER_BYTES)));
+        }
+        creditBytes -=
+          this.#view((rows) => (this.#endIfCompacted(watch, rows) ? 0 : this.#give(watch, history, rows, true))) ?? 0;
         yield;
       }
       this.#tellListeners();

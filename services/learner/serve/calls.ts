@@ -1,4 +1,5 @@
 /** What the handlers of a learner have in common. The server has admitted their requests, and counts their answers (R14). */
+import { answerWhenItFits } from '../../../shared/base/answers.ts';
 import type { Memory } from '../../../shared/base/budget.ts';
 import type { Clock } from '../../../shared/base/clock.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
@@ -21,17 +22,9 @@ export function waitMsOf(call: Call, { timing }: Pick<Resources, 'timing'>): num
   return Math.min(call.timeoutMs, timing.idleMs);
 }
 
-/** Does short work for a client. Those who waited for the same answer of a quorum would otherwise all go on in one tick. */
-export function scheduled<T>({ scheduler }: Pick<Resources, 'scheduler'>, call: Call, work: () => T): Promise<T> {
-  return new Promise((resolve, reject) => {
-    scheduler.do('client', call.source, () => {
-      try {
-        resolve(work());
-      } catch (error) {
-        reject(error instanceof Error ? error : new Error(messageOf(error)));
-      }
-    });
-  });
+/** Makes the answer of a call. Those who waited for the same answer of a quorum would otherwise all go on in one tick. */
+export function scheduled<T>({ memory, scheduler }: Resources, call: Call, make: () => T): Promise<T> {
+  return answerWhenItFits({ answers: memory.answers, scheduler }, call.source, make);
 }
 
 /** To be called when `send` has returned false. Resolves once the stream has room again, or has ended. */

@@ -25,7 +25,7 @@ export class SessionTables {
     this.#node = node;
     this.#resources = resources;
     this.#newHash = newHash;
-    this.#budget = members.share('session tables', members.max / 4);
+    this.#budget = members.share('session tables', members.max / 3);
   }
 
   /** Sends the table once all slots below `atLeast` are applied. */

@@ -3,6 +3,7 @@
  * them. A message without entries says how far the log has advanced, so that a subscriber can resume from there. If the log is stopped, the
  * subscriber gets all entries below that slot, and then the reason.
  */
+import { whenAnswersFit } from '../../../shared/base/answers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { Stream } from '../../../shared/wire/calls.ts';
@@ -24,7 +25,7 @@ interface Subscriber {
   /** The first slot that was not sent. */
   next: number;
   /** What it waits for. */
-  state: 'entries' | 'scheduler' | 'memory' | 'reader';
+  state: 'entries' | 'scheduler' | 'reader';
   /** Acceptors have said that its log is not ended. */
   isLogAlive: boolean;
 }
@@ -95,13 +96,14 @@ export class Subscriptions {
   }
 
   #schedule(subscriber: Subscriber): void {
-    const { scheduler } = this.#resources;
+    const { memory, scheduler } = this.#resources;
     const { stream } = subscriber;
     subscriber.state = 'scheduler';
-    scheduler.do('client', stream.source, () => {
+    // One entry may be for a thousand subscribers.
+    whenAnswersFit({ answers: memory.answers, scheduler }, stream.source, () => {
       try {
         do if (stream.isCancelled || !this.#sendPage(subscriber)) return;
-        while (scheduler.hasTime('client'));
+        while (scheduler.hasTime('client') && !memory.answers.isFull);
         this.#schedule(subscriber);
       } catch (error) {
         stream.fail(error);
@@ -122,7 +124,6 @@ export class Subscriptions {
       subscriber.state = 'entries';
       return false;
     }
-    if (!this.#hasMemory(subscriber)) return false;
     const page = store.read(log, next, { ...PAGE, slots: Math.min(PAGE.slots, end - next) });
     const last = page.at(-1)?.slot;
     if (last === undefined) throw new SynodError('INTERNAL', `slot ${next} of log "${log}" cannot be read here`);
@@ -130,17 +131,6 @@ export class Subscriptions {
     const entries = page.filter((entry) => all || isShown(entry)).map(toLearnedEntry);
     if (stream.send({ entries, next: last + 1 })) return true;
     subscriber.state = 'reader';
-    return false;
-  }
-
-  /** One entry may be for a thousand subscribers. The server counts it once it is sent, so they wait while its share is used up. */
-  #hasMemory(subscriber: Subscriber): boolean {
-    const { memory, clock, timing } = this.#resources;
-    if (memory.answers.used < memory.answers.max) return true;
-    subscriber.state = 'memory';
-    clock.after(timing.heartbeatMs, () => {
-      this.#schedule(subscriber);
-    });
     return false;
   }
 }

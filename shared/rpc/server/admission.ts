@@ -11,11 +11,14 @@ import type { Timing } from '../../base/timing.ts';
 import { realClock } from '../../process/clock.ts';
 import { defaultMemoryBytes } from '../../process/heap.ts';
 
-/** The answers that are in work when their share is full still come. Beyond so many times the share, they are dropped. */
+/**
+ * Reads wait for memory (base/answers.ts), but the result of a write comes when it is chosen. Beyond so many times the
+ * share, a large one is dropped.
+ */
 const ANSWERS_OVERDRAFT = 4;
 
 export interface Resources {
-  readonly memory: Pick<Memory, 'requests' | 'answers' | 'members'>;
+  readonly memory: Pick<Memory, 'requests' | 'waiting' | 'answers' | 'members'>;
   readonly scheduler: Scheduler;
   readonly timing: Timing;
 }
@@ -26,7 +29,6 @@ export class Admission implements Resources {
   readonly timing: Timing;
   /** Open connections at all ports for clients, which share the descriptors of the process. */
   readonly connections = { count: 0 };
-  #waitingBytes = 0;
   /** How many messages wait, by connection. */
   readonly #waiting = new Map<string, number>();
 
@@ -44,13 +46,12 @@ export class Admission implements Resources {
 
   /** What the messages that wait for a permit may have sent so far. */
   get waitingBytes(): number {
-    return this.#waitingBytes;
+    return this.memory.waiting.used;
   }
 
   /** While this is so, new work waits, and readers that stall are evicted soon. */
   get areAnswersFull(): boolean {
-    const { used, max } = this.memory.answers;
-    return used >= max;
+    return this.memory.answers.isFull;
   }
 
   get areAnswersOverdrawn(): boolean {
@@ -63,19 +64,22 @@ export class Admission implements Resources {
   }
 
   /** The line has a limit too. Each connection may have one request in it, so that a busy client shuts nobody out. */
-  mayWait(connection: string): boolean {
-    return this.#waitingBytes < this.memory.requests.max || !this.#waiting.has(connection);
+  mayWait(connection: string, heldBytes: number): boolean {
+    const { used, max } = this.memory.waiting;
+    return used + heldBytes <= max || !this.#waiting.has(connection);
   }
 
   /** Calls back with a permit, round robin between connections. `heldBytes`: what the message costs meanwhile. Returns how to give up. */
   wait(connection: string, bytes: number, heldBytes: number, onAdmitted: (permit: Permit) => void): () => void {
-    const { requests, answers } = this.memory;
+    const { requests, waiting, answers } = this.memory;
+    const held = waiting.force(heldBytes);
     let isWaiting = true;
     const leave = (): void => {
-      if (isWaiting) this.#count(connection, -1, -heldBytes);
+      if (isWaiting) this.#count(connection, -1);
       isWaiting = false;
+      held.release();
     };
-    this.#count(connection, 1, heldBytes);
+    this.#count(connection, 1);
     let giveUpRequests: (() => void) | undefined;
     const giveUpAnswers = answers.take(connection, 1, (room) => {
       room.release();
@@ -91,10 +95,9 @@ export class Admission implements Resources {
     };
   }
 
-  #count(connection: string, messages: number, bytes: number): void {
+  #count(connection: string, messages: number): void {
     const count = (this.#waiting.get(connection) ?? 0) + messages;
     if (count === 0) this.#waiting.delete(connection);
     else this.#waiting.set(connection, count);
-    this.#waitingBytes += bytes;
   }
 }

@@ -66,7 +66,7 @@ export interface Carrier {
   readonly sendNow: (call: Call, message: Buffer) => boolean;
   /** Counts bytes that wait to be sent. */
   readonly hold: (bytes: number) => Permit;
-  /** Whether so much is unsent in this process that a large message cannot wait. */
+  /** Whether so much is unsent in this process that a large answer cannot wait. */
   readonly isOverdrawn: () => boolean;
   /** Sends what the call has, as far as the windows allow. */
   readonly send: (call: Call) => void;
@@ -174,6 +174,12 @@ export class Call implements ServedCall {
       this.#carrier.end(this, OK);
       return;
     }
+    // What was asked for may have been done, so this is no refusal.
+    if (this.isOpen && message.length > PAYLOAD_BYTES_MAX && this.#carrier.isOverdrawn())
+      return this.fail({
+        code: STATUS.unavailable,
+        message: 'too many answers wait here to be taken: try again later',
+      });
     if (this.isOpen) this.#enqueueMessage(message, undefined);
     this.end(status);
   }
@@ -195,12 +201,6 @@ export class Call implements ServedCall {
   /** A small message is copied, because it may keep a whole pool of Node alive. A large one may be shared by many calls. */
   #enqueueMessage(message: Buffer, onSent: (() => void) | undefined): void {
     if (message.length <= PAYLOAD_BYTES_MAX) return this.#enqueue(framed(message), onSent);
-    // What was asked for may have been done, so this is no refusal.
-    if (this.#carrier.isOverdrawn())
-      return this.fail({
-        code: STATUS.unavailable,
-        message: 'too many answers wait here to be taken: try again later',
-      });
     this.#enqueue(prefixOf(message.length), undefined);
     this.#enqueue(message, onSent);
   }

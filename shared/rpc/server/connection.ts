@@ -338,7 +338,7 @@ export class Connection implements Carrier {
   }
 
   /** Evicts a call whose client has stalled, in sending its request or in taking its answer. */
-  #evictIfStalled(call: Call, now: number): void {
+  #evictIfStalled(call: Call, now: number, isMoving: boolean): void {
     const { limits, admission } = this.#hub;
     const isComing = call.isHttp ? !call.hasEnded : !call.isHandled && !call.isComplete;
     const isLong = isComing && now - call.began > limits.requestMsMax;
@@ -350,8 +350,11 @@ export class Connection implements Carrier {
       this.#hub.refused('request.time');
       return this.#endLate(call, 'the request did not come to its end in time');
     }
-    // What waits behind a full socket is left to `Pulse`.
-    if (!call.hasWaiting || (call.sendWindow > 0 && this.#socket.writableLength > 0)) return;
+    // A call that waits behind the other calls of a slow client has not stalled.
+    if (!call.hasWaiting || (call.sendWindow > 0 && isMoving)) {
+      call.stalledSince = undefined;
+      return;
+    }
     const stalledMs = now - (call.stalledSince ??= now);
     if (stalledMs <= this.#patienceMs(call.form === 'stream' ? Infinity : limits.stallMsMax)) return;
     this.#hub.refused('stall.time');
@@ -372,7 +375,9 @@ export class Connection implements Carrier {
     const { limits } = this.#hub;
     const isMute = this.#requests.lastStream === 0 && now - this.#began > limits.firstRequestMsMax;
     if (isMute && !this.#frames.hasPreface) return this.#giveUp('first.request.time', 'it never spoke HTTP/2');
-    for (const call of this.calls.values()) this.#evictIfStalled(call, now);
+    // A full socket is left to `Pulse`.
+    const isMoving = this.#sending.hasMoved() || this.#socket.writableLength > 0;
+    for (const call of this.calls.values()) this.#evictIfStalled(call, now, isMoving);
     const pulse = this.#pulse.look(now, this.#patienceMs(limits.stallMsMax));
     if (pulse === 'stalled') return this.#giveUp('stall.time', 'it took nothing of what it was sent');
     if (pulse === 'gone') return this.#pulse.cutOff();

@@ -54,7 +54,7 @@ const MESSAGE_BYTES = 256;
 /** Such messages of a stream, as the renewals of leases, never wait behind others. While memory is short, so many are in work at a time. */
 const SMALL_MESSAGES = { bytes: 32, inWork: 128 };
 /** A member's stream gets this part of the share for members as its window. */
-const MEMBER_WINDOW_PART = 1 / 16;
+const MEMBER_WINDOW_PART = 1 / 12;
 /** Characters of a caller's text that a refusal repeats: a field from the table costs the caller one byte, however long it is. */
 const QUOTED_MAX = 128;
 
@@ -242,10 +242,10 @@ export class Requests {
       else call.permit = admission.memory.requests.force(overhead + length);
       return;
     }
-    // A stream is never refused for a message: earlier ones have had their effects, and its window holds it back.
-    if (!isStream && !admission.mayWait(call.peer)) return this.#refuseForMemory(call);
-    call.admission = 'waiting';
     const heldBytes = overhead + Math.min(length, call.reader.bytes + call.receiveWindow);
+    // A stream is never refused for a message: earlier ones have had their effects, and its window holds it back.
+    if (!isStream && !admission.mayWait(call.peer, heldBytes)) return this.#refuseForMemory(call);
+    call.admission = 'waiting';
     call.giveUp = admission.wait(call.peer, overhead + length, heldBytes, (permit) => this.#onAdmitted(call, permit));
     this.#hub.expireAt(this.#waitsUntil(call));
   }

@@ -15,6 +15,7 @@ export class Sending {
   /** Calls that the window of the connection holds up. */
   readonly #blocked = new Set<Call>();
   #isPumping = false;
+  #wasGranted = false;
 
   /** `onEnd`: everything of a call is sent, and it ends with this status. */
   constructor(output: Output, onEnd: (call: Call, status: CallStatus) => void) {
@@ -24,6 +25,13 @@ export class Sending {
 
   get callWindow(): number {
     return this.#callWindow;
+  }
+
+  /** Whether the peer has opened the window of the connection since this was last asked. */
+  hasMoved(): boolean {
+    const wasGranted = this.#wasGranted;
+    this.#wasGranted = false;
+    return wasGranted;
   }
 
   /** Whether a message with so many bytes can be sent at once. */
@@ -88,6 +96,7 @@ export class Sending {
   /** The peer takes more on the connection. */
   grant(bytes: number): void {
     this.#window += bytes;
+    this.#wasGranted = true;
     if (this.#window > WINDOW_BYTES_MAX)
       throw new ConnectionError(CODE.flowControl, 'the window of the connection is too large');
     // One after the other, so that a small window costs little however many wait for it.

@@ -13,6 +13,7 @@ import { Access, readRights } from '../../../shared/kv/rights.ts';
 import { KIND, PRESENT, rowKeys, writeKey, writeLease } from '../../../shared/kv/rows.ts';
 import { atOnce } from '../../../shared/kv/steps.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { budgetOf } from '../../support/budget.ts';
 import { stepping } from '../../support/stepping.ts';
 import { Prng } from '../../support/prng.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
@@ -40,7 +41,12 @@ class Watched {
 
   constructor(markAbove: number) {
     this.store = new TestStore({ markAbove });
-    this.#watches = new Watches({ name: '', scheduler: stepping(this.#turns), view: (read) => read(this.store.rows) });
+    this.#watches = new Watches({
+      name: '',
+      answers: budgetOf(),
+      scheduler: stepping(this.#turns),
+      view: (read) => read(this.store.rows),
+    });
     this.heard = this.watch(ALL, 0);
   }
 

@@ -21,7 +21,8 @@ function learner(gaps: Record<string, number | undefined> = {}) {
     waitsFor: () => 'no other learner is connected',
   } as unknown as LearnerNode;
   const clock = new ManualClock();
-  const resources = { ...resourcesOn(clock), scheduler: new Scheduler({ now: () => 0, nextTick: () => undefined }) };
+  const scheduler = new Scheduler({ now: () => 0, nextTick: (tick) => clock.after(0, tick) });
+  const resources = { ...resourcesOn(clock), scheduler };
   const subscriptions = new Subscriptions(node, resources);
   const subscribe = (log: string, facts: StreamFacts<SubscribeResponse> = {}): MemoryStream<SubscribeResponse> => {
     const stream = new MemoryStream<SubscribeResponse>(facts);

@@ -8,14 +8,17 @@ import { Damage } from '../../../../shared/replica/damage.ts';
 import { boundsOf, isWithin } from '../../../../shared/kv/reading.ts';
 import type { Bounds } from '../../../../shared/kv/reading.ts';
 import { Prng } from '../../../support/prng.ts';
+import { budgetOf } from '../../../support/budget.ts';
 import { stepping } from '../../../support/stepping.ts';
 import { TestStore, text, utf8 } from '../../../support/store.ts';
 
 class World {
   store = new TestStore();
   readonly #turns: (() => void)[] = [];
+  readonly answers = budgetOf();
   readonly watches = new Watches({
     name: '',
+    answers: this.answers,
     scheduler: stepping(this.#turns),
     view: (read) => read(this.store.rows),
   });
@@ -46,6 +49,18 @@ class World {
     return { heard, watcher };
   }
 }
+
+test('a watch gets nothing while the memory for answers is full, and everything afterwards (R14)', () => {
+  const world = new World();
+  const { heard } = world.watch();
+  const unsent = world.answers.force(world.answers.max);
+  for (const value of ['1', '2']) world.put(value);
+  world.settle();
+  expect(heard).toEqual([]);
+  unsent.release();
+  world.settle();
+  expect([heard, world.answers.used]).toEqual([[2, 3], 0]);
+});
 
 describe('a watch that reads replaced values', () => {
   const [LARGE, wishes] = ['x'.repeat(1_500_000), { readsPrevious: true }];
@@ -210,6 +225,7 @@ test('damage that one finds in an earlier value reaches the store, which stops t
   const found: unknown[] = [];
   const watches = new Watches({
     name: '',
+    answers: budgetOf(),
     scheduler: stepping([]),
     view: (read) => {
       try {

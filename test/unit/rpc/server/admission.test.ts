@@ -23,6 +23,7 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 const SHARE = 128 * KIB;
 const NO_WINDOW = frame(FRAME.settings, 0, 0, Buffer.from([0, 4, 0, 0, 0, 0]));
+const WIDE_WINDOW = frame(FRAME.settings, 0, 0, Buffer.from([0, 4, 1, 0, 0, 0]));
 const NOTHING = Buffer.alloc(0);
 
 /** Nothing is answered, and no message is done with, until the test says so. */
@@ -100,10 +101,11 @@ describe('a request', () => {
   });
 
   test('is refused at once if the line is full, unless it is the only one of its connection', () => {
-    const { requests, client } = rig();
+    const { hub, requests, client } = rig();
     requests.force(SHARE);
     const [busy, modest] = [client(), client()];
-    busy.send(begin(1, MIB), begin(3, MIB), begin(5, MIB));
+    busy.send(begin(1, 20 * KIB), begin(3, 20 * KIB), begin(5, 20 * KIB));
+    expect(hub.admission.memory.waiting.used).toBe(2 * (CALL_BYTES + 20 * KIB));
     modest.send(begin(1, MIB));
     expect([statusesOf(busy), statusesOf(modest)]).toEqual([['8'], []]);
   });
@@ -206,6 +208,25 @@ describe('answers that are not taken', () => {
     expect(one.socket.destroyed).toBe(false);
     one.tick(2_000);
     expect(one.socket.destroyed).toBe(true);
+  });
+
+  test('stay while their client takes other answers on the connection, however slowly', () => {
+    const { calls, client } = rig();
+    const one = client();
+    one.send(WIDE_WINDOW, ask(1, 'a'), ask(3, 'b'), ask(5, 'c'));
+    for (const { call } of calls) call.respond(Buffer.alloc(SHARE));
+    for (const ms of [0, 1_000, 2_000]) {
+      one.send(frame(FRAME.window, 0, 0, uint32(1)));
+      one.tick(ms);
+    }
+    expect(statusesOf(one)).toEqual([]);
+    for (const ms of [3_000, 4_000]) one.tick(ms);
+    expect(statusesOf(one)).toContain('14');
+  });
+
+  test('of streams are never dropped for their size', () => {
+    const { stalled, slow } = readers(5 * SHARE);
+    expect([statusesOf(stalled), statusesOf(slow)]).toEqual([[], []]);
   });
 
   test('control: a stream may wait for ever while there is memory', () => {
