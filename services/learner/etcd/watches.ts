@@ -73,6 +73,8 @@ export class Watches {
   readonly #listeners = new Set<() => void>();
   #revision: number | undefined;
   #isCatchingUp = false;
+  /** Some synced watches may not have had `#revision` yet, so no listener may be told. */
+  #isAdvancing = false;
   /** A watcher holds the parts of a revision until the last one, so they get large revisions one after the other. */
   readonly #inParts: Steps<void>[] = [];
 
@@ -138,7 +140,10 @@ export class Watches {
       this.#revision = undefined;
       return;
     }
+    // A write to one stream can drain another, whose watches then resume.
+    this.#isAdvancing = true;
     this.#view((rows) => this.#giveNew(rows, before + 1));
+    this.#isAdvancing = false;
     this.#catchUp();
     this.#tellListeners();
   }
@@ -178,7 +183,7 @@ export class Watches {
   }
 
   #catchUp(): void {
-    if (this.#isCatchingUp || this.#behind.size === 0) return;
+    if (this.#isCatchingUp || this.#isAdvancing || this.#behind.size === 0) return;
     this.#isCatchingUp = true;
     this.#run(this.#readOn(0));
   }

@@ -114,6 +114,25 @@ test('a watch whose caller reads too slowly falls behind, and has everything lat
   expect([heard, world.watches.behind]).toEqual([[2, 3, 4, 5, 6, 7, 8], 0]);
 });
 
+test('nobody hears of progress while a change has reached only some watches', () => {
+  const world = new World();
+  let hasRoom = false;
+  const full = world.watch(0, { hasRoom: () => hasRoom });
+  world.put('1');
+  hasRoom = true;
+  // A write to one stream can drain another one of its connection.
+  const take = (): void => {
+    world.watches.resume(full.watcher);
+    world.settle();
+  };
+  world.watch(0, { take });
+  const { heard, watcher } = world.watch();
+  world.watches.listen(() => heard.push(`progress ${world.watches.syncedAt(watcher)}`));
+  world.put('2');
+  world.settle();
+  expect([heard[0], heard.at(-1), full.heard]).toEqual([3, 'progress 3', [2, 3]]);
+});
+
 test('a watch that begins later has everything from there', () => {
   const world = new World();
   const { heard } = world.watch(5);
