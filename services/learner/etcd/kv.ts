@@ -6,8 +6,8 @@ import { hasFilters, isSorted, select } from '../../../shared/kv/range.ts';
 import { isReadOnly, readOnlyTxn } from '../../../shared/kv/txn.ts';
 import { service } from '../../../shared/rpc/methods.ts';
 import type { ServedService } from '../../../shared/rpc/methods.ts';
-import { sendPaced } from '../../../shared/wire/calls.ts';
-import type { Call, Pieces, Stream } from '../../../shared/wire/calls.ts';
+import { Pieces, sendPaced } from '../../../shared/wire/calls.ts';
+import type { Call, Stream } from '../../../shared/wire/calls.ts';
 import { withSharedWriter } from '../../../shared/wire/encoded.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
@@ -149,9 +149,20 @@ function withPrevious<T>(
     yield* answer.addPrevious(Number(revision), deletions);
     return finish(answer);
   });
-  return sendable.catch((error: unknown) => {
+  return sendable.then(
+    (answer) => (answer instanceof Pieces ? new Pieces(answer.length, piecesAfterChange(answer)) : answer),
+    (error: unknown) => {
+      throw afterChange(error);
+    },
+  );
+}
+
+async function* piecesAfterChange({ pieces }: Pieces): AsyncGenerator<Uint8Array, void> {
+  try {
+    yield* pieces;
+  } catch (error) {
     throw afterChange(error);
-  });
+  }
 }
 
 /** Those that found keys, in the order in which they were done. */

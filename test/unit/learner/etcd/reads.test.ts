@@ -148,6 +148,13 @@ describe('a long answer', () => {
     expect(Buffer.compare(encode({ ...expected, responses }), encode(expected))).toBe(0);
   });
 
+  test('to a deletion that breaks off does not say that nothing was done', async () => {
+    await fill(1_100, 1_000);
+    const answer = await ask('deleteRange', { key: utf8('k'), rangeEnd: utf8('l'), prevKv: true });
+    learner.node.reads.close();
+    await expect(bytesOf(answer)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
+  });
+
   test('above 2 GiB is refused', async () => {
     await fill(20, 1_000_000);
     const success = Array(120).fill({ request: { $case: 'requestRange', value: all() } });
