@@ -103,6 +103,8 @@ export class Call implements ServedCall {
   permit: Permit | undefined;
   /** Of the message that comes next. `throttled`: it waits until the handler is done with an earlier one. */
   admission: 'none' | 'waiting' | 'throttled' | 'admitted' = 'none';
+  /** When its last wait for a permit ended. Until then, its client could not send. */
+  admittedAt = 0;
   /** Leaves the line for permits. */
   giveUp: (() => void) | undefined;
   /** Messages that the handler is at work on. */

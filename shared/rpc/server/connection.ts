@@ -342,7 +342,7 @@ export class Connection implements Carrier {
     const { limits, admission } = this.#hub;
     const isComing = call.isHttp ? !call.hasEnded : !call.isHandled && !call.isComplete;
     const isLong = isComing && now - call.began > limits.requestMsMax;
-    const isQuiet = now - this.#requests.now > admission.timing.callMs;
+    const isQuiet = now - Math.max(this.#requests.now, call.admittedAt) > admission.timing.callMs;
     if (
       isLong ||
       (isQuiet && call.permit !== undefined && call.reader.missingBytes > 0 && admission.waitingBytes > 0)

@@ -254,6 +254,7 @@ export class Requests {
     if (!call.isOpen) return permit.release();
     call.permit = permit;
     call.admission = 'admitted';
+    call.admittedAt = performance.now();
     this.#ports.deliverLater(call);
   }
 

@@ -2,7 +2,7 @@
  * Goal: under honest overload, requests wait and are then refused, memory stays within the budget, and only readers that stall are evicted
  * (R14). Method: clients without a network or a clock, and a budget of 128 KiB each for requests and answers; at the end a real client.
  */
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { connect } from '../../../../shared/rpc/connection.ts';
 import { service } from '../../../../shared/rpc/methods.ts';
 import { serve } from '../../../../shared/rpc/serve.ts';
@@ -120,6 +120,22 @@ describe('a request', () => {
     stalled.tick(10_000);
     await turn();
     expect([statusesOf(stalled), calls.length]).toEqual([['4'], 1]);
+  });
+
+  test('has not stalled while flow control held it back', async () => {
+    const { requests, client } = rig();
+    const other = requests.force(SHARE);
+    const held = client();
+    held.send(begin(1, SHARE));
+    client().send(ask(1, 'next'));
+    const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 10_000);
+    other.release();
+    await turn();
+    now.mockRestore();
+    held.tick(11_000);
+    expect(statusesOf(held)).toEqual([]);
+    held.tick(19_000);
+    expect(statusesOf(held)).toEqual(['4']);
   });
 
   test('of a member does not wait', () => {
