@@ -46,6 +46,8 @@ export abstract class Exchange {
   readonly peer: string;
   /** What the server found out about the connection when it was made. */
   readonly identity: unknown;
+  /** Of the body, once it is read. Whoever then waits for long gives it back early. */
+  permit: Permit | undefined;
   protected readonly resources: Resources;
   /** Undefined once the exchange is over. */
   #onClose: (() => void)[] | undefined = [];
@@ -93,12 +95,12 @@ export abstract class Exchange {
     for (const callback of callbacks) callback();
   }
 
-  /** Whether answers that clients have not taken leave memory for one more of this size. */
-  canAnswer(bytes: number): boolean {
-    if (bytes <= SMALL_ANSWER_BYTES) return true;
-    const permit = this.resources.memory.answers.tryTake(bytes);
-    permit?.release();
-    return permit !== undefined;
+  /** Memory for making an answer, until the exchange closes at the latest. Undefined if other answers leave none. */
+  reserve(bytes: number): Permit | undefined {
+    const { answers } = this.resources.memory;
+    const permit = bytes <= SMALL_ANSWER_BYTES ? answers.force(bytes) : answers.tryTake(bytes);
+    this.onClose(() => permit?.release());
+    return permit;
   }
 
   /**
@@ -117,7 +119,7 @@ export abstract class Exchange {
         if (size + chunk.length > expected) throw tooLong();
         size += chunk.copy(buffer, size);
       });
-      const permit = this.resources.memory.requests.force(REQUEST_BYTES + size);
+      const permit = (this.permit = this.resources.memory.requests.force(REQUEST_BYTES + size));
       this.onClose(() => permit.release());
       return size === expected ? buffer : Buffer.from(buffer.subarray(0, size));
     } finally {

@@ -1,4 +1,5 @@
 /** A call that came as JSON, as the handlers of gRPC see it. */
+import type { Permit } from '../../../../shared/base/budget.ts';
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { TIMER_MS_MAX } from '../../../../shared/process/clock.ts';
 import type { Exchange, Page } from '../../../../shared/rpc/exchange.ts';
@@ -32,6 +33,7 @@ export class HttpCall implements ServedCall {
   readonly headers = new RequestHeaders({ fieldsMax: headersMax, bytesMax: headerBytesMax });
   readonly peer: string;
   readonly identity: unknown;
+  readonly permit: Permit | undefined;
   deadline = Infinity;
   onCancelled: (() => void) | undefined;
   onEnded: (() => void) | undefined;
@@ -39,6 +41,8 @@ export class HttpCall implements ServedCall {
   readonly #method: JsonMethod;
   readonly #isStream: boolean;
   readonly #pieces: Buffer[] = [];
+  /** For the only message of the answer, until it is JSON. */
+  #reserved: Permit | undefined;
   #isDone = false;
   #isPaused = false;
   #waiting: (() => void)[] = [];
@@ -46,6 +50,7 @@ export class HttpCall implements ServedCall {
   constructor(exchange: Exchange, method: JsonMethod, isStream: boolean) {
     this.peer = exchange.peer;
     this.identity = exchange.identity;
+    this.permit = exchange.permit;
     this.#exchange = exchange;
     this.#method = method;
     this.#isStream = isStream;
@@ -76,7 +81,12 @@ export class HttpCall implements ServedCall {
   begin(route: Route, messages: readonly Buffer[]): void {
     if (route.kind === 'single') return route.handle(messages[0] ?? Buffer.alloc(0), this);
     const listener = route.open(this);
-    this.#waiting = [...messages.map((message) => () => void listener.onMessage(message)), () => listener.onEnd()];
+    const end = (): void => {
+      // The stream may last for ever.
+      this.permit?.release();
+      listener.onEnd();
+    };
+    this.#waiting = [...messages.map((message) => () => void listener.onMessage(message)), end];
     this.#hand();
   }
 
@@ -86,10 +96,9 @@ export class HttpCall implements ServedCall {
   }
 
   respond(message: Buffer): void {
-    // What was asked for may have been done, so this is no refusal.
-    if (message.length <= ANSWER_BYTES_MAX && !this.#exchange.canAnswer(message.length))
-      return this.fail({ code: codeNumber('UNAVAILABLE'), message: 'too many answers wait here to be taken' });
+    if (!this.#reserve(message.length)) return;
     const body = this.#jsonOf(message);
+    this.#reserved?.release();
     if (body === undefined) return;
     this.#exchange.send({ type: JSON_TYPE, body });
     this.#onAnswered();
@@ -109,9 +118,19 @@ export class HttpCall implements ServedCall {
 
   /** JSON is made of the whole message. */
   writePiece(piece: Uint8Array, length: number, onSent: () => void): void {
-    if (!this.#fits(length)) return this.onCancelled?.();
+    if (!this.#reserve(length)) return this.onCancelled?.();
     this.#pieces.push(Buffer.from(piece));
     onSent();
+  }
+
+  /** False if the call has failed instead. */
+  #reserve(bytes: number): boolean {
+    if (!this.#fits(bytes)) return false;
+    this.#reserved ??= this.#exchange.reserve(bytes);
+    if (this.#reserved !== undefined) return true;
+    // What was asked for may have been done, so this is no refusal.
+    this.fail({ code: codeNumber('UNAVAILABLE'), message: 'too many answers wait here to be taken' });
+    return false;
   }
 
   /** If not, the call has failed. */
