@@ -506,9 +506,10 @@ class SessionLog {
   }
 
   #tick(elapsedMs: number): void {
-    const { clock, learner } = this.#ports;
+    const { clock, learner, timing } = this.#ports;
     const stopped = learner.stopped(this.#log);
     if (stopped !== undefined) return this.failAll(stoppedError(stopped));
+    this.#watchStream(elapsedMs);
     const now = clock.now();
     let [leftMs, wanted] = [Infinity, -1];
     for (const pending of [...this.#numbered.values(), ...this.#queue.toArray()]) {
@@ -526,9 +527,9 @@ class SessionLog {
     this.#queue.drop(({ state }) => state === 'done');
     wanted = Math.max(wanted, this.#givenUp - 1);
     if (wanted >= learner.next(this.#log)) learner.want(this.#log, wanted);
-    this.#watchStream(elapsedMs);
     if (this.#isIdle) return;
-    this.#tickWithin(Math.max(1, leftMs), now);
+    // A tick looks at every command, and in an outage one of thousands runs out of time each millisecond.
+    this.#tickWithin(Math.max(timing.heartbeatMs / 10, leftMs), now);
     this.#flush();
   }
 
@@ -561,13 +562,14 @@ class SessionLog {
   /** A proposer that is paused or partitioned breaks no stream. */
   #watchStream(elapsedMs: number): void {
     const link = this.#link;
-    const isOwed = link !== undefined && (!link.isWelcome || this.#sentBytes > 0);
-    this.#silentMs = isOwed ? this.#silentMs + elapsedMs : 0;
+    if (link === undefined || (link.isWelcome && this.#sentBytes === 0)) return;
+    // Only an answer ends the silence: callers may give up sooner than the limit, one after the other.
+    this.#silentMs += elapsedMs;
     const { roundMs, stallMs } = this.#ports.timing;
     // Round trips of small commands say nothing of large ones, and sending those again only makes the cluster slower.
     const bulkMs = roundMs * Math.floor(this.#sentBytes / LIMITS.batchBytesMax);
     const limitMs = Math.min(this.#roundTrip.timeoutMs * 2 ** this.#silences + bulkMs, stallMs);
-    if (!isOwed || this.#silentMs <= limitMs) return;
+    if (this.#silentMs <= limitMs) return;
     this.#silences = Math.min(this.#silences + 1, 2);
     const message = `proposer ${link.proposer} answered nothing within ${Math.round(limitMs)} ms`;
     this.#onBroken(link, new SynodError('DEADLINE_EXCEEDED', this.#trouble || message));

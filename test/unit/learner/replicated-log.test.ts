@@ -153,6 +153,32 @@ test('large commands get more time before they are sent again', async () => {
   expect(rig.streams[0]!.isClosed).toBe(true);
 });
 
+test.each([80, 300])('a silent proposer is left also if each command gives up after %i ms', async (timeoutMs) => {
+  const { rig } = await sent({ timeoutMs });
+  for (let ms = 0; ms < 1_000; ms += timeoutMs) {
+    await rig.pass(timeoutMs);
+    rig.execute(undefined, { timeoutMs });
+  }
+  expect(rig.streams.slice(0, 2).map(({ proposer }) => proposer)).toEqual([1, 2]);
+});
+
+test('when many commands run out of time one after the other, all are not looked at for each', async () => {
+  const rig = new Rig();
+  let looks = 0;
+  const last = {
+    timeoutMs: 7_000,
+    get isCancelled() {
+      looks++;
+      return false;
+    },
+  };
+  const calls = Array.from({ length: 200 }, (_, at) => rig.execute(undefined, { timeoutMs: 1 + at }));
+  rig.execute(undefined, last);
+  await rig.pass(210);
+  expect(calls.filter(({ end }) => end === undefined)).toEqual([]);
+  expect(looks).toBeLessThan(25);
+});
+
 test('a stream moves to the leader', async () => {
   const rig = new Rig();
   rig.execute();
