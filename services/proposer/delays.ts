@@ -189,7 +189,9 @@ export class Delays {
     if (ms > 2 * this.#timing.heartbeatMs) this.#pauses.push({ at: now, ms });
     if (this.#pauses.length === 0) return 0;
     this.#pauses = this.#pauses.filter(({ at }) => now - at < 2 * this.#acceptors.limit.ms);
-    return this.#pauses.reduce((sum, pause) => sum + pause.ms, 0);
+    const sumMs = this.#pauses.reduce((sum, pause) => sum + pause.ms, 0);
+    // Waits that begin now get the same limit, and keep it.
+    return Math.min(sumMs, this.#timing.stallMs);
   }
 }
 

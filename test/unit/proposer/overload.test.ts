@@ -5,6 +5,7 @@
  * order.
  */
 import { describe, expect, test } from '@jest/globals';
+import { Delays } from '../../../services/proposer/delays.ts';
 import { ProposerNode } from '../../../services/proposer/node.ts';
 import { WINDOW_BYTES } from '../../../services/proposer/window.ts';
 import { Fifo } from '../../../shared/base/fifo.ts';
@@ -219,6 +220,12 @@ test('after a pause of the whole machine, nobody is blamed', () => {
   for (const process of ['a0', 'a1', 'a2']) cluster.pause(process, 5_200);
   cluster.clock.advance(10_000);
   expect(cluster.campaigns).toBe(1);
+});
+
+test('the waits that begin after a pause of an hour do not last for hours', () => {
+  const delays = new Delays(DEFAULT_TIMING, 450);
+  delays.tick(0);
+  expect(delays.tick(3_600_000).roundMs).toBe(DEFAULT_TIMING.stallMs);
 });
 
 test.each([
