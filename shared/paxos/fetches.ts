@@ -7,7 +7,7 @@
 import type { Batch } from '../base/batch.ts';
 import { SMALL_VALUE_BYTES } from '../base/limits.ts';
 
-/** How many fetches of one learner may be in progress at an acceptor. More are ignored, and the learner asks again. */
+/** How many logs may wait for an answer at most. */
 export const FETCHES_MAX = 64;
 /** Logs that may wait for an answer. What `usual` leaves of `FETCHES_MAX` is for logs that a reader waits for. */
 const WINDOW = { usual: 48, large: 4 };

@@ -2,7 +2,6 @@
 import { allLogsMax } from '../../../shared/base/limits.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { valueBytesOf, type Returned } from '../../../shared/paxos/acceptor/types.ts';
-import { CALL } from '../calls.ts';
 import type { Core, Gate } from '../core.ts';
 import { PROBE } from '../../../shared/paxos/messages.ts';
 
@@ -77,8 +76,8 @@ export class TransferGate implements Gate {
   }
 
   #hold(log: string, event: AcceptorEvent): void {
-    // A learner has few fetches at a time, and counts on an answer to each. All else is sent again, like any lost message.
-    const isKept = this.#waitingBytes < this.#bytesMax || (event.kind === 'learner' && !event.from.startsWith(CALL));
+    // What does not fit is sent again, like any lost message.
+    const isKept = this.#waitingBytes < this.#bytesMax;
     const others = this.#waiting.get(log);
     if (isKept) this.#waitingBytes += EVENT_BYTES + valueBytesOf(event);
     if (isKept && others !== undefined) others.push(event);

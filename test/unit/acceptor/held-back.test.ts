@@ -241,6 +241,13 @@ describe('a log that no learner holds', () => {
     expect(vote(a, 'trimmed', 2)).toBe('accepted');
   });
 
+  test('takes slots that a learner asks for: another acceptor has voted there, and reads wait for them (R13)', () => {
+    const a = refusing();
+    const message = { kind: 'fetch', log: LOG, from: 46, to: 47, values: true } as const;
+    a.step({ kind: 'learner', from: 'learner', disk: 'disk-2', message });
+    expect([vote(a, LOG, 46), vote(a, LOG, 47)]).toEqual(['accepted', 'space']);
+  });
+
   test('is named in the status, and goes on once learners hold it', () => {
     const a = refusing();
     vote(a, 'longer', 1_000, 'x');

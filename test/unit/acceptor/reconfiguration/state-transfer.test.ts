@@ -261,6 +261,15 @@ describe('while a member copies', () => {
     expect(post).toHaveBeenCalledTimes(Number(isKept));
   });
 
+  test('the fetches that a learner repeats for a log that cannot be inherited take only so much memory (R14)', () => {
+    const post = jest.fn();
+    const gate = new TransferGate({ machine: new Acceptor(0), post }, 2 ** 16, () => undefined);
+    const message = { kind: 'fetch', log: 'broken', from: 0, to: 1, values: true } as const;
+    for (let i = 0; i < 1_000; i++) gate.passes({ kind: 'learner', from: 'f0', disk: 'disk-1', message });
+    gate.open('broken', false);
+    expect(post).toHaveBeenCalledTimes(128);
+  });
+
   test('a source that deletes its closed journal ends the calls that wait for it', async () => {
     const cluster = await Cluster.formed();
     const first = cluster.newest(1);
