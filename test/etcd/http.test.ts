@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
-import type { ClientHttp2Session } from 'node:http2';
+import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import { connect } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -123,6 +123,16 @@ describe.each(Object.entries(VERSIONS))('by %s', (_, send) => {
     for (const method of ['OPTIONS', 'POST'])
       expect(await ask(method, '/v3/maintenance/status', undefined, { origin: 'http://a.test' })).toMatch(/^403 /);
   });
+});
+
+test('a refusal that comes before the end of the body does not reset the stream, which curl would report instead', async () => {
+  const { body, answer } = VERSIONS['HTTP/2']('POST', '/v3/nothing', {});
+  const { code, body: said } = await answer;
+  await once(said.resume(), 'end');
+  await new Promise((resolve) => session!.ping(resolve));
+  expect([code, (body as ClientHttp2Stream).closed]).toEqual([404, false]);
+  body.end('{}');
+  await once(body, 'close');
 });
 
 test.each([

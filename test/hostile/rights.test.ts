@@ -16,8 +16,7 @@ import { requestOf, servedBy } from './claims.ts';
 import { JSON_METHODS, METHODS, STORE_METHODS } from './message.ts';
 import type { Method } from './message.ts';
 import { CLUSTER, headerOf, Roles, SECRET } from './roles.ts';
-import { shakesHands } from './visitor.ts';
-import { getsConnection, post, Visitor } from './visitor.ts';
+import { getsConnection, post, shakesHands, Visitor } from './visitor.ts';
 import type { Answer, Shown } from './visitor.ts';
 
 const PATHS = [...RIGHTS.keys()];

@@ -222,8 +222,10 @@ export class Connection implements Carrier {
     if (!call.isHttp) this.#output.headers(FLAG.endStream, call.stream, this.#headers.end(status, !call.hasStarted));
     else if (status.code === 0) this.#output.frame(FRAME.data, FLAG.endStream, call.stream, []);
     else return this.#requests.reset(call.stream, CODE.internal);
-    // What still comes is not needed.
-    if (!call.hasEnded) this.#requests.reset(call.stream, CODE.none);
+    if (call.hasEnded) return;
+    // What still comes is not needed. After a reset, curl would show an error in the place of the answer.
+    if (call.isHttp) this.#requests.ignore(call.stream);
+    else this.#requests.reset(call.stream, CODE.none);
   }
 
   resume(call: Call): void {

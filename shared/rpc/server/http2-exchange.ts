@@ -6,7 +6,7 @@ import { STATUS } from './response-headers.ts';
 
 /** The answer of a port without pages. */
 export const onlyGrpc: Handler = async (exchange) => {
-  // Some clients take an answer for an error if it comes while they still send.
+  // Until its end, the request is checked against the protocol like any call.
   await exchange.body(exchange.peer, 1024).catch(() => undefined);
   return {
     code: exchange.method === 'POST' ? 415 : 405,

@@ -182,6 +182,11 @@ export class Requests {
 
   reset(stream: number, code: ErrorCode): void {
     this.#ports.output.reset(stream, code);
+    this.ignore(stream);
+  }
+
+  /** Frames that still come for this call are dropped. */
+  ignore(stream: number): void {
     this.#early.add(stream);
   }
 
