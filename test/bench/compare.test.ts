@@ -5,9 +5,9 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { ROOT, built, runToEnd, scratch } from '../e2e/cluster.ts';
-import { etcdTools } from '../etcd/etcd.ts';
-import { describeWith } from '../examples/support.ts';
+import { ROOT, built, runToEnd, scratch } from '../support/cluster.ts';
+import { etcdTools } from '../support/etcd.ts';
+import { describeWith } from '../support/examples.ts';
 
 // Go may fetch and build etcd first.
 jest.setTimeout(900_000);

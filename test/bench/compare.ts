@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
 import { claimPortBase } from '../../services/local/layout.ts';
-import { Etcd } from '../etcd/etcd.ts';
+import { Etcd } from '../support/etcd.ts';
 import { measureGaps } from './gaps.ts';
 import { FIRST_WARM_UP_IN_FLIGHT, hasGoal, NAMES } from './goals.ts';
 import type { CompareResult, Figures, Pairs } from './goals.ts';

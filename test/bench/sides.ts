@@ -10,9 +10,9 @@ import { connect } from '../../shared/rpc/connection.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { storeLog } from '../../shared/kv/log.ts';
 import { MaintenanceService } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { eventually } from '../e2e/cluster.ts';
-import { buildServer, etcdTools } from '../etcd/etcd.ts';
-import type { Etcd } from '../etcd/etcd.ts';
+import { eventually } from '../support/cluster.ts';
+import { buildServer, etcdTools } from '../support/etcd.ts';
+import type { Etcd } from '../support/etcd.ts';
 import { Target } from './target.ts';
 
 export interface Side {

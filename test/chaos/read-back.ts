@@ -7,7 +7,7 @@ import { securedBy } from '../../shared/client/tls.ts';
 import type { CounterList } from '../../shared/machine/counters.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { Learned } from '../e2e/history.ts';
+import type { Learned } from '../support/history.ts';
 import { PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import { nameIn } from './values.ts';

@@ -5,11 +5,11 @@
 import { mkdirSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { ROOT, built, runToEnd, scratch } from '../e2e/cluster.ts';
-import type { Ended } from '../e2e/cluster.ts';
+import { ROOT, built, runToEnd, scratch } from '../support/cluster.ts';
+import type { Ended } from '../support/cluster.ts';
 import type { Recorded } from '../linear/check.ts';
 import type { CounterOp } from '../linear/models.ts';
-import type { Learned } from '../e2e/history.ts';
+import type { Learned } from '../support/history.ts';
 import type { ChaosResult } from './result.ts';
 import { History } from './history.ts';
 import type { DecreeHistory, LogHistory } from './history.ts';

@@ -3,7 +3,7 @@
  * history with what two learners show of it; then the same with one thing damaged.
  */
 import { describe, expect, test } from '@jest/globals';
-import type { Learned } from '../e2e/history.ts';
+import type { Learned } from '../support/history.ts';
 import { History } from './history.ts';
 import { page } from './page.ts';
 import { report } from './report.ts';

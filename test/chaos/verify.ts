@@ -2,8 +2,8 @@
  * Judges a run by what clients were told and what every learner shows at the end: what was acknowledged is there once, where the answer
  * said; learners agree; what failed with outcome none is not there; and each history is linearizable. It knows nothing of faults.
  */
-import { faultsOf } from '../e2e/history.ts';
-import type { Learned, Operation } from '../e2e/history.ts';
+import { faultsOf } from '../support/history.ts';
+import type { Learned, Operation } from '../support/history.ts';
 import { check } from '../linear/check.ts';
 import type { Recorded, Verdict } from '../linear/check.ts';
 import { counterModel, DECREE, logModel, placed } from '../linear/models.ts';

@@ -10,8 +10,8 @@ import { LocalConsole } from '../../services/local/console.ts';
 import { claimPortBase } from '../../services/local/layout.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { Harness, ROOT, built, eventually, isAlive, scratch, synodctl } from '../e2e/cluster.ts';
-import { send } from './http.ts';
+import { Harness, ROOT, built, eventually, isAlive, scratch, synodctl } from '../support/cluster.ts';
+import { send } from '../support/console-http.ts';
 
 jest.setTimeout(300_000);
 

@@ -10,9 +10,9 @@ import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Browser } from 'playwright-core';
 import { certify, filesFor, tlsVariables } from '../../services/local/certificates.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
-import { scratch } from '../e2e/cluster.ts';
+import { scratch } from '../support/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';
-import { send } from './http.ts';
+import { send } from '../support/console-http.ts';
 
 const TOKEN = 'a-token-of-the-test';
 const env = { SYNOD_ENDPOINTS: 'proposer=127.0.0.1:1' };

@@ -16,7 +16,7 @@ import type { Configuration } from '../../shared/membership/configuration.ts';
 import { Acceptors } from '../../shared/ops/configuration/acceptors.ts';
 import { ask } from '../../shared/ops/reach.ts';
 import { ProposerServiceService as Proposer } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { Harness, eventually } from '../e2e/cluster.ts';
+import { Harness, eventually } from '../support/cluster.ts';
 import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, testConsole, TOKEN } from './browser.ts';
 
 let browser: Browser;

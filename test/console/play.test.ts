@@ -12,7 +12,7 @@ import type { TestCluster } from '../../services/local/embedded/testing.ts';
 import { faults } from '../../shared/client/faults.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
 import { parseEndpoints } from '../../shared/ops/endpoints.ts';
-import { eventually } from '../e2e/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, noteRepeat, openTab, patiently, testConsole } from './browser.ts';
 
 const SMALL = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' } as const;

@@ -11,7 +11,7 @@ import { formatProposalId } from '../../shared/client/proposal-id.ts';
 import { mergeTraces } from '../../shared/client/trace.ts';
 import { parseEndpoints } from '../../shared/ops/endpoints.ts';
 import { jsonLine } from '../../shared/ops/trace/recording.ts';
-import { eventually, scratch } from '../e2e/cluster.ts';
+import { eventually, scratch } from '../support/cluster.ts';
 import {
   barriersOf,
   HANGS_MS,

@@ -30,7 +30,7 @@ import { writeRole } from '../../shared/wire/codec/header.ts';
 import { writeTraceEvent } from '../../shared/wire/codec/trace.ts';
 import { TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_service.ts';
 import type { TraceServiceFollowResponse } from '../../shared/wire/gen/synod/v1/trace_service.ts';
-import { scratch } from '../e2e/cluster.ts';
+import { scratch } from '../support/cluster.ts';
 import { launchBrowser, openTab, testConsole } from './browser.ts';
 import { timeKills } from './kills.ts';
 

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { runToEnd } from '../e2e/cluster.ts';
+import { runToEnd } from '../support/cluster.ts';
 import { budgetOf, differences } from './budget.ts';
 import type { Scenes } from './budget.ts';
 import type { Sent } from './network.ts';

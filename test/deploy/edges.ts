@@ -1,5 +1,5 @@
 /** Whom each role dials, by the text of its code. */
-import { ROOT, filesOf, textOf } from '../tidy/source.ts';
+import { ROOT, filesOf, textOf } from '../support/source.ts';
 
 export const ROLES = ['acceptor', 'proposer', 'learner'] as const;
 export type Role = (typeof ROLES)[number];

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { ROOT, textOf } from '../tidy/source.ts';
+import { ROOT, textOf } from '../support/source.ts';
 import { assignments, jsonForm, parseDockerfile } from './dockerfile.ts';
 import type { Instruction, Stage } from './dockerfile.ts';
 

@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { parse, parseAllDocuments, stringify } from 'yaml';
-import { ROOT } from '../tidy/source.ts';
+import { ROOT } from '../support/source.ts';
 
 export const KUBERNETES = join(ROOT, 'deploy', 'kubernetes');
 /** Folders below deploy/kubernetes that are applied as they are, by the name of their rendering. */

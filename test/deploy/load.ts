@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { eventually } from '../e2e/cluster.ts';
-import { ROOT } from '../tidy/source.ts';
+import { eventually } from '../support/cluster.ts';
+import { ROOT } from '../support/source.ts';
 import { faultsOf, longestGapMs, parseLines } from './judge.ts';
 import type { PodCluster } from './pod-cluster.ts';
 

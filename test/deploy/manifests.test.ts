@@ -11,7 +11,7 @@ import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { envOf, loadConfig } from '../../shared/process/config/load.ts';
-import { ROOT, textOf } from '../tidy/source.ts';
+import { ROOT, textOf } from '../support/source.ts';
 import { APPLIED, missing, nameOf, objectsOf, parseObjects } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';
 import { ROLES } from './edges.ts';

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import type { IConfigMap } from 'kubernetes-models/v1';
 import { issue, makeAuthority } from '../../shared/ops/cert/authority.ts';
-import { eventually } from '../e2e/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 import { DnsServer } from '../support/dns-server.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';

@@ -6,7 +6,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { INetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
 import { MEMBERS_PORT } from '../../shared/rpc/tls/membership.ts';
-import { filesOf } from '../tidy/source.ts';
+import { filesOf } from '../support/source.ts';
 import { ROLES, dialled } from './edges.ts';
 import { KUBERNETES, objectsOf } from './kustomize.ts';
 import type { KubeObject } from './kustomize.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import ts from 'typescript';
-import { ROOT } from '../tidy/source.ts';
+import { ROOT } from '../support/source.ts';
 import {
   APPLIED,
   COMPONENTS,

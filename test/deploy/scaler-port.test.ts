@@ -16,7 +16,7 @@ import { serverOf } from '../../services/scaler/port.ts';
 import type { ScalerTls } from '../../services/scaler/port.ts';
 import type { HttpServer } from '../../shared/rpc/http.ts';
 import { Identities } from '../../shared/rpc/tls/identity.ts';
-import { authorityOf, rightPair, WRONG } from '../hostile/certificates.ts';
+import { authorityOf, rightPair, WRONG } from '../support/certificates.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { silentLog } from '../support/silent-log.ts';
 

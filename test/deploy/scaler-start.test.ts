@@ -1,7 +1,7 @@
 /** Goal: the scaler takes an IPv6 address as the roles do. Method: its program, with an address that no host can bind. */
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { built, main, runToEnd, scratch } from '../e2e/cluster.ts';
+import { built, main, runToEnd, scratch } from '../support/cluster.ts';
 
 test('the scaler passes an IPv6 address to the system without its brackets, and says what is wrong with it', async () => {
   await built();

@@ -36,11 +36,11 @@ import { storeLog, withStores } from '../../shared/kv/log.ts';
 import { shellText } from '../../shared/ops/text.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
-import { built, main, runToEnd } from './cluster.ts';
+import { built, main, runToEnd } from '../support/cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../services/local/embedded/memory-learner-store.ts';
 import { sessionTable } from '../support/session-table.ts';
-import { Cluster } from '../unit/acceptor/reconfiguration/cluster.ts';
+import { Cluster } from '../support/reconfiguring-cluster.ts';
 
 const SLOTS = 400;
 const OLD = 'old-cluster';

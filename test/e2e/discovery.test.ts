@@ -24,7 +24,7 @@ import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { DnsServer } from '../support/dns-server.ts';
-import { built, eventually, main, runToEnd, scratch } from './cluster.ts';
+import { built, eventually, main, runToEnd, scratch } from '../support/cluster.ts';
 import { createCluster } from '../support/init.ts';
 import { SECRET } from '../support/secret.ts';
 

@@ -10,8 +10,8 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
-import { Harness, built, eventually, synodctl } from './cluster.ts';
-import { readAll } from './load.ts';
+import { Harness, built, eventually, synodctl } from '../support/cluster.ts';
+import { readAll } from '../support/load.ts';
 
 jest.setTimeout(120_000);
 

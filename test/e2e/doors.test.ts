@@ -5,8 +5,8 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { built, Harness, main, runToEnd, scratch } from './cluster.ts';
-import type { Ended } from './cluster.ts';
+import { built, Harness, main, runToEnd, scratch } from '../support/cluster.ts';
+import type { Ended } from '../support/cluster.ts';
 
 const STORE_LOG = 'synod.machine.store.1';
 const elsewhere = scratch();

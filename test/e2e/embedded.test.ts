@@ -24,9 +24,9 @@ import { defaultAddresses } from '../../shared/client/addresses.ts';
 import { MissingLogs } from '../../services/learner/copy/missing.ts';
 import { connect as connectTo } from '../../shared/rpc/connection.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { eventually } from './cluster.ts';
+import { eventually } from '../support/cluster.ts';
 import { untilKnown } from '../support/refusal.ts';
-import { ROOT } from '../tidy/source.ts';
+import { ROOT } from '../support/source.ts';
 
 jest.setTimeout(180_000);
 const PATIENT = { timeoutMs: 60_000 };

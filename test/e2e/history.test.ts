@@ -1,7 +1,7 @@
 /** The judge itself: a history that is in order passes, and each way in which one can be wrong is named. */
 import { describe, expect, test } from '@jest/globals';
-import { faultsOf } from './history.ts';
-import type { History, Learned, LearnedLog, Operation } from './history.ts';
+import { faultsOf } from '../support/history.ts';
+import type { History, Learned, LearnedLog, Operation } from '../support/history.ts';
 
 const entry = (slot: number, value: string, more: Partial<Learned> = {}): Learned => ({
   slot,

@@ -4,10 +4,10 @@
  * read slot by slot and compared with what clients were told. The load goes on while a minority is down, or the test fails.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { FACTOR, Harness, built } from './cluster.ts';
-import type { LearnedLog } from './history.ts';
-import { faultsOf } from './history.ts';
-import { Load, audit, readAll } from './load.ts';
+import { FACTOR, Harness, built } from '../support/cluster.ts';
+import type { LearnedLog } from '../support/history.ts';
+import { faultsOf } from '../support/history.ts';
+import { Load, audit, readAll } from '../support/load.ts';
 
 jest.setTimeout(120_000 * FACTOR);
 

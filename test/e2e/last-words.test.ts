@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { connect } from '../../shared/client/index.ts';
 import { EXIT } from '../../shared/process/lifecycle.ts';
 import type { Role } from '../../services/local/cluster.ts';
-import { Harness, built, main, runToEnd, scratch } from './cluster.ts';
+import { Harness, built, main, runToEnd, scratch } from '../support/cluster.ts';
 
 jest.setTimeout(120_000);
 

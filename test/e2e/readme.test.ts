@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { claimPortBase } from '../../services/local/layout.ts';
 import type { PortClaim } from '../../services/local/layout.ts';
-import { parsePage } from '../tidy/markdown.ts';
-import { ROOT, built, eventually, main, scratch } from './cluster.ts';
+import { parsePage } from '../support/markdown.ts';
+import { ROOT, built, eventually, main, scratch } from '../support/cluster.ts';
 
 /** Only catches what hangs. */
 const MS_MAX = 600_000;

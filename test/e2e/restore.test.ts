@@ -17,7 +17,7 @@ import { EXIT } from '../../shared/process/lifecycle.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { Harness, built, eventually, main, runToEnd, scratch } from './cluster.ts';
+import { Harness, built, eventually, main, runToEnd, scratch } from '../support/cluster.ts';
 import { SECRET } from '../support/secret.ts';
 
 jest.setTimeout(180_000);

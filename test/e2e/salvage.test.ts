@@ -19,7 +19,7 @@ import { keys } from '../../shared/replica/rows.ts';
 import { storeLog, withStores } from '../../shared/kv/log.ts';
 import { rowKeys } from '../../shared/kv/rows.ts';
 import { Request } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
-import { built, main, runToEnd } from './cluster.ts';
+import { built, main, runToEnd } from '../support/cluster.ts';
 import { TestStore, text, utf8 } from '../support/store.ts';
 
 /** The older rows of two keys, as a disk that loses a write would show them. */

@@ -8,10 +8,10 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, jest, test } from '@jest/globals';
 import { isFree } from '../../services/local/layout.ts';
-import { send } from '../console/http.ts';
-import { eventually, isAlive, runToEnd, synodctl } from './cluster.ts';
-import type { Ended } from './cluster.ts';
-import { SCRIPT, data, flags, folder, portBase, ready, start } from './started.ts';
+import { send } from '../support/console-http.ts';
+import { eventually, isAlive, runToEnd, synodctl } from '../support/cluster.ts';
+import type { Ended } from '../support/cluster.ts';
+import { SCRIPT, data, flags, folder, portBase, ready, start } from '../support/started.ts';
 
 jest.setTimeout(120_000);
 

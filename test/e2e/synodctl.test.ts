@@ -7,8 +7,8 @@ import { text } from 'node:stream/consumers';
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { LIMITS } from '../../shared/base/limits.ts';
-import { Harness, built, runToEnd, main, synodctl } from './cluster.ts';
-import type { Ended } from './cluster.ts';
+import { Harness, built, runToEnd, main, synodctl } from '../support/cluster.ts';
+import type { Ended } from '../support/cluster.ts';
 
 jest.setTimeout(120_000);
 

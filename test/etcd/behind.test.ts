@@ -22,8 +22,8 @@ import { Result } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
 import type { Call } from '../../shared/wire/calls.ts';
 import { MemoryCall } from '../support/calls.ts';
 

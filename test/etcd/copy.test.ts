@@ -32,10 +32,10 @@ import {
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { SECRET } from '../support/secret.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
-import { synodctl } from './synodctl.ts';
-import type { Result } from './synodctl.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
+import { synodctl } from '../support/synodctl.ts';
+import type { Result } from '../support/synodctl.ts';
 
 let folder: string;
 let store: LocalStore;

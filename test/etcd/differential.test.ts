@@ -5,17 +5,17 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { scratch } from '../e2e/cluster.ts';
-import { describeWith } from '../examples/support.ts';
+import { scratch } from '../support/cluster.ts';
+import { describeWith } from '../support/examples.ts';
 import { freePorts } from '../support/ports.ts';
 import { compare } from './differential.ts';
 import type { Side } from './differential.ts';
-import { buildEtcd, Etcd, etcdTools } from './etcd.ts';
-import type { Programs } from './etcd.ts';
+import { buildEtcd, Etcd, etcdTools } from '../support/etcd.ts';
+import type { Programs } from '../support/etcd.ts';
 import { realClock } from '../../shared/process/clock.ts';
 import { StoreLog } from '../support/store-log.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
 
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);

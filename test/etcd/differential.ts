@@ -1,8 +1,8 @@
 /** Does the same to two stores, step by step, and finds the first answer in which they differ. */
 import { isDeepStrictEqual } from 'node:util';
-import { Workload } from './workload.ts';
-import type { Step } from './workload.ts';
-import type { Peer } from './peer.ts';
+import { Workload } from '../support/etcd-workload.ts';
+import type { Step } from '../support/etcd-workload.ts';
+import type { Peer } from '../support/etcd-peer.ts';
 
 /** What is compared of a peer. */
 export type Side = Pick<Peer, 'do' | 'watched'>;

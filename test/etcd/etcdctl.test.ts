@@ -5,11 +5,11 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { built, eventually, Harness, scratch } from '../e2e/cluster.ts';
-import { describeWith } from '../examples/support.ts';
+import { built, eventually, Harness, scratch } from '../support/cluster.ts';
+import { describeWith } from '../support/examples.ts';
 import { freePorts } from '../support/ports.ts';
-import { buildEtcd, Etcd, etcdTools } from './etcd.ts';
-import type { Programs } from './etcd.ts';
+import { buildEtcd, Etcd, etcdTools } from '../support/etcd.ts';
+import type { Programs } from '../support/etcd.ts';
 
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);

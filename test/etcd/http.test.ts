@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { SynodError } from '../../shared/base/errors.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 
 let store: LocalStore;
 let session: ClientHttp2Session | undefined;

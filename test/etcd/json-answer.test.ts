@@ -8,7 +8,7 @@ import { DESCRIPTORS } from '../../shared/wire/gen-store/etcd/descriptors.ts';
 import * as election from '../../shared/wire/gen-store/etcd/election.ts';
 import * as lock from '../../shared/wire/gen-store/etcd/lock.ts';
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { built, runToEnd } from '../e2e/cluster.ts';
+import { built, runToEnd } from '../support/cluster.ts';
 
 interface Generated {
   decode(bytes: Uint8Array): unknown;

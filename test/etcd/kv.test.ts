@@ -16,10 +16,10 @@ import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
-import { synodctl as synodctlAt } from './synodctl.ts';
-import type { Result } from './synodctl.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
+import { synodctl as synodctlAt } from '../support/synodctl.ts';
+import type { Result } from '../support/synodctl.ts';
 import { SECRET } from '../support/secret.ts';
 
 let folder: string;

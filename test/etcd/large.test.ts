@@ -14,7 +14,7 @@ import { MemoryStream } from '../support/calls.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 
 const ALL = { key: utf8('k'), rangeEnd: utf8('l') };
 

@@ -19,7 +19,7 @@ import { AuthService, KVService } from '../../shared/wire/gen-store/etcd/rpc.ts'
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 import { MemoryCall } from '../support/calls.ts';
 
 let store: LocalStore;

@@ -9,8 +9,8 @@ import { Request } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
 
 const DENIED = '7 etcdserver: permission denied';
 const prefix = (name: string) => ({ key: utf8(`${name}/`), rangeEnd: utf8(`${name}0`) });

@@ -5,7 +5,7 @@ import { membersOf } from '../../shared/kv/members.ts';
 import { Member } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestStore } from '../support/store.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 
 let store: LocalStore;
 let token: string | undefined;

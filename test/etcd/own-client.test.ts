@@ -27,7 +27,7 @@ import {
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 
 /** No time limit and no lease ends in these tests. */
 const LONG_MS = 600_000;

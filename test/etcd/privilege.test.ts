@@ -4,8 +4,8 @@ import { isPrivileged, requireInstaller } from '../../services/learner/etcd/priv
 import { ANONYMOUS, SECRET_HOLDER } from '../../shared/wire/codec/header.ts';
 import type { Caller } from '../../shared/wire/codec/header.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { LocalStore } from './local-store.ts';
-import { Peer } from './peer.ts';
+import { LocalStore } from '../support/local-store.ts';
+import { Peer } from '../support/etcd-peer.ts';
 import type { Call } from '../../shared/wire/calls.ts';
 import { MemoryCall } from '../support/calls.ts';
 

@@ -9,7 +9,7 @@ import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
-import { LocalStore } from './local-store.ts';
+import { LocalStore } from '../support/local-store.ts';
 
 let store: LocalStore;
 let client: Client;

@@ -7,7 +7,7 @@ import type { Accept, Prepare } from '../../shared/paxos/messages.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { readBallot } from '../../shared/wire/codec/fields.ts';
 import type { VoteRange } from '../../shared/wire/gen/synod/v1/acceptor.ts';
-import { callAccept, callPrepare, follow, proposer } from '../integration/acceptor/support.ts';
+import { callAccept, callPrepare, follow, proposer } from '../support/grpc-acceptors.ts';
 import { until } from '../support/until.ts';
 
 export const INCARNATIONS = ['00000000000000a1', '80000000000000a2'];

@@ -19,14 +19,14 @@ import {
   proposer,
   start,
   to,
-} from '../integration/acceptor/support.ts';
+} from '../support/grpc-acceptors.ts';
 import { configurationId } from '../../shared/host/configuration.ts';
 import type { Connection } from '../../shared/rpc/connection.ts';
 import { createCluster } from '../support/init.ts';
 import { freePorts } from '../support/ports.ts';
 import { SECRET } from '../support/secret.ts';
 import { until } from '../support/until.ts';
-import { describeWith, Python, pythonTools } from './support.ts';
+import { describeWith, Python, pythonTools } from '../support/examples.ts';
 
 const MESSAGES = 400;
 const SEEDS = [1, 2];

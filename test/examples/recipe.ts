@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT, eventually } from '../e2e/cluster.ts';
-import type { Harness } from '../e2e/cluster.ts';
+import { ROOT, eventually } from '../support/cluster.ts';
+import type { Harness } from '../support/cluster.ts';
 
 /** A text of the recipe, and what takes its place everywhere. */
 export type Edit = readonly [string, string];

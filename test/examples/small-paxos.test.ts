@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { transformSync } from '@swc/core';
 import { play, type Program } from '../../docs/learn/code/typescript/play.ts';
-import { ROOT, built, scratch } from '../e2e/cluster.ts';
-import { differences, parsePage } from '../tidy/markdown.ts';
+import { ROOT, built, scratch } from '../support/cluster.ts';
+import { differences, parsePage } from '../support/markdown.ts';
 import { firstViolation, type Protocol } from './schedules.ts';
 import { BASIC_MISTAKES, SCHEDULE_MISTAKES, type Edit } from './small-mistakes.ts';
-import { describeWith, type Tools } from './support.ts';
+import { describeWith, type Tools } from '../support/examples.ts';
 
 const SEEDS = 2000;
 const CODE = join(ROOT, 'docs/learn/code');

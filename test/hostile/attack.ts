@@ -4,7 +4,7 @@
  */
 import { status as STATUS } from '@grpc/grpc-js';
 import { Prng } from '../support/prng.ts';
-import { damaged, randomBytes } from '../unit/rpc/server/traffic.ts';
+import { damaged, randomBytes } from '../support/http2-traffic.ts';
 import { Builder, HOSTILE, identityFor } from './builder.ts';
 import type { Identity } from './builder.ts';
 import type { Answer, Caller, Step } from './caller.ts';

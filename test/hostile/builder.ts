@@ -8,7 +8,7 @@ import { encodeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { ANY_ROLE, writeRole } from '../../shared/wire/codec/header.ts';
 import type { Role } from '../../shared/wire/codec/header.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
-import type { Field } from '../unit/wire/reflect.ts';
+import type { Field } from '../support/reflect.ts';
 import type { Prng } from '../support/prng.ts';
 import type { Known, KnownMember } from './known.ts';
 import { decode, fieldsOf, messageIn, numbersOf } from './message.ts';

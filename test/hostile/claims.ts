@@ -3,8 +3,8 @@ import { machineLog } from '../../shared/machine/machines.ts';
 import { writeAccept, writePrepare } from '../../shared/wire/codec/acceptor.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
-import { accept, prepare } from '../integration/acceptor/support.ts';
-import { loadMessages } from '../unit/wire/reflect.ts';
+import { accept, prepare } from '../support/grpc-acceptors.ts';
+import { loadMessages } from '../support/reflect.ts';
 import { METHODS } from './message.ts';
 
 const HEADER = 'synod.v1.Header';

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { built, eventually, Harness } from '../e2e/cluster.ts';
+import { built, eventually, Harness } from '../support/cluster.ts';
 import { attackAll, deafMethods } from './campaign.ts';
 import { budget, FROM, harmed, isWhole, startBystander, TEST_MS } from './harm.ts';
 import { learn } from './known.ts';

@@ -4,9 +4,9 @@
  * `SYNOD_HOSTILE_FROM=7000 SYNOD_HOSTILE_CALLS=100` makes the calls from number 7000 on, and `SYNOD_HOSTILE_SECONDS=600` as many as fit.
  */
 import { readFileSync } from 'node:fs';
-import type { Harness } from '../e2e/cluster.ts';
-import { faultsOf } from '../e2e/history.ts';
-import { Load, readAll } from '../e2e/load.ts';
+import type { Harness } from '../support/cluster.ts';
+import { faultsOf } from '../support/history.ts';
+import { Load, readAll } from '../support/load.ts';
 
 export const FROM = Number(process.env['SYNOD_HOSTILE_FROM'] ?? 1);
 export const SECONDS = Number(process.env['SYNOD_HOSTILE_SECONDS'] ?? 0);

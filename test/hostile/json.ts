@@ -1,8 +1,8 @@
 /** A message as the JSON gateway of a store takes it. Its mistakes stay, and some are added that only JSON can have. */
 import type { Prng } from '../support/prng.ts';
-import { damaged } from '../unit/rpc/server/traffic.ts';
-import { camel } from '../unit/wire/reflect.ts';
-import type { Field } from '../unit/wire/reflect.ts';
+import { damaged } from '../support/http2-traffic.ts';
+import { camel } from '../support/reflect.ts';
+import type { Field } from '../support/reflect.ts';
 import { fieldsOf } from './message.ts';
 import type { Tree, Value } from './message.ts';
 

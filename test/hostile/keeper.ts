@@ -3,9 +3,9 @@
  * they are looked at. So it switches alarms off and logs in anew, and tells the attacker what it knows.
  */
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { eventually } from '../e2e/cluster.ts';
-import { Peer } from '../etcd/peer.ts';
-import type { AnyMethod } from '../etcd/workload.ts';
+import { eventually } from '../support/cluster.ts';
+import { Peer } from '../support/etcd-peer.ts';
+import type { AnyMethod } from '../support/etcd-workload.ts';
 import { utf8 } from '../support/store.ts';
 import type { KnownStore } from './known.ts';
 import { NAMES, PASSWORD } from './store-builder.ts';

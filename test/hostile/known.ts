@@ -8,7 +8,7 @@ import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_
 import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { Harness } from '../e2e/cluster.ts';
+import type { Harness } from '../support/cluster.ts';
 
 export interface KnownMember {
   readonly role: Role;

@@ -8,8 +8,8 @@ import { FieldDescriptorProto_Type, FileDescriptorSetSchema } from '@bufbuild/pr
 import { loadSync } from '@grpc/proto-loader';
 import { METHODS as GATEWAY } from '../../services/learner/etcd/grpc/json-methods.ts';
 import { DESCRIPTORS } from '../../shared/wire/gen-store/etcd/descriptors.ts';
-import { camel, FILES, loadMessages, PROTO } from '../unit/wire/reflect.ts';
-import type { Field } from '../unit/wire/reflect.ts';
+import { camel, FILES, loadMessages, PROTO } from '../support/reflect.ts';
+import type { Field } from '../support/reflect.ts';
 
 export interface Part {
   readonly name: string;

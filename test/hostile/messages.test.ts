@@ -10,7 +10,7 @@ import { TipRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import { Prng } from '../support/prng.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { loadGenerated } from '../unit/wire/reflect.ts';
+import { loadGenerated } from '../support/reflect.ts';
 import { attackOf } from './attack.ts';
 import { Builder, identityFor } from './builder.ts';
 import { attackAll } from './campaign.ts';

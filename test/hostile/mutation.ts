@@ -1,7 +1,7 @@
 /** Mistakes in messages: each changes one field somewhere, or the bytes. */
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { Prng } from '../support/prng.ts';
-import { damaged, randomBytes } from '../unit/rpc/server/traffic.ts';
+import { damaged, randomBytes } from '../support/http2-traffic.ts';
 import { encode } from './message.ts';
 import type { Part, Tree, Value } from './message.ts';
 

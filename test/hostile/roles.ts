@@ -16,12 +16,12 @@ import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { configurationId } from '../../shared/host/configuration.ts';
 import type { RolePorts, RunningRole } from '../../shared/host/host.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
-import { eventually } from '../e2e/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { createCluster } from '../support/init.ts';
 import { silentLog } from '../support/silent-log.ts';
-import { PROTO } from '../unit/wire/reflect.ts';
-import { authorityOf, rightPair } from './certificates.ts';
+import { PROTO } from '../support/reflect.ts';
+import { authorityOf, rightPair } from '../support/certificates.ts';
 
 export const CLUSTER = 'test';
 export const SECRET = 'the-secret-of-this-cluster';

@@ -1,7 +1,7 @@
 /** Correct requests of a store's clients. They share a few keys, leases, users and roles, so that one finds what another has made. */
 import type { Prng } from '../support/prng.ts';
-import { damaged } from '../unit/rpc/server/traffic.ts';
-import type { Field } from '../unit/wire/reflect.ts';
+import { damaged } from '../support/http2-traffic.ts';
+import type { Field } from '../support/reflect.ts';
 import { HOSTILE, number, text, tree } from './builder.ts';
 import type { KnownStore } from './known.ts';
 import { fieldsOf, numbersOf } from './message.ts';

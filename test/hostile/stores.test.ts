@@ -5,8 +5,8 @@
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import * as rpc from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { built, eventually, Harness, synodctl } from '../e2e/cluster.ts';
-import { Peer } from '../etcd/peer.ts';
+import { built, eventually, Harness, synodctl } from '../support/cluster.ts';
+import { Peer } from '../support/etcd-peer.ts';
 import { utf8 } from '../support/store.ts';
 import { attackAll } from './campaign.ts';
 import { budget, FROM, harmed, isWhole, startBystander, TEST_MS } from './harm.ts';

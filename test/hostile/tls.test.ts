@@ -25,7 +25,7 @@ import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { RIGHTS } from '../../shared/wire/rights.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
-import { authorityOf, rightPair, WRONG } from './certificates.ts';
+import { authorityOf, rightPair, WRONG } from '../support/certificates.ts';
 import { requestOf, servedBy } from './claims.ts';
 import { CLUSTER, headerOf, Roles } from './roles.ts';
 import { getsConnection, sessionOf, shakesHands, Visitor } from './visitor.ts';

@@ -9,7 +9,7 @@ import type { Pair } from '../../shared/ops/cert/authority.ts';
 import { SECRET_HEADER } from '../../shared/rpc/keyring.ts';
 import { until } from '../support/until.ts';
 import { grpcClient } from '../support/grpc-client.ts';
-import { RawClient } from '../unit/rpc/server/raw-client.ts';
+import { RawClient } from '../support/raw-client.ts';
 
 export interface Shown {
   /** Undefined: the connection is plain. */

@@ -15,7 +15,7 @@ import { configurationId } from '../../shared/host/configuration.ts';
 import { MemoryDisk } from '../../services/local/embedded/memory-disk.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
-import { callPrepare, cleanUp, CLUSTER, configOf, prepare, proposer, start, to } from './acceptor/support.ts';
+import { callPrepare, cleanUp, CLUSTER, configOf, prepare, proposer, start, to } from '../support/grpc-acceptors.ts';
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {

@@ -5,9 +5,9 @@
  */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { describeWith, run } from '../examples/support.ts';
+import { describeWith, run } from '../support/examples.ts';
 import { freePorts } from '../support/ports.ts';
-import { buildGo, GO, Servers, TRANSPORTS } from './support.ts';
+import { buildGo, GO, Servers, TRANSPORTS } from '../support/interop.ts';
 
 // The compiler starts with the sources of gRPC.
 jest.setTimeout(900_000);

@@ -5,8 +5,8 @@ import { clientHeader } from '../../shared/client/client.ts';
 import { ClientError, connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { Harness } from '../e2e/cluster.ts';
-import { eventually, synodctl } from '../e2e/cluster.ts';
+import type { Harness } from '../support/cluster.ts';
+import { eventually, synodctl } from '../support/cluster.ts';
 
 const LOG = 'orders';
 const FAST_LOG = 'events';

@@ -13,8 +13,8 @@ import { buildSync } from 'esbuild';
 import { claimPortBase } from '../../services/local/layout.ts';
 import type { PortClaim } from '../../services/local/layout.ts';
 import { VERSION } from '../../shared/process/version.ts';
-import { ROOT, built, eventually, scratch } from '../e2e/cluster.ts';
-import { parsePage } from '../tidy/markdown.ts';
+import { ROOT, built, eventually, scratch } from '../support/cluster.ts';
+import { parsePage } from '../support/markdown.ts';
 
 const { path: folder, remove } = scratch();
 /** A git repository with the files of this one as they are now, committed or not. */

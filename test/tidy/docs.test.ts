@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { PLANTED_FAULTS } from '../sim/planted.ts';
-import { brokenLinkOf, parsePage } from './markdown.ts';
-import { ROOT, filesOf, isTypeScript, textOf } from './source.ts';
+import { brokenLinkOf, parsePage } from '../support/markdown.ts';
+import { ROOT, filesOf, isTypeScript, textOf } from '../support/source.ts';
 
 const sources = filesOf(ROOT, ['shared', 'services'], isTypeScript);
 const pages = filesOf(ROOT, ['.'], (path) => path.endsWith('.md') && path !== 'CHANGELOG.md');

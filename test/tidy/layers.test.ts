@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
-import type { Import } from './source.ts';
-import { ROOT, filesOf, importsOf, isTypeScript } from './source.ts';
+import type { Import } from '../support/source.ts';
+import { ROOT, filesOf, importsOf, isTypeScript } from '../support/source.ts';
 
 /** The folders of shared/, from the bottom up. Each may import those on the lines before its own. */
 const LAYERS = [

@@ -12,9 +12,9 @@ import { run } from '../../services/cli/program.ts';
 import { PLANTED_IN_MODEL } from '../model/planted.ts';
 import { WORLDS } from '../model/worlds.ts';
 import { PLANTED_FAULTS } from '../sim/planted.ts';
-import { brokenLinkOf, commandsOf, differences, parsePage, slugOf } from './markdown.ts';
-import type { Command, Page } from './markdown.ts';
-import { ROOT, filesOf, textOf } from './source.ts';
+import { brokenLinkOf, commandsOf, differences, parsePage, slugOf } from '../support/markdown.ts';
+import type { Command, Page } from '../support/markdown.ts';
+import { ROOT, filesOf, textOf } from '../support/source.ts';
 
 /** Named in docs/learn ahead of their making. What is there has no place here any more: a test fails until it is taken out. */
 const NOT_BUILT_YET: {

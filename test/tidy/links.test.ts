@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { PLACES, linesOf, withLinks, type Read } from '../../deploy/local/links.ts';
-import { ROOT, filesOf, textOf } from './source.ts';
+import { ROOT, filesOf, textOf } from '../support/source.ts';
 
 const read: Read = (path) => textOf(ROOT, path);
 const pages = filesOf(ROOT, ['docs'], (path) => /^docs\/learn\/(en|zh-CN)\/.*\.md$/.test(path));

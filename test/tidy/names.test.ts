@@ -1,6 +1,6 @@
 /** Nothing in the repository belongs to one machine. */
 import { describe, expect, test } from '@jest/globals';
-import { ROOT, filesOf, textOf } from './source.ts';
+import { ROOT, filesOf, textOf } from '../support/source.ts';
 
 /** A path of somebody's machine, at the start of a word. */
 const MACHINE_PATH = /(?<![\w.:/@${}-])\/(home|root|Users|work|mnt|media)\/[\w.]/;

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { EventEmitter } from 'node:events';
 import type { Server, Socket } from 'node:net';
-import { eventually } from '../e2e/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 
 const HOST = '127.0.0.1';
 

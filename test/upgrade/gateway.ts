@@ -2,7 +2,7 @@
 import type { Cluster } from '../../services/local/cluster.ts';
 import { portOf } from '../../services/local/layout.ts';
 import { PORT_STEP } from '../../shared/machine/stores.ts';
-import { eventually } from '../e2e/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 
 export const base64 = (text: string): string => Buffer.from(text).toString('base64');
 export const plain = (encoded = ''): string => Buffer.from(encoded, 'base64').toString();

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import type * as Local from '../../services/local/cluster.ts';
-import { eventually, scratch } from '../e2e/cluster.ts';
+import { eventually, scratch } from '../support/cluster.ts';
 import { Gateway } from './gateway.ts';
 import { contentsOf, lostWrites, statesAt } from './state.ts';
 import type { Expected, Write } from './state.ts';

@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { Harness, built, synodctl } from '../e2e/cluster.ts';
-import { released } from './folder.ts';
+import { Harness, built, synodctl } from '../support/cluster.ts';
+import { released } from '../support/released.ts';
 import { Gateway } from './gateway.ts';
 import { contentsOf } from './state.ts';
 import type { Contents } from './state.ts';

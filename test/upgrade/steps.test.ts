@@ -2,9 +2,9 @@
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { describe, expect, test } from '@jest/globals';
-import { synodctl } from '../e2e/cluster.ts';
-import { data, folder, portBase, ready, start } from '../e2e/started.ts';
-import { released } from './folder.ts';
+import { synodctl } from '../support/cluster.ts';
+import { data, folder, portBase, ready, start } from '../support/started.ts';
+import { released } from '../support/released.ts';
 
 /** Both releases ran two learners, and a folder keeps its number. */
 const MEMBERS = 7;

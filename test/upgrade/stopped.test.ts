@@ -12,9 +12,9 @@ import type { Entry, SynodClient } from '../../shared/client/index.ts';
 import { PORT_STEP } from '../../shared/machine/stores.ts';
 import { Protocol } from '../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceClient } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { built, synodctl } from '../e2e/cluster.ts';
+import { built, synodctl } from '../support/cluster.ts';
 import { reservePorts } from './fixed-ports.ts';
-import { Folder } from './folder.ts';
+import { Folder } from '../support/released.ts';
 import { Gateway, base64, plain } from './gateway.ts';
 import { stateOf } from './state.ts';
 

@@ -3,7 +3,7 @@
  * Method: one round of the benchmark on a real cluster. The length of the gap decides nothing.
  */
 import { expect, test } from '@jest/globals';
-import { Harness } from '../../e2e/cluster.ts';
+import { Harness } from '../../support/cluster.ts';
 import { measureGap } from '../gaps.ts';
 import { synodSide } from '../sides.ts';
 import { checkVersions } from '../versions.ts';

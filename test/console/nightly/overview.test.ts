@@ -16,7 +16,7 @@ import { FaultyCluster } from '../../../services/local/embedded/test-cluster.ts'
 import type { MemberName } from '../../../services/local/embedded/test-types.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
 import type { Fault } from '../../../shared/wire/codec/fault.ts';
-import { eventually } from '../../e2e/cluster.ts';
+import { eventually } from '../../support/cluster.ts';
 import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';
 import type { Tab } from '../browser.ts';
 

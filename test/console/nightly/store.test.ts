@@ -19,10 +19,10 @@ import { storeOf } from '../../../shared/client/store/store.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { Barrier } from '../../../services/learner/barrier.ts';
 import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { scratch } from '../../e2e/cluster.ts';
+import { scratch } from '../../support/cluster.ts';
 import { barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from '../browser.ts';
 import type { Tab } from '../browser.ts';
-import { POD } from '../pod.ts';
+import { POD } from '../../support/pod.ts';
 
 const WANTED = process.env['SYNOD_CONSOLE_KEYS'];
 const KEYS = Number(WANTED ?? 20_000);

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { IPersistentVolumeClaim, IPod } from 'kubernetes-models/v1';
-import { built, eventually } from '../../e2e/cluster.ts';
+import { built, eventually } from '../../support/cluster.ts';
 import { ControlPlane, planeMissing } from '../control-plane.ts';
 import { Kubelet } from '../kubelet.ts';
 import { nameOf, objectsOf } from '../kustomize.ts';

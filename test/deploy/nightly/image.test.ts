@@ -7,7 +7,7 @@ import { constants, existsSync, mkdtempSync, readdirSync, rmSync, statSync, syml
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { ROOT, textOf } from '../../tidy/source.ts';
+import { ROOT, textOf } from '../../support/source.ts';
 import { assignments, parseDockerfile } from '../dockerfile.ts';
 import { DOCKERFILE, assembleImage, productionPackages } from '../image.ts';
 import type { Image } from '../image.ts';

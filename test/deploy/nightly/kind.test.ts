@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { parse } from 'yaml';
-import { Harness, built, eventually } from '../../e2e/cluster.ts';
-import { ROOT, textOf } from '../../tidy/source.ts';
-import { describeWith } from '../../examples/support.ts';
+import { Harness, built, eventually } from '../../support/cluster.ts';
+import { ROOT, textOf } from '../../support/source.ts';
+import { describeWith } from '../../support/examples.ts';
 import { faultsOf, longestGapMs, parseLines } from '../judge.ts';
 import { objectsOf } from '../kustomize.ts';
 

@@ -6,8 +6,8 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { built, eventually } from '../../e2e/cluster.ts';
-import { ROOT } from '../../tidy/source.ts';
+import { built, eventually } from '../../support/cluster.ts';
+import { ROOT } from '../../support/source.ts';
 import { ROLES } from '../edges.ts';
 import type { Role } from '../edges.ts';
 import { faultsOf, longestGapMs, parseLines } from '../judge.ts';

@@ -7,7 +7,7 @@ import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { issue, makeAuthority } from '../../../shared/ops/cert/authority.ts';
-import { built, eventually } from '../../e2e/cluster.ts';
+import { built, eventually } from '../../support/cluster.ts';
 import { DOMAIN, PodCluster, statefulSet } from '../pod-cluster.ts';
 import { podsMissing } from '../pod.ts';
 import type { Executed, Pod } from '../pod.ts';

@@ -5,8 +5,8 @@
  */
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Prng } from '../../support/prng.ts';
-import { FACTOR, Harness, built, eventually } from '../cluster.ts';
-import { Load, audit } from '../load.ts';
+import { FACTOR, Harness, built, eventually } from '../../support/cluster.ts';
+import { Load, audit } from '../../support/load.ts';
 
 jest.setTimeout(180_000 * FACTOR);
 

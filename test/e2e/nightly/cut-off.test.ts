@@ -10,8 +10,8 @@ import { connect } from '../../../shared/client/index.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { Harness, built, eventually } from '../cluster.ts';
-import { Load, audit, readAll } from '../load.ts';
+import { Harness, built, eventually } from '../../support/cluster.ts';
+import { Load, audit, readAll } from '../../support/load.ts';
 
 jest.setTimeout(120_000);
 

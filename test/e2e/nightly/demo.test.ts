@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { faults } from '../../../shared/client/faults.ts';
-import { Harness, ROOT, built, eventually, main, runToEnd } from '../cluster.ts';
-import type { Ended } from '../cluster.ts';
+import { Harness, ROOT, built, eventually, main, runToEnd } from '../../support/cluster.ts';
+import type { Ended } from '../../support/cluster.ts';
 
 jest.setTimeout(180_000);
 

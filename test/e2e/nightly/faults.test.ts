@@ -7,10 +7,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@
 import { processIo } from '../../../services/cli/io.ts';
 import { clientHeader } from '../../../shared/client/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { synodctl as inProcess } from '../../etcd/synodctl.ts';
-import { Harness, built, eventually, synodctl } from '../cluster.ts';
-import type { Ended } from '../cluster.ts';
-import { Load, audit } from '../load.ts';
+import { synodctl as inProcess } from '../../support/synodctl.ts';
+import { Harness, built, eventually, synodctl } from '../../support/cluster.ts';
+import type { Ended } from '../../support/cluster.ts';
+import { Load, audit } from '../../support/load.ts';
 
 jest.setTimeout(120_000);
 

@@ -1,7 +1,7 @@
 /** Goal: long commands that need more than the heap end no learner (R14). Method: real processes, with the heap of the smallest deployment. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { Harness, ROOT, built, eventually, synodctl } from '../cluster.ts';
+import { Harness, ROOT, built, eventually, synodctl } from '../../support/cluster.ts';
 
 let harness: Harness;
 beforeAll(async () => {

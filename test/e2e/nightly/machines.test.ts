@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { Harness, ROOT, built, synodctl } from '../cluster.ts';
+import { Harness, ROOT, built, synodctl } from '../../support/cluster.ts';
 
 jest.setTimeout(300_000);
 

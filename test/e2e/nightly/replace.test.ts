@@ -6,8 +6,8 @@ import { clientHeader } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
 import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { built, eventually, Harness, synodctl } from '../cluster.ts';
-import { audit, Load } from '../load.ts';
+import { built, eventually, Harness, synodctl } from '../../support/cluster.ts';
+import { audit, Load } from '../../support/load.ts';
 
 const TEST_MS = 600_000;
 let harness: Harness;

@@ -2,8 +2,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, jest, test } from '@jest/globals';
-import { eventually, synodctl } from '../cluster.ts';
-import { data, portBase, ready, start } from '../started.ts';
+import { eventually, synodctl } from '../../support/cluster.ts';
+import { data, portBase, ready, start } from '../../support/started.ts';
 
 jest.setTimeout(240_000);
 

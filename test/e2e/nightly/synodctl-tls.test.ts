@@ -11,8 +11,8 @@ import { EXIT } from '../../../services/cli/exit.ts';
 import { run } from '../../../services/cli/program.ts';
 import { storeUrlAt } from '../../../shared/client/addresses.ts';
 import { listens } from '../../../shared/rpc/listens.ts';
-import { Harness, built } from '../cluster.ts';
-import type { Ended } from '../cluster.ts';
+import { Harness, built } from '../../support/cluster.ts';
+import type { Ended } from '../../support/cluster.ts';
 
 const PEOPLE = { reader: 'reader/prometheus', client: 'client/app', operator: 'operator/admin' } as const;
 /** `nobody` trusts the authority, and has no certificate. */

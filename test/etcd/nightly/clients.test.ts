@@ -9,16 +9,16 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { storeLog } from '../../../shared/kv/log.ts';
 import { WatchCreateRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { built, eventually, Harness, scratch } from '../../e2e/cluster.ts';
-import { describeWith, started } from '../../examples/support.ts';
-import type { Started, Tools } from '../../examples/support.ts';
-import { runOrThrow, tools } from '../../interop/support.ts';
+import { built, eventually, Harness, scratch } from '../../support/cluster.ts';
+import { describeWith, started } from '../../support/examples.ts';
+import type { Started, Tools } from '../../support/examples.ts';
+import { runOrThrow, tools } from '../../support/interop.ts';
 import { utf8 } from '../../support/store.ts';
 import { until } from '../../support/until.ts';
 import { faultsOf } from '../clients/judge.ts';
 import type { Change, Line } from '../clients/judge.ts';
-import { etcdTools } from '../etcd.ts';
-import { Peer } from '../peer.ts';
+import { etcdTools } from '../../support/etcd.ts';
+import { Peer } from '../../support/etcd-peer.ts';
 
 // Each client is fetched and compiled first.
 jest.setTimeout(900_000);

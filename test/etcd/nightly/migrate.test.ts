@@ -6,12 +6,12 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { listens } from '../../../shared/rpc/listens.ts';
-import { built, Harness, scratch } from '../../e2e/cluster.ts';
-import { describeWith } from '../../examples/support.ts';
+import { built, Harness, scratch } from '../../support/cluster.ts';
+import { describeWith } from '../../support/examples.ts';
 import { freePorts } from '../../support/ports.ts';
-import { buildEtcd, Etcd, etcdTools } from '../etcd.ts';
-import type { Programs } from '../etcd.ts';
-import { synodctl } from '../synodctl.ts';
+import { buildEtcd, Etcd, etcdTools } from '../../support/etcd.ts';
+import type { Programs } from '../../support/etcd.ts';
+import { synodctl } from '../../support/synodctl.ts';
 
 // Go fetches and builds etcd first.
 jest.setTimeout(900_000);

@@ -13,9 +13,9 @@ import {
   RangeRequest,
   WatchCreateRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { built, eventually, Harness, main, synodctl } from '../../e2e/cluster.ts';
+import { built, eventually, Harness, main, synodctl } from '../../support/cluster.ts';
 import { utf8 } from '../../support/store.ts';
-import { Peer } from '../peer.ts';
+import { Peer } from '../../support/etcd-peer.ts';
 
 jest.setTimeout(300_000);
 

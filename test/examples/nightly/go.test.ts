@@ -3,10 +3,10 @@
  * Method: compiled with Debian's Go and its packaged modules, offline, then run against real processes.
  */
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { Harness, built, scratch } from '../../e2e/cluster.ts';
+import { Harness, built, scratch } from '../../support/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
-import { FakeLog, deadAddress, fakeLearner } from '../../unit/client/fakes.ts';
-import { compileGo, describeWith, goTools, run } from '../support.ts';
+import { FakeLog, deadAddress, fakeLearner } from '../../support/fake-roles.ts';
+import { compileGo, describeWith, goTools, run } from '../../support/examples.ts';
 
 // The compiler starts with the sources of gRPC.
 jest.setTimeout(300_000);

@@ -16,12 +16,12 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { configurationId } from '../../../shared/host/configuration.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ClusterOptions } from '../../../services/local/cluster.ts';
-import { accept, callAccept, callPrepare, prepare, proposer } from '../../integration/acceptor/support.ts';
-import { Harness, built, eventually, main, scratch } from '../../e2e/cluster.ts';
-import { readAll } from '../../e2e/load.ts';
+import { accept, callAccept, callPrepare, prepare, proposer } from '../../support/grpc-acceptors.ts';
+import { Harness, built, eventually, main, scratch } from '../../support/cluster.ts';
+import { readAll } from '../../support/load.ts';
 import { freePorts } from '../../support/ports.ts';
-import { describeWith, EXAMPLES, Python, pythonTools, run, started } from '../support.ts';
-import type { Started } from '../support.ts';
+import { describeWith, EXAMPLES, Python, pythonTools, run, started } from '../../support/examples.ts';
+import type { Started } from '../../support/examples.ts';
 
 jest.setTimeout(120_000);
 

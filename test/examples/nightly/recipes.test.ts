@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { connect } from '../../../shared/client/index.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
-import { Harness, ROOT, built } from '../../e2e/cluster.ts';
+import { Harness, ROOT, built } from '../../support/cluster.ts';
 import { Recipe } from '../recipe.ts';
 import type { Changes, Edit } from '../recipe.ts';
 

@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../../services/local/certificates.ts';
-import { Harness, ROOT, built, scratch } from '../../e2e/cluster.ts';
-import { parsePage } from '../../tidy/markdown.ts';
-import { Python, compileGo, describeWith, goTools, pythonTools, run } from '../support.ts';
+import { Harness, ROOT, built, scratch } from '../../support/cluster.ts';
+import { parsePage } from '../../support/markdown.ts';
+import { Python, compileGo, describeWith, goTools, pythonTools, run } from '../../support/examples.ts';
 
 // The compiler of Go starts with the sources of gRPC.
 jest.setTimeout(300_000);

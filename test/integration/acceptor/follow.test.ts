@@ -18,7 +18,7 @@ import {
   proposer,
   start,
   to,
-} from './support.ts';
+} from '../../support/grpc-acceptors.ts';
 
 afterEach(cleanUp);
 

@@ -4,9 +4,9 @@ import type { Configuration } from '../../../shared/membership/configuration.ts'
 import { Hearsay } from '../../../shared/host/discovery/hearsay.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
-import { firstOf } from '../../unit/acceptor/reconfiguration/support.ts';
-import { cleanUp, configOf, create, follow, proposer, start, to } from './support.ts';
-import type { Started } from './support.ts';
+import { firstOf } from '../../support/configurations.ts';
+import { cleanUp, configOf, create, follow, proposer, start, to } from '../../support/grpc-acceptors.ts';
+import type { Started } from '../../support/grpc-acceptors.ts';
 
 afterEach(cleanUp);
 

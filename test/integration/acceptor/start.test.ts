@@ -17,7 +17,7 @@ import { AcceptorServiceService as Service } from '../../../shared/wire/gen/syno
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
-import type { Started } from './support.ts';
+import type { Started } from '../../support/grpc-acceptors.ts';
 import {
   accept,
   callAccept,
@@ -33,7 +33,7 @@ import {
   proposer,
   start,
   to,
-} from './support.ts';
+} from '../../support/grpc-acceptors.ts';
 import { getPage } from '../../support/page.ts';
 
 afterEach(cleanUp);

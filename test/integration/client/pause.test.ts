@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { connect } from '../../../shared/client/index.ts';
-import { FakeLog, fakeProposer } from '../../unit/client/fakes.ts';
+import { FakeLog, fakeProposer } from '../../support/fake-roles.ts';
 
 test('a proposer that stands still for 2.5 s gets a value once, over the same connection', async () => {
   const proposer = await fakeProposer(new FakeLog());

@@ -11,7 +11,7 @@ import type { DnsName } from '../../../shared/process/config/values.ts';
 import { listens, responds } from '../../../shared/rpc/listens.ts';
 import { NoAnswer } from '../../../shared/host/discovery/directory.ts';
 import { DnsLookup } from '../../../shared/host/discovery/dns-lookup.ts';
-import { makeCertificate } from '../../unit/rpc/server/certificate.ts';
+import { makeCertificate } from '../../support/localhost-certificate.ts';
 import { DnsServer } from '../../support/dns-server.ts';
 
 const SERVICE = '_grpc._tcp.synod-learner.test';

@@ -20,7 +20,7 @@ import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { MemoryDisk as LearnerDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
 import { TestCluster } from '../../support/proposer.ts';
 import { until } from '../../support/until.ts';
-import { cleanUp, cleanups, configOf, follow, proposer, start, to } from '../acceptor/support.ts';
+import { cleanUp, cleanups, configOf, follow, proposer, start, to } from '../../support/grpc-acceptors.ts';
 import { getPage } from '../../support/page.ts';
 
 const CALL = { timeoutMs: 300_000 };

@@ -30,8 +30,8 @@ import {
   proposer,
   start,
   to,
-} from '../acceptor/support.ts';
-import type { Started } from '../acceptor/support.ts';
+} from '../../support/grpc-acceptors.ts';
+import type { Started } from '../../support/grpc-acceptors.ts';
 import { SECRET } from '../../support/secret.ts';
 
 afterEach(cleanUp);

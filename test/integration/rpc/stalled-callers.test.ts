@@ -9,8 +9,8 @@ import { Connection } from '../../../shared/rpc/server/connection.ts';
 import { PREFACE } from '../../../shared/rpc/server/frames.ts';
 import { reset } from '../../../shared/rpc/server/socket.ts';
 import { until } from '../../support/until.ts';
-import { makeCertificate } from '../../unit/rpc/server/certificate.ts';
-import { makeHub } from '../../unit/rpc/server/fake-caller.ts';
+import { makeCertificate } from '../../support/localhost-certificate.ts';
+import { makeHub } from '../../support/fake-caller.ts';
 
 const certificate = makeCertificate();
 /** More than the system takes for a caller. */

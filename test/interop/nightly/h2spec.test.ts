@@ -5,8 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { describeWith, run } from '../../examples/support.ts';
-import { buildGo, GO, Servers, TRANSPORTS } from '../support.ts';
+import { describeWith, run } from '../../support/examples.ts';
+import { buildGo, GO, Servers, TRANSPORTS } from '../../support/interop.ts';
 
 jest.setTimeout(900_000);
 

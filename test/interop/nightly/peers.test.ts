@@ -5,9 +5,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { describeWith, pythonTools, run } from '../../examples/support.ts';
-import type { Tools } from '../../examples/support.ts';
-import { runOrThrow, Servers, tools, TRANSPORTS } from '../support.ts';
+import { describeWith, pythonTools, run } from '../../support/examples.ts';
+import type { Tools } from '../../support/examples.ts';
+import { runOrThrow, Servers, tools, TRANSPORTS } from '../../support/interop.ts';
 
 // Some of the programs are compiled first.
 jest.setTimeout(900_000);

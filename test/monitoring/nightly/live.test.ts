@@ -17,7 +17,7 @@ import { readRules } from '../../../deploy/monitoring/rules.ts';
 import { prometheusConfig } from '../../../deploy/monitoring/prometheus/config.ts';
 import { dashboardQueries, ruleQueries } from '../queries.ts';
 import type { Asked } from '../queries.ts';
-import { Harness, ROOT, built, eventually, scratch } from '../../e2e/cluster.ts';
+import { Harness, ROOT, built, eventually, scratch } from '../../support/cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { Workload } from '../workload.ts';
 

@@ -9,8 +9,8 @@ import type { Listing } from '../../../services/console/api/proposals.ts';
 import type { FeedLine } from '../../../services/console/api/protocol.ts';
 import { readRecording } from '../../../shared/ops/trace/recording.ts';
 import type { Recording } from '../../../shared/ops/trace/recording.ts';
-import { open } from '../../console/http.ts';
-import { ROOT, built, eventually, runToEnd, scratch } from '../../e2e/cluster.ts';
+import { open } from '../../support/console-http.ts';
+import { ROOT, built, eventually, runToEnd, scratch } from '../../support/cluster.ts';
 
 const MAIN = join(ROOT, 'dist/test/sim/main.js');
 const { path: folder, remove } = scratch();

@@ -1,7 +1,7 @@
 // Goal: the rules hold over whole clusters under faults. Method: `npm run sim` over some seeds, and whether the faults that matter were
 // met at all. SYNOD_SIM_FACTOR makes it run longer.
 import { describe, expect, test } from '@jest/globals';
-import { built, runToEnd } from '../../e2e/cluster.ts';
+import { built, runToEnd } from '../../support/cluster.ts';
 import type { BatchResult } from '../batch.ts';
 import { run } from '../run.ts';
 

@@ -6,7 +6,7 @@ import { expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, settled } from '../journal/support.ts';
-import { classic, owner, prepare } from '../paxos/support.ts';
+import { classic, owner, prepare } from '../../support/paxos.ts';
 import { NodeRig } from './support.ts';
 
 const MIB = 1024 * 1024;

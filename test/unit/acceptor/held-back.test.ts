@@ -9,7 +9,7 @@ import { Batch } from '../../../shared/base/batch.ts';
 import type { Journal } from '../../../shared/journal/port.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, settled } from '../journal/support.ts';
-import { accept, AcceptorRig, classic, LOG, owner, prepare } from '../paxos/support.ts';
+import { accept, AcceptorRig, classic, LOG, owner, prepare } from '../../support/paxos.ts';
 import { NodeRig } from './support.ts';
 
 const KIB = 1024;

@@ -5,7 +5,7 @@ import type { Introduction } from '../../../shared/membership/introduction.ts';
 import type { Member, MemberPorts } from '../../../shared/host/member.ts';
 import { writeIntroduction } from '../../../shared/wire/codec/introduction.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { diskOf } from './reconfiguration/support.ts';
+import { diskOf } from '../../support/configurations.ts';
 
 const TOLD: Introduction = {
   acceptor: 2,

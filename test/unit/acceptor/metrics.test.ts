@@ -8,7 +8,7 @@ import { BALLOT_ZERO, FAST, successor } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Note } from '../../../shared/paxos/notes.ts';
 import { timedDisk } from '../../../services/acceptor/grpc/timed-disk.ts';
-import { AcceptorRig } from '../paxos/support.ts';
+import { AcceptorRig } from '../../support/paxos.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { Metrics } from '../../../shared/process/telemetry/metrics.ts';

@@ -10,7 +10,7 @@ import type { Outgoing } from '../../../services/acceptor/node.ts';
 import { DEFAULT_TIMING } from '../../../shared/base/timing.ts';
 import { MemoryDisk } from '../../../services/local/embedded/memory-disk.ts';
 import { open, SEGMENT, settled } from '../journal/support.ts';
-import { accept, bytes, classic, LOG, owner, prepare } from '../paxos/support.ts';
+import { accept, bytes, classic, LOG, owner, prepare } from '../../support/paxos.ts';
 import { crashed, HeldJournal, NodeRig } from './support.ts';
 
 function from(proposer: number, message: ToAcceptor): AcceptorEvent {

@@ -10,7 +10,7 @@ import type { LinkPorts } from '../../../services/proposer/grpc/acceptors.ts';
 import { MembershipSecret } from '../../../shared/rpc/membership-secret.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
-import { cleanUp, cleanups, openSession, proposer, start, to } from '../../integration/acceptor/support.ts';
+import { cleanUp, cleanups, openSession, proposer, start, to } from '../../support/grpc-acceptors.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';

@@ -11,7 +11,7 @@ import { encodePulse } from '../../../shared/wire/codec/pulse.ts';
 import { MemoryStream } from '../../support/calls.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { classic } from '../paxos/support.ts';
+import { classic } from '../../support/paxos.ts';
 
 const ids = [1, 2, 3];
 const first = firstConfiguration(

@@ -13,7 +13,7 @@ import { acceptorLimits, schedulerOn } from '../../support/acceptor.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { open, settled } from '../journal/support.ts';
-import { accept, classic, owner } from '../paxos/support.ts';
+import { accept, classic, owner } from '../../support/paxos.ts';
 
 const KIB = 1024;
 const nothing = (): void => undefined;

@@ -33,7 +33,7 @@ import {
   LearnerServiceService,
   LearnerServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { firstOf, memberOf } from '../acceptor/reconfiguration/support.ts';
+import { firstOf, memberOf } from '../../support/configurations.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */
 function membersOn(disks: string): Configuration['members'] {

@@ -16,7 +16,7 @@ import type { RunningServer } from '../../../shared/rpc/serve.ts';
 import { peersText } from '../../../shared/wire/codec/fault.ts';
 import type { Role } from '../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { deadAddress } from '../client/fakes.ts';
+import { deadAddress } from '../../support/fake-roles.ts';
 
 interface Member {
   readonly name: string;

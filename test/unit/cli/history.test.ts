@@ -24,8 +24,8 @@ import type {
   HistoryResponse,
   ProposerServiceStatusResponse,
 } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { BALLOT, BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner } from '../client/fakes.ts';
-import type { Fake } from '../client/fakes.ts';
+import { BALLOT, BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner } from '../../support/fake-roles.ts';
+import type { Fake } from '../../support/fake-roles.ts';
 
 /** What the fake learner has in every slot. */
 const CLIENT = '07'.repeat(16);

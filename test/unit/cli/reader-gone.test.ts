@@ -15,8 +15,8 @@ import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { FakeLog, fakeProposer } from '../client/fakes.ts';
-import type { FakeProposer } from '../client/fakes.ts';
+import { FakeLog, fakeProposer } from '../../support/fake-roles.ts';
+import type { FakeProposer } from '../../support/fake-roles.ts';
 
 const SYNODCTL = fileURLToPath(new URL('../../../bin/synodctl.mjs', import.meta.url));
 const SYNOD = fileURLToPath(new URL('../../../bin/synod.mjs', import.meta.url));

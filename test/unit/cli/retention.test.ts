@@ -13,7 +13,7 @@ import {
   LearnerServiceService as service,
   LearnerServiceStatusResponse as Status,
 } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { deadAddress } from '../client/fakes.ts';
+import { deadAddress } from '../../support/fake-roles.ts';
 
 const NOTHING = new Uint8Array(0);
 const servers: Server[] = [];

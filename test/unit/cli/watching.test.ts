@@ -11,9 +11,9 @@ import {
   WatchService,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { synodctl } from '../../etcd/synodctl.ts';
+import { synodctl } from '../../support/synodctl.ts';
 import { utf8 } from '../../support/store.ts';
-import { fakeAcceptor } from '../client/fakes.ts';
+import { fakeAcceptor } from '../../support/fake-roles.ts';
 
 type Watch = ServerDuplexStream<WatchRequest, WatchResponse>;
 

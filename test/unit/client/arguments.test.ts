@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { connect } from '../../../shared/client/index.ts';
 import { followTrace, mergeTraces } from '../../../shared/client/trace.ts';
 import type { SynodClient } from '../../../shared/client/index.ts';
-import { FakeLog, fakeLearner, fakeProposer } from './fakes.ts';
-import type { FakeLearner, FakeProposer } from './fakes.ts';
+import { FakeLog, fakeLearner, fakeProposer } from '../../support/fake-roles.ts';
+import type { FakeLearner, FakeProposer } from '../../support/fake-roles.ts';
 
 let log: FakeLog;
 let proposer: FakeProposer;

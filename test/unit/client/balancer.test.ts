@@ -18,7 +18,7 @@ import { connect, Connection } from '../../../shared/rpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { deadAddress, limitsOf } from './fakes.ts';
+import { deadAddress, limitsOf } from '../../support/fake-roles.ts';
 
 const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'only here' });
 const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });

@@ -13,8 +13,8 @@ import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { realClock } from '../../../shared/process/clock.ts';
 import { Connection } from '../../../shared/rpc/connection.ts';
 import { until } from '../../support/until.ts';
-import { BALLOT_TEXT, FakeLog, deadAddress, fakeLearner, fakeProposer } from './fakes.ts';
-import type { FakeProposer } from './fakes.ts';
+import { BALLOT_TEXT, FakeLog, deadAddress, fakeLearner, fakeProposer } from '../../support/fake-roles.ts';
+import type { FakeProposer } from '../../support/fake-roles.ts';
 
 const UNAVAILABLE = 14;
 const RESOURCE_EXHAUSTED = 8;

@@ -16,7 +16,7 @@ import {
   PutResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { MemberListRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { deadAddress } from './fakes.ts';
+import { deadAddress } from '../../support/fake-roles.ts';
 
 const PUT = PutRequest.fromPartial({ key: Buffer.from('a') });
 const NO_QUORUM = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };

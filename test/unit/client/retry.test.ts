@@ -10,7 +10,7 @@ import { Routes } from '../../../shared/client/routes.ts';
 import { OtherStores } from '../../../shared/client/store/errors.ts';
 import type { Connection } from '../../../shared/rpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
-import { limitsOf } from './fakes.ts';
+import { limitsOf } from '../../support/fake-roles.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';
 const ADDRESS = '127.0.0.1:1';

@@ -16,7 +16,7 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import { swallower } from '../../support/swallower.ts';
 import type { Swallower } from '../../support/swallower.ts';
 import { until } from '../../support/until.ts';
-import { FakeLog, deadAddress, fakeLearner, fakeProposer, limitsOf } from './fakes.ts';
+import { FakeLog, deadAddress, fakeLearner, fakeProposer, limitsOf } from '../../support/fake-roles.ts';
 
 let gone: Swallower;
 beforeAll(async () => {

@@ -20,7 +20,7 @@ import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/
 import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { readName, shellName, shellText, showName } from '../../../shared/ops/text.ts';
-import { firstOf, nextOf } from '../acceptor/reconfiguration/support.ts';
+import { firstOf, nextOf } from '../../support/configurations.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {
   const ids = Array.from({ length: size }, (_, at) => at + 1);

@@ -19,7 +19,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { loadConfig } from '../../../shared/process/config/load.ts';
 import { createLogger } from '../../../shared/process/telemetry/logger.ts';
 import { UsageError } from '../../../shared/ops/usage.ts';
-import { open, send } from '../../console/http.ts';
+import { open, send } from '../../support/console-http.ts';
 
 const TOKEN = 'a-token-of-the-test';
 const env = { SYNOD_ENDPOINTS: 'proposer=127.0.0.1:1' };

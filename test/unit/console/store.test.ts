@@ -23,7 +23,7 @@ import {
   MemberListResponse,
   RangeResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { POD, enveloped, message } from '../../console/pod.ts';
+import { POD, enveloped, message } from '../../support/pod.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { memo } from '../../../shared/process/memo.ts';
 

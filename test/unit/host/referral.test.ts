@@ -8,8 +8,8 @@ import { FLAG, FRAME } from '../../../shared/rpc/server/frames.ts';
 import type { Asked } from '../../../shared/host/discovery/arrival.ts';
 import { Referral } from '../../../shared/host/discovery/referral.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
-import { FakeCaller, makeHub } from '../rpc/server/fake-caller.ts';
-import { field, frame, headers } from '../rpc/server/raw-client.ts';
+import { FakeCaller, makeHub } from '../../support/fake-caller.ts';
+import { field, frame, headers } from '../../support/raw-client.ts';
 import { ECHO } from '../rpc/server/routes.ts';
 
 const saying = (...notReady: string[]): Asked => ({

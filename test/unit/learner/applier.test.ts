@@ -23,7 +23,7 @@ import { MemoryCall } from '../../support/calls.ts';
 import { logsThat, resourcesOn, schedulerOn } from '../../support/learner-ports.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../replica/support.ts';
-import { votes } from '../paxos/support.ts';
+import { votes } from '../../support/paxos.ts';
 import type { Call } from '../../../shared/wire/calls.ts';
 
 const logs = logsThat(() => Promise.reject(new Error('it is proposed')));

@@ -15,7 +15,7 @@ import {
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { deadAddress } from '../client/fakes.ts';
+import { deadAddress } from '../../support/fake-roles.ts';
 
 const toClose: (() => void)[] = [];
 afterEach(() => {

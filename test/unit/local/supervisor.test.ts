@@ -14,7 +14,7 @@ import { inodeOf } from '../../../shared/process/files.ts';
 import { openDiskIdentity, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/process/disk.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
-import { diskOf, firstOf } from '../acceptor/reconfiguration/support.ts';
+import { diskOf, firstOf } from '../../support/configurations.ts';
 
 test.each([
   ['SIGHUP', false, false],

@@ -18,7 +18,7 @@ import { explain, standbyRefusal } from '../../../shared/membership/refusals.ts'
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/membership/configuration.ts';
 import { codesOf } from '../../support/diagnosis.ts';
-import { diskOf, firstOf, memberOf } from '../acceptor/reconfiguration/support.ts';
+import { diskOf, firstOf, memberOf } from '../../support/configurations.ts';
 
 /** What a learner names of 2,001 lost logs. */
 const MANY = namedInStatus([...Array.from({ length: 2_000 }, (_, n) => `a${n}`), 'synod.machine.store.1']);

@@ -24,11 +24,11 @@ import type { Steps } from '../../../shared/kv/steps.ts';
 import { ballotText } from '../../../shared/ops/log-rows.ts';
 import { PutRequest, RangeRequest, WatchRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { LocalStore } from '../../etcd/local-store.ts';
+import { LocalStore } from '../../support/local-store.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
 import { until } from '../../support/until.ts';
-import { AcceptorRig, accept, classic, prepare } from '../paxos/support.ts';
+import { AcceptorRig, accept, classic, prepare } from '../../support/paxos.ts';
 import { MemoryStream } from '../../support/calls.ts';
 import { resourcesOn } from '../../support/learner-ports.ts';
 

@@ -8,7 +8,7 @@ import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
 import { keptFor } from '../../../services/acceptor/grpc/status.ts';
 import { Prng } from '../../support/prng.ts';
-import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
+import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from '../../support/paxos.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 
 /** An acceptor that knows only what stands at the head of a segment of this one's journal. */

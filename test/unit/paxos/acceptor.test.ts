@@ -9,7 +9,7 @@ import { BALLOT_ZERO, compareBallots, type Ballot } from '../../../shared/paxos/
 import type { FromAcceptor, Promised, Rejected } from '../../../shared/paxos/messages.ts';
 import { encodeToLearner } from '../../../shared/wire/codec/learner.ts';
 import { encodeRecord } from '../../../shared/wire/codec/record.ts';
-import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
+import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from '../../support/paxos.ts';
 
 function refusal(reply: FromAcceptor | undefined): Rejected {
   if (reply?.kind !== 'rejected') throw new SynodError('INTERNAL', `not rejected: ${JSON.stringify(reply)}`);

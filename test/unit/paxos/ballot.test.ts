@@ -13,7 +13,7 @@ import {
   sameBallot,
   type Ballot,
 } from '../../../shared/paxos/ballot.ts';
-import { classic, fast, owner } from './support.ts';
+import { classic, fast, owner } from '../../support/paxos.ts';
 
 const RISING: readonly Ballot[] = [
   BALLOT_ZERO,

@@ -6,7 +6,7 @@ import { firstLeader } from '../../../shared/paxos/hash.ts';
 import type { Heartbeat, PeerMessage } from '../../../shared/paxos/peers.ts';
 import { createContext, type Context } from '../../../shared/paxos/proposer/context.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { classic, owner } from './support.ts';
+import { classic, owner } from '../../support/paxos.ts';
 
 const LOGS = Array.from({ length: 600 }, (_, i) => `log-${i}`);
 

@@ -28,7 +28,7 @@ import {
   rejected,
   vote,
   words,
-} from './support.ts';
+} from '../../support/paxos.ts';
 
 const ZERO = BALLOT_ZERO;
 const F = fast(3, 1);

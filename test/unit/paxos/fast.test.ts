@@ -23,7 +23,7 @@ import {
   promised,
   vote,
   words,
-} from './support.ts';
+} from '../../support/paxos.ts';
 
 const ZERO = BALLOT_ZERO;
 

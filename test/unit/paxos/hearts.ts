@@ -8,7 +8,7 @@ import type { Answer, PeerMessage } from '../../../shared/paxos/peers.ts';
 import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import type { Admission, ProposerEffect, ProposerOptions, Verdict } from '../../../shared/paxos/proposer/context.ts';
 import { majority, type QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
-import { bytes, LOG, owner } from './support.ts';
+import { bytes, LOG, owner } from '../../support/paxos.ts';
 
 export const NO_OP = bytes('no-op');
 

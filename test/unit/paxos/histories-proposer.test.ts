@@ -13,7 +13,7 @@ import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/pro
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { createAdmission } from '../../../services/proposer/admission.ts';
 import { ProposerRig, table } from './hearts.ts';
-import { accept, AcceptorRig, classic } from './support.ts';
+import { accept, AcceptorRig, classic } from '../../support/paxos.ts';
 
 const NO_OP = encodeEntry({ kind: 'no-op' });
 /** What a proposal carries for people. */

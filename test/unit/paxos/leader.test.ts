@@ -7,7 +7,7 @@ import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
 import type { Admission, Verdict } from '../../../shared/paxos/proposer/context.ts';
 import { bySize, majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
-import { accepted, bytes, classic, LOG, owner, prepare, promised, rejected, vote, words } from './support.ts';
+import { accepted, bytes, classic, LOG, owner, prepare, promised, rejected, vote, words } from '../../support/paxos.ts';
 
 function only<T>(items: readonly T[]): T {
   expect(items).toHaveLength(1);

@@ -6,7 +6,7 @@ import { FETCHES_MAX } from '../../../shared/paxos/fetches.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { batch, classic, LOG, votes, words } from './support.ts';
+import { batch, classic, LOG, votes, words } from '../../support/paxos.ts';
 
 class Rig {
   now = 0;

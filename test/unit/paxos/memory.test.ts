@@ -17,7 +17,7 @@ import { Round } from '../../../shared/paxos/proposer/round.ts';
 import { createContext, type Context, type Proposal } from '../../../shared/paxos/proposer/context.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ProposerRig, table } from './hearts.ts';
-import { batch, bytes, classic, LOG, owner, promised, vote } from './support.ts';
+import { batch, bytes, classic, LOG, owner, promised, vote } from '../../support/paxos.ts';
 
 const MIB = 2 ** 20;
 const context = (): Context => createContext(owner(1), majority(3), new Uint8Array());

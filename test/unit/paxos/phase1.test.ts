@@ -5,7 +5,7 @@ import { describe, expect, test } from '@jest/globals';
 import type { Promised } from '../../../shared/paxos/messages.ts';
 import { Phase1, type Found } from '../../../shared/paxos/phase1.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { classic, fast, promised, vote, words } from './support.ts';
+import { classic, fast, promised, vote, words } from '../../support/paxos.ts';
 
 const MINE = classic(9, 1);
 

@@ -7,7 +7,7 @@ import type { PeerMessage, Progress } from '../../../shared/paxos/peers.ts';
 import { WATCHED_MAX } from '../../../shared/paxos/proposer/proposals.ts';
 import type { ProposerEffect } from '../../../shared/paxos/proposer/context.ts';
 import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
-import { accepted, bytes, LOG, owner, promised } from './support.ts';
+import { accepted, bytes, LOG, owner, promised } from '../../support/paxos.ts';
 
 const SELF = owner(1);
 

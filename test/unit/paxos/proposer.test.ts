@@ -6,7 +6,7 @@ import { firstLeader } from '../../../shared/paxos/hash.ts';
 import type { Answer, Forward, PeerMessage, Refused } from '../../../shared/paxos/peers.ts';
 import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
 import { Acceptors, converse, letResign, ProposerRig, table } from './hearts.ts';
-import { accepted, bytes, classic, LOG, owner, promised, rejected, vote, words } from './support.ts';
+import { accepted, bytes, classic, LOG, owner, promised, rejected, vote, words } from '../../support/paxos.ts';
 
 /** A log whose first leader, of proposers 1 and 2, is the one named. */
 function logOf(proposer: number): string {

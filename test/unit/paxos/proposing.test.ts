@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { portions } from '../../../shared/paxos/proposer/flights.ts';
-import { batch, words } from './support.ts';
+import { batch, words } from '../../support/paxos.ts';
 
 function cut(text: string, valuesMax: number, bytesMax = 1_000): string[] {
   return [...portions(batch(text), valuesMax, bytesMax)].map((portion) => words(portion) ?? '');

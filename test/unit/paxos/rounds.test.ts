@@ -5,7 +5,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { HeardRound, Rounds } from '../../../shared/paxos/proposer/rounds.ts';
 import { Acceptors, converse, ProposerRig } from './hearts.ts';
-import { classic, LOG, owner, promised, rejected, vote } from './support.ts';
+import { classic, LOG, owner, promised, rejected, vote } from '../../support/paxos.ts';
 
 const SILLY = 2 ** 47;
 

@@ -9,7 +9,7 @@ import { writeBallot } from '../../../shared/wire/codec/fields.ts';
 import { ProposalEnd } from '../../../shared/wire/gen/synod/v1/history.ts';
 import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
-import { classic } from '../paxos/support.ts';
+import { classic } from '../../support/paxos.ts';
 
 const CLIENT = 'ab'.repeat(16);
 const ballot = classic(2);

@@ -7,7 +7,7 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { collectGarbage } from '../../support/garbage.ts';
 import { Acceptors, converse, ProposerRig } from '../paxos/hearts.ts';
-import { LOG, owner, rejected } from '../paxos/support.ts';
+import { LOG, owner, rejected } from '../../support/paxos.ts';
 
 const MIB = 1024 * 1024;
 const MANY = ['a', 'b', 'c', 'd'];

@@ -18,7 +18,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { Prng } from '../../support/prng.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { Acceptors } from '../paxos/hearts.ts';
-import { owner } from '../paxos/support.ts';
+import { owner } from '../../support/paxos.ts';
 
 const MIB = 1024 * 1024;
 const LARGE = new Uint8Array(MIB);

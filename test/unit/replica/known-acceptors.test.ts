@@ -4,7 +4,7 @@ import { rosterOf } from '../../../shared/membership/configuration.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Replica } from '../../../shared/replica/replica.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/local/embedded/memory-learner-store.ts';
-import { firstOf, nextOf } from '../acceptor/reconfiguration/support.ts';
+import { firstOf, nextOf } from '../../support/configurations.ts';
 import { IDENTITY } from './support.ts';
 
 test('damage to the rows of roster and configuration changes nothing for a learner that wrote or read them', async () => {

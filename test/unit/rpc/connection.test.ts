@@ -26,8 +26,8 @@ import { PARTS_MAX } from '../../../shared/wire/parts.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import { until } from '../../support/until.ts';
 import { collectGarbage } from '../../support/garbage.ts';
-import { makeCertificate } from './server/certificate.ts';
-import { frame as frameOf } from './server/raw-client.ts';
+import { makeCertificate } from '../../support/localhost-certificate.ts';
+import { frame as frameOf } from '../../support/raw-client.ts';
 
 const cleanUps: (() => unknown)[] = [];
 

@@ -6,8 +6,8 @@ import { describe, expect, test } from '@jest/globals';
 import { encoded, withSharedAnswers } from '../../../shared/wire/encoded.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { messageOf } from '../../support/message.ts';
-import { loadGenerated, loadMessages } from './reflect.ts';
-import type { Field, Message } from './reflect.ts';
+import { loadGenerated, loadMessages } from '../../support/reflect.ts';
+import type { Field, Message } from '../../support/reflect.ts';
 
 const messages = loadMessages();
 const generated = await loadGenerated();

@@ -15,9 +15,9 @@ import { successorOf } from '../../../../shared/membership/configuration.ts';
 import { NO_CHANGE } from '../../../../shared/membership/successor.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { diskError } from '../../../../services/local/embedded/memory-disk.ts';
-import { classic, LOG, prepare } from '../../paxos/support.ts';
-import { Cluster, isInheriting, refuse } from './cluster.ts';
-import { memberOf } from './support.ts';
+import { classic, LOG, prepare } from '../../../support/paxos.ts';
+import { Cluster, isInheriting, refuse } from '../../../support/reconfiguring-cluster.ts';
+import { memberOf } from '../../../support/configurations.ts';
 
 test('a member that was down through a whole configuration stands in for one whose disk is lost during the next change', async () => {
   const cluster = await Cluster.formed();

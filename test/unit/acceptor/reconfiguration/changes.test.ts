@@ -6,9 +6,9 @@ import type { Wish } from '../../../../shared/reconfiguration/plan.ts';
 import type { Ballot } from '../../../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../../../shared/membership/configuration.ts';
 import type { Standing } from '../../../../shared/wire/codec/succession.ts';
-import { classic } from '../../paxos/support.ts';
-import { addressOf, Cluster, refuse } from './cluster.ts';
-import { diskOf, firstOf, memberOf } from './support.ts';
+import { classic } from '../../../support/paxos.ts';
+import { addressOf, Cluster, refuse } from '../../../support/reconfiguring-cluster.ts';
+import { diskOf, firstOf, memberOf } from '../../../support/configurations.ts';
 
 describe('a plan', () => {
   /** The disks that answer, by acceptor. */

@@ -14,8 +14,8 @@ import {
 import { readBallot, writeBallot } from '../../../../shared/wire/codec/fields.ts';
 import { decodeRecord, encodeRecord } from '../../../../shared/wire/codec/record.ts';
 import * as codec from '../../../../shared/wire/codec/succession.ts';
-import { batch, classic, LOG, promised, vote } from '../../paxos/support.ts';
-import { diskOf, firstOf, memberOf, nextOf } from './support.ts';
+import { batch, classic, LOG, promised, vote } from '../../../support/paxos.ts';
+import { diskOf, firstOf, memberOf, nextOf } from '../../../support/configurations.ts';
 
 const first = firstOf();
 const second = nextOf(first, [1, 2, 4]);

@@ -11,8 +11,8 @@ import { isNewer } from '../../../../shared/membership/configuration.ts';
 import { majority } from '../../../../shared/paxos/quorum/quorum.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { Acceptors, converse, ProposerRig } from '../../paxos/hearts.ts';
-import { accepted, classic, LOG, owner, votes, words } from '../../paxos/support.ts';
-import { firstOf, nextOf } from './support.ts';
+import { accepted, classic, LOG, owner, votes, words } from '../../../support/paxos.ts';
+import { firstOf, nextOf } from '../../../support/configurations.ts';
 
 describe('a proposer in a new configuration', () => {
   /** It leads the log, and has sent `v`. */

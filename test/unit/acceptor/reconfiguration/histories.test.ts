@@ -19,9 +19,9 @@ import { headerIn } from '../../../../shared/wire/codec/header.ts';
 import type { Header } from '../../../../shared/wire/codec/header.ts';
 import type { HandedOver, Listing } from '../../../../shared/wire/codec/succession.ts';
 import type { MemoryDisk } from '../../../../services/local/embedded/memory-disk.ts';
-import { accept, AcceptorRig, classic, LOG, prepare, promised, vote, words } from '../../paxos/support.ts';
-import { Cluster, isInheriting, refuse } from './cluster.ts';
-import { closedPage, firstOf, heirOf, leftBy, nextOf } from './support.ts';
+import { accept, AcceptorRig, classic, LOG, prepare, promised, vote, words } from '../../../support/paxos.ts';
+import { Cluster, isInheriting, refuse } from '../../../support/reconfiguring-cluster.ts';
+import { closedPage, firstOf, heirOf, leftBy, nextOf } from '../../../support/configurations.ts';
 
 const MOMENT = { now: 0, random: 0.5 };
 

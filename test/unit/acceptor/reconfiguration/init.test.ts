@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { initialise } from '../../../../services/acceptor/reconfiguration/founding.ts';
 import { stepInit } from '../../../../shared/reconfiguration/init.ts';
 import type { InitRecord } from '../../../../shared/reconfiguration/init.ts';
-import { Cluster } from './cluster.ts';
+import { Cluster } from '../../../support/reconfiguring-cluster.ts';
 
 const IDS = [1, 2, 3];
 const NEW: InitRecord = { cluster: 'c' };

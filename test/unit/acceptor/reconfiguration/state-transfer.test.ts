@@ -8,10 +8,10 @@ import { Acceptor } from '../../../../shared/paxos/acceptor/acceptor.ts';
 import { INHERITED } from '../../../../shared/paxos/ballot.ts';
 import { fromComplete } from '../../../../shared/paxos/acceptor/inheritance.ts';
 import type { Listing, Wanted } from '../../../../shared/wire/codec/succession.ts';
-import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote } from '../../paxos/support.ts';
-import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from './cluster.ts';
-import type { Call } from './cluster.ts';
-import { closedPage, heirOf } from './support.ts';
+import { accept, AcceptorRig, classic, LOG, owner, prepare, promised, vote } from '../../../support/paxos.ts';
+import { Cluster, isInheriting, refuse, SEGMENT_BYTES } from '../../../support/reconfiguring-cluster.ts';
+import type { Call } from '../../../support/reconfiguring-cluster.ts';
+import { closedPage, heirOf } from '../../../support/configurations.ts';
 
 /** One vote a page. */
 const SMALL_PAGES = { machine: { pageBytes: 1 } };

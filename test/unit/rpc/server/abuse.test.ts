@@ -8,7 +8,7 @@ import { CODE, FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
 import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
 import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
 import { until } from '../../../support/until.ts';
-import { call, field, frame, headers, RawClient, request, uint32 } from './raw-client.ts';
+import { call, field, frame, headers, RawClient, request, uint32 } from '../../../support/raw-client.ts';
 import { Admission } from '../../../../shared/rpc/server/admission.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 

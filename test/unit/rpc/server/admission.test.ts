@@ -15,8 +15,8 @@ import type { Call } from '../../../../shared/wire/calls.ts';
 import { raw } from '../../../../shared/wire/raw.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 import { until } from '../../../support/until.ts';
-import { FakeCaller, makeHub, turn } from './fake-caller.ts';
-import { call, field, frame, request, uint32 } from './raw-client.ts';
+import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
+import { call, field, frame, request, uint32 } from '../../../support/raw-client.ts';
 import { ECHOES } from './routes.ts';
 
 const KIB = 1024;

@@ -9,8 +9,8 @@ import { Call } from '../../../../shared/rpc/server/call.ts';
 import type { Route, ServedCall } from '../../../../shared/rpc/server/call.ts';
 import { CODE, FLAG, FRAME } from '../../../../shared/rpc/server/frames.ts';
 import { ResponseHeaders } from '../../../../shared/rpc/server/response-headers.ts';
-import { FakeCaller, makeHub, turn } from './fake-caller.ts';
-import { call, field, frame, request, uint32 } from './raw-client.ts';
+import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
+import { call, field, frame, request, uint32 } from '../../../support/raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';
 
 const MIB = 1024 * 1024;

@@ -15,8 +15,8 @@ import { shakeHands } from '../../../../shared/rpc/tls/handshake.ts';
 import { Metrics } from '../../../../shared/process/telemetry/metrics.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 import { until } from '../../../support/until.ts';
-import { makeCertificate, ODD_USAGE, padding } from './certificate.ts';
-import { call, RawClient, request } from './raw-client.ts';
+import { makeCertificate, ODD_USAGE, padding } from '../../../support/localhost-certificate.ts';
+import { call, RawClient, request } from '../../../support/raw-client.ts';
 import { ECHO } from './routes.ts';
 
 const [own, friend] = [makeCertificate(), makeCertificate()];

@@ -4,7 +4,7 @@ import { ConnectionError } from '../../../../shared/rpc/server/frames.ts';
 import { HeaderDecoder } from '../../../../shared/rpc/server/hpack.ts';
 import { decodeHuffman } from '../../../../shared/rpc/server/huffman.ts';
 import { Prng } from '../../../support/prng.ts';
-import { encodeHuffman } from './reference.ts';
+import { encodeHuffman } from '../../../support/http2-reference.ts';
 
 const LIMITS = { bytesMax: 16_384, fieldsMax: 100 };
 

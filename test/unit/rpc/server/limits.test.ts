@@ -8,9 +8,9 @@ import { CODE, FLAG, FRAME, STREAM_MAX } from '../../../../shared/rpc/server/fra
 import type { ServerLimits } from '../../../../shared/rpc/server/limits.ts';
 import { GrpcServer } from '../../../../shared/rpc/server/server.ts';
 import { until } from '../../../support/until.ts';
-import { FakeCaller, makeHub, turn } from './fake-caller.ts';
-import type { FakeHub } from './fake-caller.ts';
-import { call, field, frame, RawClient, request } from './raw-client.ts';
+import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
+import type { FakeHub } from '../../../support/fake-caller.ts';
+import { call, field, frame, RawClient, request } from '../../../support/raw-client.ts';
 import { ECHO } from './routes.ts';
 
 const HOUR = 3_600_000;

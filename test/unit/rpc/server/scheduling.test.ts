@@ -3,9 +3,9 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Route } from '../../../../shared/rpc/server/call.ts';
 import { FRAME } from '../../../../shared/rpc/server/frames.ts';
 import { until } from '../../../support/until.ts';
-import { FakeCaller, makeHub, turn } from './fake-caller.ts';
-import type { FakeHub } from './fake-caller.ts';
-import { call, request } from './raw-client.ts';
+import { FakeCaller, makeHub, turn } from '../../../support/fake-caller.ts';
+import type { FakeHub } from '../../../support/fake-caller.ts';
+import { call, request } from '../../../support/raw-client.ts';
 import { Admission } from '../../../../shared/rpc/server/admission.ts';
 import { silentLog } from '../../../support/silent-log.ts';
 

@@ -16,10 +16,10 @@ import { boundWrites, LARGE_WRITERS_MAX } from '../../../../shared/rpc/server/tl
 import { grpcClient } from '../../../support/grpc-client.ts';
 import { testOfTwins, twinsAt } from '../../../support/twins.ts';
 import { until } from '../../../support/until.ts';
-import { makeCertificate } from './certificate.ts';
+import { makeCertificate } from '../../../support/localhost-certificate.ts';
 import { Connection } from '../../../../shared/rpc/server/connection.ts';
 import { Pulse } from '../../../../shared/rpc/server/pulse.ts';
-import { call, frame, RawClient, request } from './raw-client.ts';
+import { call, frame, RawClient, request } from '../../../support/raw-client.ts';
 import { ECHO, ECHOES } from './routes.ts';
 
 const certificate = makeCertificate();

@@ -21,7 +21,7 @@ import type { Use } from '../../../../shared/rpc/tls/trial.ts';
 import type { Log } from '../../../../shared/base/log.ts';
 import type { Header } from '../../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../../support/silent-log.ts';
-import { ODD_USAGE, padding } from '../server/certificate.ts';
+import { ODD_USAGE, padding } from '../../../support/localhost-certificate.ts';
 
 let authority: Pair;
 let [first, second]: Pair[] = [];

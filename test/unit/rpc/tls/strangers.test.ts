@@ -18,7 +18,7 @@ import { TlsMembership } from '../../../../shared/rpc/tls/membership.ts';
 import type { TlsConfig } from '../../../../shared/rpc/tls/membership.ts';
 import type { Header } from '../../../../shared/wire/codec/header.ts';
 import { silentLog } from '../../../support/silent-log.ts';
-import { makeCertificate, ODD_USAGE } from '../server/certificate.ts';
+import { makeCertificate, ODD_USAGE } from '../../../support/localhost-certificate.ts';
 
 const cluster = 'shop';
 let authority: Pair;

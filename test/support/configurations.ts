@@ -1,11 +1,11 @@
 /** Configurations and inheritances for tests of single machines. */
-import { fromClosed, wholeRecord } from '../../../../shared/paxos/acceptor/inheritance.ts';
-import { firstConfiguration, successorOf } from '../../../../shared/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../../../shared/membership/configuration.ts';
-import type { AcceptorRecord, Promised } from '../../../../shared/paxos/messages.ts';
-import type { QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
-import { AcceptorRig, LOG } from '../../paxos/support.ts';
-import { addressOf } from './cluster.ts';
+import { fromClosed, wholeRecord } from '../../shared/paxos/acceptor/inheritance.ts';
+import { firstConfiguration, successorOf } from '../../shared/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../../shared/membership/configuration.ts';
+import type { AcceptorRecord, Promised } from '../../shared/paxos/messages.ts';
+import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
+import { AcceptorRig, LOG } from './paxos.ts';
+import { addressOf } from './reconfiguring-cluster.ts';
 
 export function diskOf(n: number): string {
   return n.toString(16).padStart(32, '0');

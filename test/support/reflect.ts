@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadSync } from '@grpc/proto-loader';
 
-export const PROTO = join(import.meta.dirname, '../../../proto');
+export const PROTO = join(import.meta.dirname, '../../proto');
 
 export interface Field {
   readonly name: string;

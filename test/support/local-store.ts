@@ -11,8 +11,8 @@ import { serve } from '../../shared/rpc/serve.ts';
 import type { RunningServer, ServeOptions } from '../../shared/rpc/serve.ts';
 import { MembershipSecret } from '../../shared/rpc/membership-secret.ts';
 import { STORE_RIGHTS } from '../../shared/wire/store-rights.ts';
-import { silentLog } from '../support/silent-log.ts';
-import { servedStore, StoreLog } from '../support/store-log.ts';
+import { silentLog } from './silent-log.ts';
+import { servedStore, StoreLog } from './store-log.ts';
 
 const noMetrics = { contentType: 'text/plain', scrape: () => Promise.resolve('') };
 const scheduler = new Scheduler({ now: () => performance.now(), nextTick: setImmediate });

@@ -8,7 +8,7 @@ import type { Fields } from '../../shared/rpc/server/response-headers.ts';
 import { GrpcServer } from '../../shared/rpc/server/server.ts';
 import type { Listener } from '../../shared/wire/calls.ts';
 
-export const PROTO = join(import.meta.dirname, 'interop.proto');
+export const PROTO = join(import.meta.dirname, '../interop/interop.proto');
 
 /** What a caller sends under these names comes back: the first with the headers, the second with the status. */
 const ECHO_INITIAL = 'x-grpc-test-echo-initial';

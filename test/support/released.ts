@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { startCluster } from '../../services/local/cluster.ts';
 import type { Cluster } from '../../services/local/cluster.ts';
-import { ROOT, main, scratch } from '../e2e/cluster.ts';
+import { ROOT, main, scratch } from './cluster.ts';
 
 export const released = (name: string): string => join(ROOT, 'test/upgrade/released', name);
 

@@ -5,7 +5,7 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from '@jest/globals';
-import { ROOT } from '../e2e/cluster.ts';
+import { ROOT } from './cluster.ts';
 
 export const EXAMPLES = join(ROOT, 'docs', 'examples');
 export const PYTHON_PACKAGES = 'python3-grpcio python3-protobuf protobuf-compiler protobuf-compiler-grpc';

@@ -1,8 +1,8 @@
 /** A client that sends any frames it likes, also those that no library would. */
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
-import { FLAG, FRAME, PREFACE } from '../../../../shared/rpc/server/frames.ts';
-import { until } from '../../../support/until.ts';
+import { FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
+import { until } from './until.ts';
 
 export interface Received {
   readonly type: number;

@@ -2,9 +2,9 @@
  * Slow, plain readers of what a caller sends, written from RFC 7541 and RFC 9113, to compare those of the server with. They share no code
  * with them, only the numbers and tables of the standards.
  */
-import { CODE, FLAG, FRAME, PREFACE } from '../../../../shared/rpc/server/frames.ts';
-import type { ErrorCode } from '../../../../shared/rpc/server/frames.ts';
-import { HUFFMAN_BITS, STATIC_FIELDS } from '../../../../shared/rpc/server/tables.ts';
+import { CODE, FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
+import type { ErrorCode } from '../../shared/rpc/server/frames.ts';
+import { HUFFMAN_BITS, STATIC_FIELDS } from '../../shared/rpc/server/tables.ts';
 
 export type Pair = readonly [name: string, value: string];
 

@@ -1,10 +1,10 @@
 /** What callers send, made at random from a seed: header blocks in every form, whole connections, and damage. */
-import { FLAG, FRAME, PREFACE } from '../../../../shared/rpc/server/frames.ts';
-import { framed } from '../../../../shared/rpc/server/output.ts';
-import type { Prng } from '../../../support/prng.ts';
+import { FLAG, FRAME, PREFACE } from '../../shared/rpc/server/frames.ts';
+import { framed } from '../../shared/rpc/server/output.ts';
+import type { Prng } from './prng.ts';
 import { frame, uint32 } from './raw-client.ts';
-import { encodeHuffman, Table } from './reference.ts';
-import type { Pair } from './reference.ts';
+import { encodeHuffman, Table } from './http2-reference.ts';
+import type { Pair } from './http2-reference.ts';
 
 export const randomBytes = (prng: Prng, length: number): Buffer =>
   Buffer.from(Array.from({ length }, () => prng.below(256)));

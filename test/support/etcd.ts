@@ -2,9 +2,9 @@
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { eventually } from '../e2e/cluster.ts';
-import { runOrThrow } from '../interop/support.ts';
-import type { Tools } from '../examples/support.ts';
+import { eventually } from './cluster.ts';
+import { runOrThrow } from './interop.ts';
+import type { Tools } from './examples.ts';
 
 /** Go fetches by itself the newer one that etcd wants, from this version on. */
 const GO_MIN = [1, 21];
@@ -26,7 +26,7 @@ export interface Programs {
 }
 
 /** Builds both in a folder. `source`: the folder with go.mod. */
-export function buildEtcd(folder: string, source = join(import.meta.dirname, 'go')): Programs {
+export function buildEtcd(folder: string, source = join(import.meta.dirname, '../etcd/go')): Programs {
   return {
     etcd: buildServer(folder, source),
     etcdctl: build('go.etcd.io/etcd/etcdctl/v3', join(folder, 'etcdctl'), source),

@@ -5,9 +5,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
-import type { Tools } from '../examples/support.ts';
-import { until } from '../support/until.ts';
-import { InteropServer } from './server.ts';
+import type { Tools } from './examples.ts';
+import { until } from './until.ts';
+import { InteropServer } from './interop-server.ts';
 
 /** Says what to install where one of these commands is missing. */
 export function tools(commands: readonly string[], packages: string): Tools {
@@ -72,7 +72,7 @@ export const GO = tools(['go', 'openssl'], 'golang-go openssl');
 /** Builds the program in a Go package, of the version in go/go.mod. */
 export function buildGo(name: string, program: string): void {
   runOrThrow('go', ['build', '-o', program, name], {
-    cwd: join(import.meta.dirname, 'go'),
+    cwd: join(import.meta.dirname, '../interop/go'),
     env: { ...process.env, CGO_ENABLED: '0' },
   });
 }

@@ -1,6 +1,6 @@
 /** Random calls of etcd's API from a seed: odd arguments first, over few keys, so that they meet. */
-import { Prng } from '../support/prng.ts';
-import { utf8 } from '../support/store.ts';
+import { Prng } from './prng.ts';
+import { utf8 } from './store.ts';
 import type {
   Compare,
   CompactionRequest,

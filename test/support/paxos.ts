@@ -1,14 +1,14 @@
 /** Short words for the tests of the heart: ballots, batches, messages, and machines that are driven by hand. */
-import { rewritesFor } from '../../../services/acceptor/compaction.ts';
-import { JournalSpace, type SpaceLimits } from '../../../services/acceptor/space.ts';
-import { Batch } from '../../../shared/base/batch.ts';
+import { rewritesFor } from '../../services/acceptor/compaction.ts';
+import { JournalSpace, type SpaceLimits } from '../../services/acceptor/space.ts';
+import { Batch } from '../../shared/base/batch.ts';
 import {
   Acceptor,
   type AcceptorEffect,
   type AcceptorEvent,
   type AcceptorOptions,
-} from '../../../shared/paxos/acceptor/acceptor.ts';
-import { CLASSIC, FAST, type Ballot, type Owner } from '../../../shared/paxos/ballot.ts';
+} from '../../shared/paxos/acceptor/acceptor.ts';
+import { CLASSIC, FAST, type Ballot, type Owner } from '../../shared/paxos/ballot.ts';
 import type {
   Accept,
   Accepted,
@@ -20,7 +20,7 @@ import type {
   ToAcceptor,
   VoteRange,
   Votes,
-} from '../../../shared/paxos/messages.ts';
+} from '../../shared/paxos/messages.ts';
 
 export const LOG = 'orders';
 

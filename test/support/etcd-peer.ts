@@ -8,9 +8,9 @@ import type {
   WatchRequest,
   WatchResponse,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { grpcClient } from '../support/grpc-client.ts';
-import { until } from '../support/until.ts';
-import type { AnyMethod, Step } from './workload.ts';
+import { grpcClient } from './grpc-client.ts';
+import { until } from './until.ts';
+import type { AnyMethod, Step } from './etcd-workload.ts';
 
 /** Members and clusters have other ids, and other terms. Time goes on. */
 const OWN: ReadonlySet<string> = new Set(['clusterId', 'memberId', 'raftTerm']);
