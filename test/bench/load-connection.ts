@@ -22,8 +22,17 @@ export interface Load {
   readonly request: (number: number) => Request;
   /** Called for each answer; calls of one connection may be answered in another order. */
   readonly onAnswer?: (number: number) => void;
+  /** Called, in place of `onAnswer`, for each call that ends with an error. Default: that ends the load. */
+  readonly onFailure?: (failure: Failure) => void;
   /** Called with the message of every 101st answer, from the first on, without gRPC's head. */
   readonly onSample?: (number: number, message: Buffer) => void;
+}
+
+/** Of a call at Synod's server, which writes a status as plain text. */
+export interface Failure {
+  readonly code: number;
+  readonly outcome: string | undefined;
+  readonly trailers: string;
 }
 
 export interface Request {
@@ -70,6 +79,8 @@ export class LoadConnection {
   #window = WINDOW_BYTES;
   #callWindow = WINDOW_BYTES;
   #uploads = new Map<number, Upload>();
+  /** The server resets a call that it ends before the request is complete. */
+  readonly #failed = new Set<number>();
   #received = 0;
   readonly #messages = new MessageEnds();
   /** What has come so far of the answers that are samples, by their numbers. */
@@ -176,7 +187,7 @@ export class LoadConnection {
     else if (type === FRAME.window) this.#onWindow(stream, payload.readUInt32BE(0));
     else if (type === FRAME.settings && (flags & FLAG.ack) === 0) this.#onSettings(payload);
     else if (type === FRAME.ping && (flags & FLAG.ack) === 0) this.#out.push(frame(FRAME.ping, FLAG.ack, 0, payload));
-    else if (type === FRAME.reset) this.#onEnd(new Error('the server reset a call'));
+    else if (type === FRAME.reset && !this.#failed.delete(stream)) this.#onEnd(new Error('the server reset a call'));
   }
 
   #onData(stream: number, payload: Buffer): void {
@@ -202,6 +213,15 @@ export class LoadConnection {
   }
 
   #onEndOfCall(stream: number, headers: Buffer): void {
+    const { onFailure } = this.#load;
+    const failure = onFailure && failureOf(headers);
+    if (failure !== undefined) {
+      this.#uploads.delete(stream);
+      this.#failed.add(stream);
+      this.answers++;
+      onFailure?.(failure);
+      return this.#next();
+    }
     // Where the first headers are the last ones, there was no answer but a status.
     if (headers[0] === SUCCESS || this.#load.isStream || this.#uploads.has(stream)) {
       this.#onEnd(new Error(`the server refused a call: ${headers.toString('latin1').replaceAll(/[^ -~]+/g, ' ')}`));
@@ -250,6 +270,12 @@ export async function allWork(all: readonly LoadConnection[]): Promise<void> {
 export async function drain(all: readonly LoadConnection[]): Promise<void> {
   for (const connection of all) connection.stop();
   await eventually('each call is answered', () => all.every(({ answers, begun }) => answers >= begun), ANSWER_MS_MAX);
+}
+
+function failureOf(headers: Buffer): Failure | undefined {
+  const trailers = headers.toString('latin1').replaceAll(/[^ -~]+/g, ' ');
+  const code = Number(/grpc-status (\d+)/.exec(trailers)?.[1] ?? 0);
+  return code === 0 ? undefined : { code, outcome: /synod-outcome (\w+)/.exec(trailers)?.[1], trailers };
 }
 
 function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
